@@ -79,7 +79,7 @@ fn find(arguments: &Arguments) -> Refreshed {
             empty.push(label("__path__"));
         }
         failures.extend(found.trouble);
-        for path in found.files.keys().filter_map(|path| path.to_str()) {
+        for path in found.files.iter().filter_map(|path| path.to_str()) {
             let mut labels = labels.to_builder();
             labels.set("__path__", path);
             targets.push(Target(labels.build()));

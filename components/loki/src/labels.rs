@@ -23,26 +23,32 @@ pub(crate) fn ruled(mut labels: LabelsBuilder, rules: Option<&RelabelRules>) -> 
 /// The labels that are sent, as text. Letters of names that Loki does not take become underscores, as when it
 /// gets OTLP itself; a label that is there under that name already counts.
 pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let labels = labels.filter(|(name, _)| !name.starts_with(INTERNAL) && !name.is_empty());
-    let (valid, others): (Vec<_>, Vec<_>) = labels.partition(|(name, _)| is_name(name));
-    let mut sent: Vec<(Cow<'a, str>, &str)> =
-        valid.into_iter().map(|(name, value)| (name.into(), value)).collect();
+    let mut text = String::with_capacity(256);
+    let (mut valid, mut others) = (Vec::<Cow<'a, str>>::with_capacity(16), Vec::new());
+    let mut put = |name: &str, value: &str| {
+        text.extend([if text.is_empty() { "{" } else { ", " }, name, "="]);
+        // Most values have nothing to escape.
+        if value.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'"' && byte != b'\\') {
+            text.extend(["\"", value, "\""]);
+        } else {
+            text.push_str(&syntax::quoted(value));
+        }
+    };
+    for (name, value) in labels.filter(|(name, _)| !name.starts_with(INTERNAL) && !name.is_empty()) {
+        if is_name(name) {
+            put(name, value);
+            valid.push(name.into());
+        } else {
+            others.push((model::labels::sanitized(name), value));
+        }
+    }
     for (name, value) in others {
-        let name = model::labels::sanitized(name);
-        if sent.iter().all(|(known, _)| *known != name) {
-            sent.push((name.into(), value));
+        if valid.iter().all(|known| *known != name) {
+            put(&name, value);
+            valid.push(name.into());
         }
     }
-    let mut text = String::from("{");
-    for (name, value) in sent {
-        if text.len() > 1 {
-            text.push_str(", ");
-        }
-        text.push_str(&name);
-        text.push('=');
-        text.push_str(&syntax::quoted(value));
-    }
-    text.push('}');
+    text.push_str(if text.is_empty() { "{}" } else { "}" });
     text
 }
 

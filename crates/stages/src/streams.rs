@@ -2,10 +2,10 @@
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::BuildHasher as _;
 
 use component::Fanout;
-use hashbrown::{HashMap, HashTable};
+use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs, Pairs};
 use model::{Labels, Receipt};
@@ -15,12 +15,24 @@ use super::row::{Origin, Row, RowLabels};
 
 /// Label sets that are kept. A label that is new in every line would fill any cache.
 const MAX_KNOWN: usize = 10_000;
+/// Label sets that were seen once are remembered by their hash, in so many places.
+const SEEN: usize = 4096;
 /// Label sets of a batch that rows are compared with before they are looked up.
 const RECENT: usize = 4;
 
 /// Label sets by what they were made of.
 #[derive(Default)]
-pub(super) struct Streams(Mutex<HashTable<Known>>);
+pub(super) struct Streams {
+    cache: Mutex<Cache>,
+    hasher: DefaultHashBuilder,
+}
+
+#[derive(Default)]
+struct Cache {
+    known: HashTable<Known>,
+    /// A set is kept when it is seen again: those of quiet files would take the room of others.
+    seen: Vec<u32>,
+}
 
 struct Known {
     hash: u64,
@@ -77,10 +89,8 @@ impl Streams {
         if row.changes.is_empty() {
             return Cow::Borrowed(&row.base);
         }
-        let mut hasher = DefaultHasher::new();
-        (&*row.base, &row.changes).hash(&mut hasher);
-        let hash = hasher.finish();
-        let mut known = self.0.lock();
+        let hash = self.hasher.hash_one((&*row.base, &row.changes));
+        let Cache { known, seen } = &mut *self.cache.lock();
         let is_same = |known: &Known| {
             let changes = known.changes.iter().map(|(name, value)| (&**name, &**value));
             known.base == *row.base && changes.eq(row.changes.iter().map(|(name, value)| (&**name, &**value)))
@@ -89,6 +99,11 @@ impl Streams {
             return Cow::Owned(known.labels.clone());
         }
         let labels = row.build();
+        seen.resize(SEEN, 0);
+        let high = (hash >> 32) as u32;
+        if std::mem::replace(&mut seen[hash as usize % SEEN], high) != high {
+            return Cow::Owned(labels);
+        }
         if known.len() >= MAX_KNOWN {
             known.clear();
         }
@@ -112,16 +127,6 @@ fn combined(rows: &mut [Row<'_>], receipt: &Receipt) -> Receipt {
             receipts.append(&mut held.take());
         }
     }
-    receipts.retain(Receipt::is_wanted);
-    if receipts.is_empty() {
-        return receipt.clone();
-    }
     receipts.push(receipt.clone());
-    Receipt::new(move |is_safe| {
-        for receipt in receipts {
-            if is_safe {
-                receipt.settle();
-            }
-        }
-    })
+    Receipt::of_all(receipts)
 }

@@ -148,10 +148,11 @@ fn unix(text: &str) -> Option<i64> {
 pub fn rfc3339(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
     let number = |range: std::ops::Range<usize>| {
-        let digits = bytes.get(range)?;
-        digits
-            .iter()
-            .try_fold(0_i64, |sum, byte| byte.is_ascii_digit().then(|| sum * 10 + i64::from(byte - b'0')))
+        let mut sum = 0;
+        for byte in bytes.get(range)? {
+            sum = sum * 10 + i64::from(char::from(*byte).to_digit(10)?);
+        }
+        Some(sum)
     };
     let has = |places: [(usize, u8); 4]| places.iter().all(|(place, byte)| bytes.get(*place) == Some(byte));
     if !has([(4, b'-'), (7, b'-'), (13, b':'), (16, b':')])
@@ -172,12 +173,10 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let mut nanos = 0;
     if matches!(bytes.get(at), Some(b'.' | b',')) {
         at += 1;
-        let mut unit = NANOS;
-        while let Some(digit) = bytes.get(at).filter(|byte| byte.is_ascii_digit()) {
-            unit /= 10;
-            nanos += i64::from(digit - b'0') * unit;
-            at += 1;
-        }
+        let digits = bytes[at..].iter().take_while(|byte| byte.is_ascii_digit()).count();
+        let counted = digits.min(9);
+        nanos = number(at..at + counted)? * 10_i64.pow(9 - counted as u32);
+        at += digits;
     }
     let offset = match (bytes.get(at), bytes.len() - at.min(bytes.len())) {
         (Some(b'Z' | b'z'), 1) => 0,

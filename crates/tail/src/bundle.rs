@@ -7,7 +7,9 @@ use model::{Labels, Receipt};
 /// A larger piece goes on by itself.
 pub(crate) const SMALL: usize = 16 << 10;
 /// What is gathered before it goes on.
-const FULL: usize = 256 << 10;
+const FULL: usize = 128 << 10;
+/// And so many pieces at most: each costs more memory on its way than its lines.
+const PIECES: usize = 128;
 
 /// Lines that wait for those of other files. Its memory is used again.
 #[derive(Default)]
@@ -28,14 +30,14 @@ struct Line {
 
 impl Bundle {
     /// Takes the lines of a piece.
-    pub fn add(&mut self, entries: &[Entry<'_>], stream: &Labels, receipt: Receipt) {
+    pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, receipt: Receipt) {
         let number = self.streams.len() as u32; // there are fewer than bytes
         for entry in entries {
             let from = self.text.len();
             self.text.push_str(entry.line);
             self.lines.push(Line { time: entry.time, from, to: self.text.len(), stream: number });
         }
-        self.streams.push(stream.clone());
+        self.streams.push(stream);
         self.receipts.push(receipt);
     }
 
@@ -44,17 +46,12 @@ impl Bundle {
     }
 
     pub fn is_full(&self) -> bool {
-        self.text.len() >= FULL
+        self.text.len() >= FULL || self.receipts.len() >= PIECES
     }
 
     /// Hands everything on. If a part is lost, all of the pieces come again, with the same times.
     pub fn hand_on(&mut self, next: &dyn Consume<Logs>) {
-        let receipts = std::mem::take(&mut self.receipts);
-        let receipt = Receipt::new(move |is_safe| {
-            if is_safe {
-                receipts.into_iter().for_each(Receipt::settle);
-            }
-        });
+        let receipt = Receipt::of_all(self.receipts.drain(..));
         let entry = |line: &Line| Entry {
             time: line.time,
             line: &self.text[line.from..line.to],
@@ -91,8 +88,8 @@ mod tests {
         let (mut bundle, safe) = (Bundle::default(), Arc::default());
         let stream = |file: &str| [("file", file)].into_iter().collect::<Labels>();
         let entry = |time, line| Entry { time, line, stream: 0, metadata: 0 };
-        bundle.add(&[entry(1, "a"), entry(2, "b")], &stream("x"), receipt(&safe));
-        bundle.add(&[entry(1, "c")], &stream("y"), receipt(&safe));
+        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), receipt(&safe));
+        bundle.add(&[entry(1, "c")], stream("y"), receipt(&safe));
         bundle.hand_on(&next);
         let came: Vec<_> = next.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
         let line = |time, text: &str, file| (time, text.to_owned(), stream(file).to_string());

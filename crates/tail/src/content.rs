@@ -123,17 +123,7 @@ impl Content {
     pub fn read(&mut self, offset: u64, want: usize, buffer: &mut Buffer) -> io::Result<()> {
         match self {
             Self::Plain(file) => {
-                let room = buffer.room(want);
-                let mut length = 0;
-                while length < want {
-                    match file.read_at(&mut room[length..], offset + length as u64) {
-                        Ok(0) => break,
-                        Ok(read) => length += read,
-                        Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                        Err(error) => return Err(error),
-                    }
-                }
-                buffer.length = length;
+                buffer.length = fill(file, offset, buffer.room(want))?;
                 Ok(())
             }
             Self::Packed(packed) => {
@@ -155,6 +145,20 @@ impl Content {
         head.memory.truncate(head.length);
         Ok(head.memory)
     }
+}
+
+/// Reads until `room` is full or the file ends; how many bytes.
+pub(crate) fn fill(file: &File, offset: u64, room: &mut [u8]) -> io::Result<usize> {
+    let mut length = 0;
+    while length < room.len() {
+        match file.read_at(&mut room[length..], offset + length as u64) {
+            Ok(0) => break,
+            Ok(read) => length += read,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(length)
 }
 
 impl Packed {

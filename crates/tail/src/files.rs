@@ -1,18 +1,19 @@
 //! All files of a component: which are followed, and a round over them.
 
+use std::hash::BuildHasher as _;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use hashbrown::{HashMap, HashSet};
+use hashbrown::{DefaultHashBuilder, HashMap, HashSet, HashTable};
 use model::Labels;
 use model::flow::{Consume, Downstream as _, Room};
 use model::logs::Logs;
 
 use crate::bundle::Bundle;
 use crate::content::Buffer;
-use crate::follow::{Follower, Trouble, nanoseconds};
+use crate::follow::{Follower, Kind, Trouble, nanoseconds};
 use crate::known::Known;
 use crate::options::Options;
 use crate::positions::Positions;
@@ -38,7 +39,7 @@ pub struct Target {
 /// Hears what becomes of the files.
 pub trait Observer {
     /// Lines of a path were handed on; `read` and `size` are bytes.
-    fn read(&mut self, path: &str, lines: u64, read: u64, size: u64);
+    fn read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64);
 
     /// A path is not followed any more.
     fn left(&mut self, path: &str);
@@ -69,7 +70,9 @@ struct Leaving {
 pub struct Files {
     known: Known,
     options: Options,
-    followers: HashMap<Target, Box<Follower>>,
+    /// By path and labels.
+    followers: HashTable<Box<Follower>>,
+    hasher: DefaultHashBuilder,
     /// Those that are no longer wanted, and until when they are read. A path that is rotated leads nowhere
     /// for a moment.
     leaving: HashMap<Target, Leaving>,
@@ -90,7 +93,8 @@ impl Files {
         Ok(Self {
             known: Known::new(Positions::open(folder)?),
             options,
-            followers: HashMap::new(),
+            followers: HashTable::new(),
+            hasher: DefaultHashBuilder::default(),
             leaving: HashMap::new(),
             buffer: Buffer::default(),
             bundle: Bundle::default(),
@@ -113,7 +117,7 @@ impl Files {
         if !is_same {
             // Those that are leaving end as they began.
             let leaving = std::mem::take(&mut self.leaving);
-            let targets: Vec<Target> = self.followers.drain().map(|(target, _)| target).collect();
+            let targets: Vec<Target> = self.followers.drain().map(|follower| target(&follower)).collect();
             self.follow(targets, now);
             self.leaving.extend(leaving);
         }
@@ -121,37 +125,57 @@ impl Files {
 
     /// Follows these and no others.
     pub fn follow(&mut self, targets: impl IntoIterator<Item = Target>, now: Instant) {
-        let mut before = std::mem::take(&mut self.followers);
-        self.followers.reserve(before.len());
-        for target in targets {
-            if self.followers.contains_key(&target) {
-                continue;
-            }
-            let left = || self.leaving.remove(&target).map(|leaving| leaving.follower);
-            let follower = before.remove(&target).or_else(left).unwrap_or_else(|| {
-                let about = (self.options.about)(&target.labels).into();
-                Box::new(Follower::new(target.path.clone(), about, target.labels.clone(), now))
-            });
-            // The follower has the same already.
-            let target = Target { path: follower.path.clone(), labels: follower.labels.clone() };
-            self.followers.insert(target, follower);
+        self.follow_each(now, |want| {
+            targets.into_iter().for_each(|target| want(&target.path, &target.labels))
+        });
+    }
+
+    /// Follows the paths that `tell` names, each with its labels, and no others. They need not be in memory
+    /// all at once.
+    pub fn follow_each(&mut self, now: Instant, tell: impl FnOnce(&mut dyn FnMut(&str, &Labels))) {
+        self.followers.iter_mut().for_each(|follower| follower.is_wanted = false);
+        let mut last = None;
+        tell(&mut |path, labels| self.want(path, labels, &mut last, now));
+        for follower in self.followers.extract_if(|follower| !follower.is_wanted) {
+            self.leaving
+                .insert(target(&follower), Leaving { follower, until: now + LEAVING, is_finished: false });
         }
-        let until = now + LEAVING;
-        let leaving = |(target, follower)| (target, Leaving { follower, until, is_finished: false });
-        self.leaving.extend(before.into_iter().map(leaving));
-        self.followers.values_mut().for_each(|follower| follower.reconsider());
+    }
+
+    /// `last`: the labels of the path before, which are mostly the same.
+    fn want(&mut self, path: &str, labels: &Labels, last: &mut Option<Arc<Kind>>, now: Instant) {
+        let Self { followers, leaving, hasher, options, .. } = self;
+        let entry = followers.entry(
+            hasher.hash_one((path, labels)),
+            |follower| &*follower.path == path && follower.kind.labels == *labels,
+            |follower| hasher.hash_one((&*follower.path, &follower.kind.labels)),
+        );
+        let new = || {
+            let target = Target { path: path.into(), labels: labels.clone() };
+            if let Some(leaving) = leaving.remove(&target) {
+                return leaving.follower;
+            }
+            let kind = last.take().filter(|kind| kind.labels == *labels);
+            let own = || Arc::new(Kind { about: (options.about)(labels).into(), labels: target.labels });
+            Box::new(Follower::new(target.path, kind.unwrap_or_else(own), now))
+        };
+        let follower = entry.or_insert_with(new).into_mut();
+        follower.is_wanted = true;
+        follower.reconsider();
+        *last = Some(follower.kind.clone());
     }
 
     /// Looks at the files whose time has come, and hands on what is new in them. Says when to come again.
     pub fn round(&mut self, now: Instant, next: &dyn Consume<Logs>, observer: &mut dyn Observer) -> Duration {
         let Self { known, options, followers, leaving, buffer, bundle, .. } = self;
         let time = nanoseconds(SystemTime::now());
-        let mut round = Round { next, buffer, bundle, now: time, lines: 0, cut: 0, unsaved: None };
+        let path_label = options.path_label;
+        let mut round =
+            Round { next, buffer, bundle, path_label, now: time, lines: 0, cut: 0, unsaved: None };
         let mut pause = options.min_pause;
         let leaving_now = leaving.values_mut().filter(|leaving| !leaving.is_finished);
         let leaving_now = leaving_now.map(|leaving| (&mut leaving.follower, leaving.until <= now));
-        for (follower, is_last) in followers.values_mut().map(|follower| (follower, false)).chain(leaving_now)
-        {
+        for (follower, is_last) in followers.iter_mut().map(|follower| (follower, false)).chain(leaving_now) {
             if follower.next_look <= now {
                 follower.look(known, options, now);
             } else if !follower.has_more && !is_last {
@@ -197,8 +221,8 @@ impl Files {
         });
         if !left.is_empty() {
             // A path may be followed with other labels.
-            for target in self.followers.keys() {
-                left.remove(&target.path);
+            for follower in &self.followers {
+                left.remove(&follower.path);
             }
             left.iter().for_each(|path| observer.left(path));
         }
@@ -214,7 +238,7 @@ impl Files {
     /// Notes what has become safe.
     fn note(&mut self) {
         let leaving = self.leaving.values_mut().map(|leaving| &mut leaving.follower);
-        let readers = self.followers.values_mut().chain(leaving).flat_map(|follower| &mut follower.readers);
+        let readers = self.followers.iter_mut().chain(leaving).flat_map(|follower| &mut follower.readers);
         for reader in readers.filter(|reader| reader.has_news()) {
             reader.note(&mut self.known.positions);
         }
@@ -225,16 +249,16 @@ impl Files {
         self.note();
         self.unsaved = self.known.positions.save().err();
         let leaving = self.leaving.values().map(|leaving| &leaving.follower);
-        self.followers.values().chain(leaving).all(|follower| follower.is_settled())
+        self.followers.iter().chain(leaving).all(|follower| follower.is_settled())
     }
 
     /// How the files are doing.
     pub fn states(&self) -> impl Iterator<Item = FileState<'_>> {
-        self.followers.values().map(|follower| FileState {
+        self.followers.iter().map(|follower| FileState {
             path: &follower.path,
-            labels: &follower.labels,
+            labels: &follower.kind.labels,
             offset: follower.readers.back().map(|reader| reader.offset),
-            trouble: follower.trouble.as_ref(),
+            trouble: follower.trouble.as_deref(),
         })
     }
 
@@ -248,4 +272,8 @@ impl Files {
     pub fn take_cut(&mut self) -> u64 {
         std::mem::take(&mut self.cut)
     }
+}
+
+fn target(follower: &Follower) -> Target {
+    Target { path: follower.path.clone(), labels: follower.kind.labels.clone() }
 }

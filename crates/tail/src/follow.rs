@@ -27,22 +27,41 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Where the last line begins is looked for in so many bytes.
 const LAST: u64 = 64 << 10;
 
-/// A path and the labels of its lines.
+/// The labels of a target, which the files of a pattern share.
+pub(crate) struct Kind {
+    pub labels: Labels,
+    /// The same as text, for the positions.
+    pub about: Box<str>,
+}
+
+/// What a path leads to, if it is not to be read.
+struct Refused {
+    inode: u64,
+    size: u64,
+    trouble: Option<Trouble>,
+}
+
+impl Refused {
+    fn of(reader: &Reader, trouble: Option<Trouble>) -> Box<Self> {
+        Box::new(Self { inode: reader.mark.inode, size: reader.seen.0, trouble })
+    }
+}
+
+/// A path and the labels of its lines. There may be ten thousands: what is rare stands in a box.
 pub(crate) struct Follower {
     pub path: Arc<str>,
-    pub labels: Labels,
-    /// The labels as text, for the positions.
-    pub about: Arc<str>,
+    pub kind: Arc<Kind>,
     /// From the oldest file to the one that the path leads to.
-    pub readers: VecDeque<Box<Reader>>,
-    pub trouble: Option<Trouble>,
-    /// The inode and size of what the path leads to, if it is not to be read, and why.
-    refused: Option<(u64, u64, Option<Trouble>)>,
+    pub readers: VecDeque<Reader>,
+    pub trouble: Option<Box<Trouble>>,
+    refused: Option<Box<Refused>>,
     /// When the file was last seen to grow.
     active: Instant,
     pub next_look: Instant,
     /// There was more to read than there was time or room.
     pub has_more: bool,
+    /// It was among the targets when they were last told.
+    pub is_wanted: bool,
 }
 
 /// Why a file is not read.
@@ -61,17 +80,17 @@ impl Trouble {
 }
 
 impl Follower {
-    pub fn new(path: Arc<str>, about: Arc<str>, labels: Labels, now: Instant) -> Self {
+    pub fn new(path: Arc<str>, kind: Arc<Kind>, now: Instant) -> Self {
         Self {
             path,
-            labels,
-            about,
-            readers: VecDeque::new(),
+            kind,
+            readers: VecDeque::with_capacity(1),
             trouble: None,
             refused: None,
             active: now,
             next_look: now,
             has_more: false,
+            is_wanted: true,
         }
     }
 
@@ -99,8 +118,8 @@ impl Follower {
             }
             Err(error) => Err(Trouble::fault(error)),
         };
-        let refused = self.refused.as_ref().and_then(|(_, _, trouble)| trouble.clone());
-        self.trouble = met.err().or(refused);
+        let refused = self.refused.as_ref().and_then(|refused| refused.trouble.clone());
+        self.trouble = met.err().or(refused).map(Box::new);
         let quiet = now.saturating_duration_since(self.active) / QUIET;
         self.next_look = now + quiet.min(MAX_PAUSE.max(options.max_pause)).max(options.min_pause);
     }
@@ -123,7 +142,7 @@ impl Follower {
         if self
             .refused
             .as_ref()
-            .is_some_and(|(inode, size, _)| (*inode, *size) == (found.ino(), found.size()))
+            .is_some_and(|refused| (refused.inode, refused.size) == (found.ino(), found.size()))
         {
             return Ok(());
         }
@@ -133,7 +152,7 @@ impl Follower {
             return self.replaced(found, known, options, now);
         }
         last.left = None;
-        let seen = (found.size(), found.modified().ok());
+        let seen = (found.size(), found.modified().map_or(0, nanoseconds));
         if options.format.is_some() || last.seen == seen {
             return Ok(());
         }
@@ -164,7 +183,7 @@ impl Follower {
         // Editors write a file anew as a whole, with what was there before at the beginning.
         if last.left.is_none() && last.mark.continues(&content.head()?, found.size()) {
             last.replace(content, found.ino());
-            known.moved(last.hold.slot, &self.about, Id::of(found));
+            known.moved(last.hold.slot, &self.kind.about, Id::of(found));
             return Ok(());
         }
         self.catch_up(Vec::new(), found.ino(), known, options, now);
@@ -198,11 +217,12 @@ impl Follower {
             self.refuse(found, Some(packed()));
             return Ok(());
         }
-        let current = known.find(&self.about, &path, Id::of(found), &head);
+        let current = known.find(&self.kind.about, &path, Id::of(found), &head);
         if self.readers.is_empty() {
-            let unfinished = known.unfinished(&self.about, &path, found.ino(), &head);
+            let unfinished = known.unfinished(&self.kind.about, &path, found.ino(), &head);
             // The last file that was known may be finished, and another one have come and gone since.
-            let is_another = matches!(current, Found::Nothing) && !known.marks(&self.about, &path).is_empty();
+            let is_another =
+                matches!(current, Found::Nothing) && !known.marks(&self.kind.about, &path).is_empty();
             if is_another || !unfinished.is_empty() {
                 self.catch_up(unfinished, found.ino(), known, options, now);
             }
@@ -210,16 +230,16 @@ impl Follower {
         match current {
             Found::Taken => self.refuse(found, None),
             Found::Idle(hold, mark) if options.format.is_some() || mark.safe <= found.size() => {
-                self.readers.push_back(self.reader(content, hold, mark, options));
+                self.take_up(content, hold, mark, options);
             }
             // A copy is made before its file is emptied. Whoever reads that claims the copy then.
             _ if is_fresh(found)
-                && known.is_read(&self.about, &generations::origins(Path::new(&*path)), &head) =>
+                && known.is_read(&self.kind.about, &generations::origins(Path::new(&*path)), &head) =>
             {
                 self.refuse(found, None);
             }
             _ => {
-                let is_first = self.readers.is_empty() && known.marks(&self.about, &path).is_empty();
+                let is_first = self.readers.is_empty() && known.marks(&self.kind.about, &path).is_empty();
                 let start = if is_first { self.start(found, options) } else { Start::At(0) };
                 let safe = match start {
                     Start::At(offset) => offset,
@@ -236,14 +256,14 @@ impl Follower {
     }
 
     fn refuse(&mut self, found: &Metadata, trouble: Option<Trouble>) {
-        self.refused = Some((found.ino(), found.size(), trouble));
+        self.refused = Some(Box::new(Refused { inode: found.ino(), size: found.size(), trouble }));
     }
 
-    fn reader(&self, content: Content, hold: Hold, mark: Mark, options: &Options) -> Box<Reader> {
-        // Lines keep the name under which their file was first read.
-        let mut labels = self.labels.to_builder();
-        labels.set(options.path_label, &hold.path);
-        Box::new(Reader::new(content, hold, mark, labels.build(), options.encoding))
+    fn take_up(&mut self, content: Content, mut hold: Hold, mark: Mark, options: &Options) {
+        if hold.path == self.path {
+            hold.path = self.path.clone(); // one text for both
+        }
+        self.readers.push_back(Reader::new(content, hold, mark, options.encoding));
     }
 
     /// Reads a file that nobody knows.
@@ -257,8 +277,8 @@ impl Follower {
         options: &Options,
     ) {
         let mark = Mark::new(id.inode, Head::of(head), safe, nanoseconds(SystemTime::now()));
-        let hold = known.add(&self.path, &self.about, &mark, id);
-        self.readers.push_back(self.reader(content, hold, mark, options));
+        let hold = known.add(&self.path, &self.kind.about, &mark, id);
+        self.take_up(content, hold, mark, options);
     }
 
     /// Where to begin with a file that nobody knows.
@@ -269,7 +289,7 @@ impl Follower {
             return Start::At(0);
         }
         let is_plain = options.format.is_none();
-        match (options.before)(&self.path, &self.about) {
+        match (options.before)(&self.path, &self.kind.about) {
             Some(Start::At(offset)) if is_plain && offset > found.size() => Start::At(0),
             Some(start) if is_plain || start != Start::End => start,
             None if is_plain && options.from_end => Start::End,
@@ -294,7 +314,7 @@ impl Follower {
         let path = self.path.clone();
         let mut older = generations::of(Path::new(&*path));
         older.retain(|file| file.id.inode != current);
-        let marks = known.marks(&self.about, &path);
+        let marks = known.marks(&self.kind.about, &path);
         for (hold, mark) in unfinished {
             let same = older.iter().find(|file| file.is(&mark) && file.id.inode == mark.inode);
             let elsewhere;
@@ -307,14 +327,14 @@ impl Follower {
                 }
             };
             if let Ok(content) = Content::open(&file.path, file.format) {
-                known.moved(hold.slot, &self.about, file.id);
-                self.readers.push_back(self.reader(content, hold, mark.moved(file.id.inode), options));
+                known.moved(hold.slot, &self.kind.about, file.id);
+                self.take_up(content, hold, mark.moved(file.id.inode), options);
                 self.leave(now);
             }
         }
         let home = generations::home(Path::new(&*path));
         for file in newer(&older, &marks, &home.to_string_lossy()) {
-            if matches!(known.find(&self.about, &path, file.id, &file.head), Found::Nothing)
+            if matches!(known.find(&self.kind.about, &path, file.id, &file.head), Found::Nothing)
                 && let Ok(content) = Content::open(&file.path, file.format)
             {
                 self.read_new(content, file.id, &file.head, 0, known, options);
@@ -339,7 +359,7 @@ impl Follower {
             Some((content, id)) => {
                 last.replace(content, id.inode);
                 last.left = Some(now);
-                known.moved(last.hold.slot, &self.about, id);
+                known.moved(last.hold.slot, &self.kind.about, id);
                 self.readers.push_back(last);
             }
             None => known.forget(last.hold.slot),
@@ -371,14 +391,14 @@ impl Follower {
         for (at, reader) in self.readers.iter_mut().enumerate() {
             let before = reader.offset;
             let is_over = is_over(reader, at < last);
-            if let Err(error) = reader.read(&mut known.positions, is_over, round) {
+            if let Err(error) = reader.read(&self.kind.labels, &mut known.positions, is_over, round) {
                 let trouble = Trouble::fault(error);
                 if is_packed {
                     // What is broken stays so until the file changes.
-                    self.refused = Some((reader.mark.inode, reader.seen.0, Some(trouble.clone())));
+                    self.refused = Some(Refused::of(reader, Some(trouble.clone())));
                     self.readers.clear();
                 }
-                self.trouble = Some(trouble);
+                self.trouble = Some(Box::new(trouble));
                 return;
             }
             if reader.offset > before {
@@ -398,9 +418,10 @@ impl Follower {
             first.mark.is_done = true;
             first.note(&mut known.positions);
             if is_packed {
-                self.refused = Some((first.mark.inode, first.seen.0, None));
+                self.refused = Some(Refused::of(first, None));
             }
             self.readers.pop_front();
+            self.readers.shrink_to(1);
             left -= 1;
         }
     }

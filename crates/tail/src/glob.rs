@@ -1,12 +1,12 @@
 //! Files by pattern, as Alloy finds them with Go's doublestar: `*`, `?`, `[a-z]`, `{a,b}`, and `**` for any
 //! folders (<https://github.com/bmatcuk/doublestar#patterns>).
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use globset::{GlobBuilder, GlobMatcher};
 
@@ -51,21 +51,26 @@ impl Search {
     /// Finds them.
     #[must_use]
     pub fn find(&self) -> Matches {
-        let mut matches = self.pattern.find();
-        matches.files.retain(|path, modified| {
-            let age = modified.elapsed().unwrap_or_default();
-            let is_young = self.max_age.is_zero() || age <= self.max_age;
-            is_young && !self.except.as_ref().is_some_and(|except| except.matches(path))
-        });
-        matches
+        let mut files = BTreeSet::new();
+        let trouble = self.each(&mut |path| _ = files.insert(path.to_owned()));
+        Matches { files, trouble }
+    }
+
+    /// Shows them one by one, some perhaps twice. What could not be read: the path and the cause.
+    pub fn each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
+        let mut walk = Walk { search: self, visit, found: 0, trouble: Vec::new() };
+        for parts in &self.pattern.0 {
+            walk.walk(Path::new("/"), parts, &mut Vec::new());
+        }
+        walk.trouble
     }
 }
 
 /// What was found.
 #[derive(Debug, Default)]
 pub struct Matches {
-    /// Regular files by path, and when each has changed.
-    pub files: BTreeMap<PathBuf, SystemTime>,
+    /// Regular files.
+    pub files: BTreeSet<PathBuf>,
     /// What could not be read: the path and the cause.
     pub trouble: Vec<String>,
 }
@@ -84,15 +89,6 @@ impl Glob {
     fn matches(&self, path: &Path) -> bool {
         let names: Vec<&str> = path.iter().skip(1).filter_map(|name| name.to_str()).collect();
         self.0.iter().any(|parts| fits(parts, &names))
-    }
-
-    /// Finds the files.
-    fn find(&self) -> Matches {
-        let mut matches = Matches::default();
-        for parts in &self.0 {
-            matches.walk(Path::new("/"), parts, &mut Vec::new());
-        }
-        matches
     }
 }
 
@@ -188,17 +184,25 @@ fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str
     if depth == 0 { Ok(None) } else { Err("a { has no }") }
 }
 
-impl Matches {
+/// A search under way.
+struct Walk<'a> {
+    search: &'a Search,
+    visit: &'a mut dyn FnMut(&Path),
+    found: usize,
+    trouble: Vec<String>,
+}
+
+impl Walk<'_> {
     /// `above`: the folders that lead here by `**`, so that links that lead in a circle end.
     fn walk(&mut self, folder: &Path, parts: &[Part], above: &mut Vec<(u64, u64)>) {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {
-            Part::Name(name) => self.enter(folder.join(name), rest, above),
-            Part::Any(pattern) => {
-                for name in self.names(folder).into_iter().filter(|name| pattern.is_match(name)) {
-                    self.enter(folder.join(name), rest, above);
+            Part::Name(name) => self.enter(&folder.join(name), false, rest, above),
+            Part::Any(pattern) => self.entries(folder, &mut |walk, name, is_file| {
+                if pattern.is_match(name) {
+                    walk.enter(&folder.join(name), is_file, rest, above);
                 }
-            }
+            }),
             Part::Deep => {
                 let Ok(found) = fs::metadata(folder) else { return };
                 let here = (found.dev(), found.ino());
@@ -209,48 +213,56 @@ impl Matches {
                 if !rest.is_empty() {
                     self.walk(folder, rest, &mut Vec::new());
                 }
-                for name in self.names(folder) {
+                self.entries(folder, &mut |walk, name, is_file| {
                     let path = folder.join(name);
-                    if path.is_dir() {
-                        self.walk(&path, parts, above);
+                    if !is_file && path.is_dir() {
+                        walk.walk(&path, parts, above);
                     } else if rest.is_empty() {
-                        self.enter(path, rest, above);
+                        walk.enter(&path, is_file, rest, above);
                     }
-                }
+                });
                 above.pop();
             }
         }
     }
 
-    fn enter(&mut self, path: PathBuf, rest: &[Part], above: &mut Vec<(u64, u64)>) {
+    /// `is_file`: its folder says so, which saves asking for each.
+    fn enter(&mut self, path: &Path, is_file: bool, rest: &[Part], above: &mut Vec<(u64, u64)>) {
         if !rest.is_empty() {
-            return self.walk(&path, rest, above);
+            return self.walk(path, rest, above);
         }
-        match fs::metadata(&path) {
-            Ok(found) if found.is_file() && self.files.len() < MAX_FILES => {
-                // Without a time, it is as good as new.
-                self.files.insert(path, found.modified().unwrap_or_else(|_| SystemTime::now()));
+        let Search { except, max_age, .. } = self.search;
+        if self.found >= MAX_FILES || except.as_ref().is_some_and(|except| except.matches(path)) {
+            return;
+        }
+        if !is_file || !max_age.is_zero() {
+            // Without a time, it is as good as new.
+            let age = |found: &fs::Metadata| found.modified().ok()?.elapsed().ok();
+            match fs::metadata(path) {
+                Ok(found) if found.is_file() && (max_age.is_zero() || age(&found) <= Some(*max_age)) => {}
+                Ok(_) => return,
+                Err(error) => return self.failed(path, &error),
             }
-            Ok(_) => {}
-            Err(error) => self.failed(&path, &error),
         }
+        self.found += 1;
+        (self.visit)(path);
     }
 
-    fn names(&mut self, folder: &Path) -> Vec<String> {
-        match fs::read_dir(folder) {
-            Ok(entries) => {
-                let names = entries.filter_map(|entry| Some(entry.ok()?.file_name().into_string()));
-                let (names, others): (Vec<_>, Vec<_>) = names.partition(Result::is_ok);
-                if !others.is_empty() && self.trouble.len() < MAX_TROUBLE {
-                    let (folder, others) = (folder.display(), others.len());
-                    self.trouble.push(format!("{folder}: {others} names are not UTF-8, and left out"));
-                }
-                names.into_iter().flatten().collect()
+    /// Shows the names in a folder, each with whether it is that of a regular file and no link.
+    fn entries(&mut self, folder: &Path, visit: &mut dyn FnMut(&mut Self, &str, bool)) {
+        let entries = match fs::read_dir(folder) {
+            Ok(entries) => entries,
+            Err(error) => return self.failed(folder, &error),
+        };
+        let mut others = 0;
+        for entry in entries.flatten() {
+            match entry.file_name().to_str() {
+                Some(name) => visit(self, name, entry.file_type().is_ok_and(|kind| kind.is_file())),
+                None => others += 1,
             }
-            Err(error) => {
-                self.failed(folder, &error);
-                Vec::new()
-            }
+        }
+        if others > 0 && self.trouble.len() < MAX_TROUBLE {
+            self.trouble.push(format!("{}: {others} names are not UTF-8, and left out", folder.display()));
         }
     }
 
@@ -278,17 +290,17 @@ mod tests {
         std::os::unix::fs::symlink(&root, root.join("x/circle")).unwrap();
         std::os::unix::fs::symlink(root.join("nothing"), root.join("dangling.log")).unwrap();
         let find = |pattern: &str| -> Vec<String> {
-            let glob = Glob::new(&format!("{}/{pattern}", root.display())).unwrap();
-            let found = glob.find();
+            let search = Search::new(&format!("{}/{pattern}", root.display()), "", Duration::ZERO).unwrap();
+            let found = search.find();
             assert!(found.trouble.is_empty(), "{found:?}");
-            assert!(found.files.keys().all(|path| glob.matches(path)), "{pattern}: {found:?}");
+            assert!(found.files.iter().all(|path| search.pattern.matches(path)), "{pattern}: {found:?}");
             let short = |path: &PathBuf| path.strip_prefix(&root).unwrap().display().to_string();
-            found.files.keys().map(short).filter(|path| !path.contains("circle")).collect()
+            found.files.iter().map(short).filter(|path| !path.contains("circle")).collect()
         };
         assert_eq!(find("*.log"), [".b.log", "a.log"]);
         assert_eq!(find("**/*.log"), [".b.log", "a.log", "x/c.log", "x/y/d.log", "z/[f].log"]);
         assert_eq!(find("x/y/.././*.log"), ["x/c.log"]);
-        assert_eq!(Glob::new("../tail/Cargo.*").unwrap().find().files.len(), 1);
+        assert_eq!(Search::new("../tail/Cargo.*", "", Duration::ZERO).unwrap().find().files.len(), 1);
         assert_eq!(find("x/**"), ["x/c.log", "x/y/d.log", "x/y/e.txt"]);
         assert_eq!(find("{x/y,z}/*.{log,txt}"), ["x/y/d.log", "x/y/e.txt", "z/[f].log"]);
         assert_eq!(find("[a-c].lo?"), ["a.log"]);
@@ -305,7 +317,7 @@ mod tests {
         for name in ["a.log", "b.log", "c.log.gz", "old.log"] {
             fs::write(path(name), "").unwrap();
         }
-        let old = SystemTime::now() - Duration::from_secs(100);
+        let old = std::time::SystemTime::now() - Duration::from_secs(100);
         fs::File::open(path("old.log")).unwrap().set_modified(old).unwrap();
         let [all, packed] = ["*", "*.{gz,zip}"].map(|name| path(name).display().to_string());
         let find = |except: &str, max_age| {

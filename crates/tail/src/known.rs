@@ -1,5 +1,6 @@
 //! Which files have been read, and up to where: the positions of a component, found by inode and by path.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -10,7 +11,7 @@ use hashbrown::HashMap;
 
 use crate::generations::Id;
 use crate::mark::Mark;
-use crate::positions::{Positions, Slot};
+use crate::positions::{Entry, Positions, Slot};
 
 /// A position outlives its file for so long: volumes come back, and rotated files are compressed late.
 const KEPT: Duration = Duration::from_secs(24 * 3600);
@@ -20,25 +21,24 @@ pub(crate) struct Known {
     pub positions: Positions,
     records: HashMap<Slot, Record>,
     /// By labels and inode, and by labels and path.
-    index: HashMap<u64, Vec<Slot>>,
+    index: BTreeSet<(u64, Slot)>,
+    /// Since when a path leads to nothing or to something else.
+    gone: HashMap<Slot, Instant>,
 }
 
+/// Path and labels are in the positions.
 struct Record {
-    path: Box<str>,
     inode: u64,
     /// None after a start: devices can have other numbers then.
     device: Option<u64>,
-    keys: [u64; 2],
     reader: Weak<()>,
-    /// Since when the path leads to nothing or to something else.
-    gone: Option<Instant>,
 }
 
 /// Held by whoever reads a file.
 pub(crate) struct Hold {
     pub slot: Slot,
     /// The path under which it was first read.
-    pub path: Box<str>,
+    pub path: Arc<str>,
     _reader: Arc<()>,
 }
 
@@ -50,15 +50,6 @@ pub(crate) enum Found {
     Nothing,
 }
 
-impl Record {
-    fn hold(&mut self, slot: Slot) -> Hold {
-        let reader = Arc::new(());
-        self.reader = Arc::downgrade(&reader);
-        self.gone = None;
-        Hold { slot, path: self.path.clone(), _reader: reader }
-    }
-}
-
 fn key(labels: &str, what: impl std::hash::Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     (labels, what).hash(&mut hasher);
@@ -67,52 +58,62 @@ fn key(labels: &str, what: impl std::hash::Hash) -> u64 {
 
 impl Known {
     pub fn new(positions: Positions) -> Self {
-        let mut known = Self { positions, records: HashMap::new(), index: HashMap::new() };
-        let entries = known.positions.iter().filter_map(|(slot, entry)| {
-            let (path, labels) = entry.about.split_once('\n')?;
-            Some((slot, path.into(), labels.into(), Mark::parse(&entry.value)?))
-        });
-        let mut entries: Vec<(Slot, Box<str>, Box<str>, Mark)> = entries.collect();
-        entries.sort_by_key(|entry| entry.0);
-        for (slot, path, labels, mark) in entries {
-            known.enter(slot, path, &labels, mark.inode);
+        let mut known =
+            Self { positions, records: HashMap::new(), index: BTreeSet::new(), gone: HashMap::new() };
+        let inode = |(slot, entry): (Slot, &Entry)| Some((slot, Mark::parse(&entry.value)?.inode));
+        for (slot, inode) in known.positions.iter().filter_map(inode).collect::<Vec<_>>() {
+            known.enter(slot, inode, None);
         }
         known
     }
 
-    fn enter(&mut self, slot: Slot, path: Box<str>, labels: &str, inode: u64) -> &mut Record {
-        let keys = [key(labels, inode), key(labels, &*path)];
-        for key in keys {
-            self.index.entry(key).or_default().push(slot);
-        }
-        let record = Record { path, inode, device: None, keys, reader: Weak::new(), gone: None };
-        self.records.entry(slot).insert(record).into_mut()
+    /// Path and labels of a position.
+    fn about(&self, slot: Slot) -> Option<(&str, &str)> {
+        self.positions.get(slot)?.about.rsplit_once('\n')
+    }
+
+    fn keys(&self, slot: Slot, inode: u64) -> Option<[u64; 2]> {
+        self.about(slot).map(|(path, labels)| [key(labels, inode), key(labels, path)])
+    }
+
+    fn enter(&mut self, slot: Slot, inode: u64, device: Option<u64>) {
+        let Some(keys) = self.keys(slot, inode) else { return };
+        self.index.extend(keys.map(|key| (key, slot)));
+        self.records.insert(slot, Record { inode, device, reader: Weak::new() });
     }
 
     /// Begins to read a file that is new.
     pub fn add(&mut self, path: &str, labels: &str, mark: &Mark, id: Id) -> Hold {
         let slot = self.positions.add(&format!("{path}\n{labels}"), &mark.text());
-        let record = self.enter(slot, path.into(), labels, mark.inode);
-        record.device = Some(id.device);
-        record.hold(slot)
+        self.enter(slot, mark.inode, Some(id.device));
+        self.hold(slot)
     }
 
     /// Its text is in another file now.
     pub fn moved(&mut self, slot: Slot, labels: &str, id: Id) {
         let Some(record) = self.records.get_mut(&slot) else { return };
+        self.index.remove(&(key(labels, record.inode), slot));
+        self.index.insert((key(labels, id.inode), slot));
         (record.inode, record.device) = (id.inode, Some(id.device));
-        let before = std::mem::replace(&mut record.keys[0], key(labels, id.inode));
-        let now = record.keys[0];
-        self.unlist(before, slot);
-        self.index.entry(now).or_default().push(slot);
     }
 
-    fn hold(&mut self, slot: Slot) -> Option<Hold> {
-        Some(self.records.get_mut(&slot)?.hold(slot))
+    fn hold(&mut self, slot: Slot) -> Hold {
+        let reader = Arc::new(());
+        if let Some(record) = self.records.get_mut(&slot) {
+            record.reader = Arc::downgrade(&reader);
+        }
+        self.gone.remove(&slot);
+        Hold { slot, path: self.path(slot).into(), _reader: reader }
     }
 
+    fn path(&self, slot: Slot) -> &str {
+        self.about(slot).unwrap_or_default().0
+    }
+
+    /// From the newest to the oldest.
     fn slots(&self, key: u64) -> impl Iterator<Item = Slot> + use<> {
-        self.index.get(&key).cloned().unwrap_or_default().into_iter().rev()
+        let slots = self.index.range((key, Slot::FIRST)..).take_while(|(other, _)| *other == key);
+        slots.map(|(_, slot)| *slot).collect::<Vec<_>>().into_iter().rev()
     }
 
     fn mark(&self, slot: Slot) -> Option<Mark> {
@@ -128,7 +129,7 @@ impl Known {
     pub fn find(&mut self, labels: &str, path: &str, id: Id, head: &[u8]) -> Found {
         let mut slots: Vec<Slot> =
             self.slots(key(labels, id.inode)).filter(|slot| self.can_be(*slot, path, id)).collect();
-        slots.sort_by_key(|slot| self.records.get(slot).is_none_or(|record| &*record.path != path));
+        slots.sort_by_key(|slot| self.path(*slot) != path);
         for slot in slots {
             // An inode that somebody holds open is surely his; another one may be used again, and an empty
             // file does not tell.
@@ -141,7 +142,7 @@ impl Known {
             }
             if let Some(record) = self.records.get_mut(&slot) {
                 record.device = Some(id.device);
-                return Found::Idle(record.hold(slot), mark);
+                return Found::Idle(self.hold(slot), mark);
             }
         }
         Found::Nothing
@@ -151,8 +152,8 @@ impl Known {
     /// still leads to that inode, it is of the file there.
     fn can_be(&self, slot: Slot, path: &str, id: Id) -> bool {
         let Some(record) = self.records.get(&slot) else { return false };
-        let leads_there = || fs::metadata(&*record.path).is_ok_and(|found| found.ino() == id.inode);
-        record.device.map_or_else(|| &*record.path == path || !leads_there(), |device| device == id.device)
+        let own = self.path(slot);
+        record.device.map_or_else(|| own == path || !leads_to(own, id.inode), |device| device == id.device)
     }
 
     /// Files that were read under a path and not to their end, if nobody reads them now: from the oldest to
@@ -163,8 +164,8 @@ impl Known {
             let is_open = |mark: &Mark| !mark.is_done && mark.head.length > 0 && !self.is_taken(slot);
             let Some(mark) = self.mark(slot).filter(is_open) else { continue };
             let is_current = mark.inode == inode && mark.head.begins(head);
-            if !is_current && let Some(hold) = self.hold(slot) {
-                unfinished.push((hold, mark));
+            if !is_current {
+                unfinished.push((self.hold(slot), mark));
             }
         }
         unfinished.reverse();
@@ -184,34 +185,30 @@ impl Known {
     }
 
     pub fn forget(&mut self, slot: Slot) {
+        let keys = self.records.remove(&slot).and_then(|record| self.keys(slot, record.inode));
+        for key in keys.into_iter().flatten() {
+            self.index.remove(&(key, slot));
+        }
+        self.gone.remove(&slot);
         self.positions.remove(slot);
-        if let Some(record) = self.records.remove(&slot) {
-            record.keys.iter().for_each(|key| self.unlist(*key, slot));
-        }
-    }
-
-    fn unlist(&mut self, key: u64, slot: Slot) {
-        if let Some(slots) = self.index.get_mut(&key) {
-            slots.retain(|other| *other != slot);
-            if slots.is_empty() {
-                self.index.remove(&key);
-            }
-        }
     }
 
     /// Forgets files that have been gone for long.
     pub fn clean(&mut self, now: Instant) {
-        let mut old = Vec::new();
-        for (slot, record) in &mut self.records {
-            let is_there = fs::metadata(&*record.path).is_ok_and(|found| found.ino() == record.inode);
-            if is_there || record.reader.strong_count() > 0 {
-                record.gone = None;
-            } else if *record.gone.get_or_insert(now) + KEPT < now {
-                old.push(*slot);
+        let mut gone = HashMap::new();
+        for (slot, record) in &self.records {
+            if record.reader.strong_count() == 0 && !leads_to(self.path(*slot), record.inode) {
+                gone.insert(*slot, self.gone.get(slot).copied().unwrap_or(now));
             }
         }
-        old.into_iter().for_each(|slot| self.forget(slot));
+        let old: Vec<_> = gone.extract_if(|_, since| *since + KEPT < now).collect();
+        self.gone = gone;
+        old.into_iter().for_each(|(slot, _)| self.forget(slot));
     }
+}
+
+fn leads_to(path: &str, inode: u64) -> bool {
+    fs::metadata(path).is_ok_and(|found| found.ino() == inode)
 }
 
 #[cfg(test)]
@@ -231,5 +228,33 @@ mod tests {
         drop(hold);
         assert!(matches!(known.find("l", "/a", id(1), b"text"), Found::Nothing), "it was empty");
         assert!(known.unfinished("l", "/a", 8, b"").is_empty());
+    }
+
+    #[test]
+    fn a_name_with_a_line_end_is_known_after_a_start() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut known = Known::new(Positions::open(folder.path()).unwrap());
+        let id = Id { device: 1, inode: 7 };
+        drop(known.add("/a\nb", "l", &Mark::new(7, Head::of(b"text"), 4, 0), id));
+        known.positions.save().unwrap();
+        let mut known = Known::new(Positions::open(folder.path()).unwrap());
+        assert!(matches!(known.find("l", "/a\nb", id, b"text"), Found::Idle(_, Mark { safe: 4, .. })));
+    }
+
+    #[test]
+    fn a_file_is_forgotten_a_day_after_it_has_gone_unless_it_is_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut known = Known::new(Positions::open(folder.path()).unwrap());
+        let mut add = |path, inode| {
+            known.add(path, "l", &Mark::new(inode, Head::of(b"x"), 0, 0), Id { device: 1, inode })
+        };
+        let (_read, _) = (add("/nowhere/a", 7), add("/nowhere/b", 8));
+        let now = Instant::now();
+        known.clean(now);
+        known.clean(now + KEPT);
+        assert_eq!(known.marks("l", "/nowhere/b").len(), 1);
+        known.clean(now + 2 * KEPT);
+        assert_eq!((known.marks("l", "/nowhere/a").len(), known.marks("l", "/nowhere/b").len()), (1, 0));
+        assert_eq!((known.index.len(), known.records.len(), known.gone.len()), (2, 1, 0));
     }
 }

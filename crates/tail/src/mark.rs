@@ -1,7 +1,6 @@
 //! The position of a file, as it is kept on disk: up to where its lines are safe, and which times the lines
 //! behind that got. A line that is read again gets the same time, so that Loki drops the second copy.
 
-use std::collections::VecDeque;
 use std::fmt::Write as _;
 
 use crate::content::Head;
@@ -26,7 +25,7 @@ pub(crate) struct Mark {
     pub inode: u64,
     pub head: Head,
     pub safe: u64,
-    spans: VecDeque<Span>,
+    spans: Vec<Span>,
     /// When the newest line was read, or a bit later: no line gets an earlier time.
     pub newest: i64,
     /// It was read to its end, and nobody writes to it any more.
@@ -59,7 +58,7 @@ impl Mark {
             return span.time + (offset - span.from) as i64;
         }
         let length = (to - offset) as i64;
-        if let Some(last) = self.spans.back_mut().filter(|last| last.to == offset) {
+        if let Some(last) = self.spans.last_mut().filter(|last| last.to == offset) {
             let next = last.time + (offset - last.from) as i64;
             if (next..next + TOGETHER).contains(&now) {
                 last.to = to;
@@ -69,14 +68,17 @@ impl Mark {
         }
         let time = now.max(self.newest);
         self.newest = time + length;
-        self.spans.push_back(Span { from: offset, to, time });
+        self.spans.push(Span { from: offset, to, time });
         time
     }
 
     /// What is before `safe` need not be known any more.
     pub fn settle(&mut self, safe: u64) {
         self.safe = safe;
-        while self.spans.pop_front_if(|span| span.to <= safe).is_some() {}
+        self.spans.retain(|span| span.to > safe);
+        if self.spans.is_empty() {
+            self.spans = Vec::new(); // a quiet file keeps no room for them
+        }
     }
 
     fn at(&self, offset: u64) -> Option<Span> {
@@ -109,7 +111,7 @@ impl Mark {
             let (range, time) = word.split_once('@')?;
             let (from, to) = range.split_once('-')?;
             let span = Span { from: from.parse().ok()?, to: to.parse().ok()?, time: time.parse().ok()? };
-            mark.spans.push_back(span);
+            mark.spans.push(span);
         }
         Some(mark)
     }

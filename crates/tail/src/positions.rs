@@ -20,6 +20,10 @@ const KEPT: usize = 64 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Slot(u32);
 
+impl Slot {
+    pub(crate) const FIRST: Self = Self(0);
+}
+
 /// What is known of a slot.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
@@ -204,12 +208,15 @@ impl Positions {
 }
 
 fn line(out: &mut String, slot: Slot, kind: char, text: &str) {
-    let rest = match memchr::memchr2(b'\n', b'\\', text.as_bytes()) {
-        None => format!("{}{kind}{text}", slot.0),
-        Some(_) => format!("{}{kind}{}", slot.0, text.replace('\\', "\\\\").replace('\n', "\\n")),
-    };
-    // Writing to a string can't fail.
-    let _ = writeln!(out, "{:08x} {rest}", crc32fast::hash(rest.as_bytes()));
+    let start = out.len();
+    let _ = write!(out, "-------- {}{kind}", slot.0); // can't fail
+    match memchr::memchr2(b'\n', b'\\', text.as_bytes()) {
+        None => out.push_str(text),
+        Some(_) => out.push_str(&text.replace('\\', "\\\\").replace('\n', "\\n")),
+    }
+    let sum = crc32fast::hash(&out.as_bytes()[start + 9..]);
+    out.replace_range(start..start + 8, &format!("{sum:08x}"));
+    out.push('\n');
 }
 
 fn unescaped(text: &str) -> Box<str> {

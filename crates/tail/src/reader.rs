@@ -3,7 +3,7 @@
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use encoding_rs::Encoding;
 use model::Labels;
@@ -11,7 +11,7 @@ use model::flow::Consume;
 use model::logs::{Lines, Logs};
 
 use crate::bundle::{Bundle, SMALL};
-use crate::content::{Buffer, Content, Head};
+use crate::content::{Buffer, Content, HEAD, Head, fill};
 use crate::known::Hold;
 use crate::ledger::Ledger;
 use crate::lines::Writing;
@@ -19,7 +19,7 @@ use crate::mark::Mark;
 use crate::positions::Positions;
 
 /// Bytes that are read and handed on at a time.
-const PIECE: usize = 256 << 10;
+const PIECE: usize = 128 << 10;
 /// A longer line comes as several. Loki takes lines of up to 256 KB, unless it is told otherwise
 /// (`max_line_size`).
 const MAX_LINE: usize = 1 << 20;
@@ -31,6 +31,8 @@ pub(crate) struct Round<'a> {
     pub next: &'a dyn Consume<Logs>,
     pub buffer: &'a mut Buffer,
     pub bundle: &'a mut Bundle,
+    /// The label that has the path.
+    pub path_label: &'static str,
     /// Nanoseconds since the epoch.
     pub now: i64,
     /// Lines that were handed on.
@@ -81,8 +83,8 @@ pub(crate) struct Reader {
     pub mark: Mark,
     /// Up to here lines were handed on.
     pub offset: u64,
-    ledger: Ledger<u64>,
-    stream: [Labels; 1],
+    /// There while lines are under way: most files are quiet.
+    ledger: Option<Ledger<u64>>,
     /// Known when there is a first byte.
     writing: Option<Writing>,
     configured: &'static Encoding,
@@ -90,31 +92,23 @@ pub(crate) struct Reader {
     /// Since when the path no longer leads here.
     pub left: Option<Instant>,
     /// Size and time of the file when it was last looked at.
-    pub seen: (u64, Option<SystemTime>),
+    pub seen: (u64, i64),
 }
 
 impl Reader {
-    pub fn new(
-        content: Content,
-        hold: Hold,
-        mark: Mark,
-        stream: Labels,
-        configured: &'static Encoding,
-    ) -> Self {
-        let (offset, ledger) = (mark.safe, Ledger::new(mark.safe));
+    pub fn new(content: Content, hold: Hold, mark: Mark, configured: &'static Encoding) -> Self {
         OPEN.fetch_add(1, Ordering::Relaxed);
         Self {
             content,
             hold,
+            offset: mark.safe,
             mark,
-            offset,
-            ledger,
-            stream: [stream],
+            ledger: None,
             writing: None,
             configured,
             at_end: false,
             left: None,
-            seen: (0, None),
+            seen: (0, 0),
         }
     }
 
@@ -127,8 +121,14 @@ impl Reader {
 
     /// Reads until the end, or until it is another one's turn. `finish`: nothing more will come, so a line
     /// without an end is one.
-    pub fn read(&mut self, positions: &mut Positions, finish: bool, round: &mut Round<'_>) -> io::Result<()> {
-        if let Some(safe) = self.ledger.take_lost() {
+    pub fn read(
+        &mut self,
+        labels: &Labels,
+        positions: &mut Positions,
+        finish: bool,
+        round: &mut Round<'_>,
+    ) -> io::Result<()> {
+        if let Some(safe) = self.ledger.as_ref().and_then(Ledger::take_lost) {
             self.offset = safe;
             self.at_end = false;
         }
@@ -148,10 +148,10 @@ impl Reader {
             // It may have been emptied and written again, even to the same length.
             if !self.is_same()? {
                 self.at_end = true;
-                self.seen = (0, None); // so that it is looked at again
+                self.seen = (0, 0); // so that it is looked at again
                 return Ok(());
             }
-            self.hand_on(writing, length, positions, round)?;
+            self.hand_on(writing, length, labels, positions, round)?;
             turn += length;
             if self.at_end && !finish {
                 return Ok(());
@@ -197,6 +197,7 @@ impl Reader {
         &mut self,
         writing: Writing,
         length: usize,
+        labels: &Labels,
         positions: &mut Positions,
         round: &mut Round<'_>,
     ) -> io::Result<()> {
@@ -208,11 +209,15 @@ impl Reader {
         self.note(positions);
         let text = writing.split(&round.buffer[..length]);
         let entries = text.entries(time);
-        let receipt = self.ledger.receipt(end);
+        let receipt = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.safe)).receipt(end);
+        // Lines keep the name under which their file was first read.
+        let mut stream = labels.to_builder();
+        stream.set(round.path_label, &self.hold.path);
+        let stream = stream.build();
         round.lines += entries.len() as u64;
         self.offset = end;
         if length <= SMALL {
-            round.bundle.add(&entries, &self.stream[0], receipt);
+            round.bundle.add(&entries, stream, receipt);
             if round.bundle.is_full() {
                 round.flush(positions);
             }
@@ -220,12 +225,7 @@ impl Reader {
         }
         // Earlier lines of the file may be in there.
         flush(round.bundle, round.next, positions, &mut round.unsaved);
-        round.next.consume(Lines {
-            entries: &entries,
-            streams: &self.stream,
-            metadata: &[],
-            receipt: &receipt,
-        });
+        round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
         receipt.settle();
         Ok(())
     }
@@ -240,13 +240,18 @@ impl Reader {
 
     /// Writes down up to where everything is safe; it is saved with the next change.
     pub fn note(&mut self, positions: &mut Positions) {
-        self.mark.settle(self.ledger.safe());
+        if let Some(ledger) = &self.ledger {
+            // In this order: a receipt may be settled in between.
+            let is_settled = ledger.is_settled();
+            self.mark.settle(ledger.safe());
+            self.ledger.take_if(|_| is_settled);
+        }
         positions.set(self.hold.slot, &self.mark.text());
     }
 
     /// Whether something has become safe that is not noted.
     pub fn has_news(&self) -> bool {
-        self.mark.safe != self.ledger.safe()
+        self.ledger.as_ref().is_some_and(|ledger| ledger.safe() != self.mark.safe)
     }
 
     /// Whether no path leads to the file any more.
@@ -259,12 +264,14 @@ impl Reader {
 
     /// Whether everything that was handed on is safe.
     pub fn is_settled(&self) -> bool {
-        self.ledger.is_settled()
+        self.ledger.as_ref().is_none_or(Ledger::is_settled)
     }
 
     /// Whether the file still begins as it did. What is packed does not change.
     pub fn is_same(&mut self) -> io::Result<bool> {
-        let is_plain = matches!(self.content, Content::Plain(_));
-        Ok(!is_plain || self.mark.head.begins(&self.content.head()?))
+        let Content::Plain(file) = &self.content else { return Ok(true) };
+        let mut head = [0; HEAD];
+        let length = fill(file, 0, &mut head[..self.mark.head.length.min(HEAD)])?;
+        Ok(self.mark.head.begins(&head[..length]))
     }
 }

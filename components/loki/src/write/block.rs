@@ -27,6 +27,8 @@ pub(crate) struct Content {
     pub streams: u32,
     /// The time of the newest line, milliseconds since the epoch.
     pub newest: i64,
+    /// When its first line was taken, likewise. The disk does not keep that: it is `newest` then.
+    pub taken: i64,
     /// Bytes before packing.
     pub plain: u32,
     /// The fragment, without the length that stands before a whole text.

@@ -22,7 +22,7 @@ impl Codec for BlockCodec {
     type Payload = Block;
 
     fn write(&mut self, record: u64, block: &Block, out: &mut Records) {
-        let Content { way, tenant, entries, streams, newest, plain, packed } = &*block.content;
+        let Content { way, tenant, entries, streams, newest, plain, packed, .. } = &*block.content;
         out.put(|bytes| {
             bytes.put_u8(KIND);
             bytes.put_u64_le(record);
@@ -57,7 +57,11 @@ fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), Malformed> {
     let [entries, streams, plain, len] = [(); 4].map(|()| content.get_u32_le());
     let (tenant, packed) = content.split_at_checked(len as usize).ok_or(Malformed)?;
     let tenant = std::str::from_utf8(tenant).map_err(|_| Malformed)?.into();
-    Ok((record, Content { way, tenant, entries, streams, newest, plain, packed: Bytes::new() }, packed))
+    Ok((
+        record,
+        Content { way, tenant, entries, streams, newest, taken: newest, plain, packed: Bytes::new() },
+        packed,
+    ))
 }
 
 #[cfg(test)]
@@ -74,6 +78,7 @@ mod tests {
             entries: 3,
             streams: 2,
             newest: -5,
+            taken: -5,
             plain: 100,
             packed: Bytes::from_static(b"packed"),
         };

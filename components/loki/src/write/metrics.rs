@@ -11,6 +11,9 @@ const SIZES: [f64; 12] = [
     16777216.0, 20971520.0,
 ];
 
+/// And of the seconds that lines take.
+const LATENCIES: [f64; 10] = [0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
+
 /// The metrics of an endpoint.
 #[derive(Clone)]
 pub(super) struct Metrics {
@@ -22,6 +25,7 @@ pub(super) struct Metrics {
     retries: IntCounterVec,
     size: HistogramVec,
     duration: HistogramVec,
+    latency: HistogramVec,
 }
 
 /// The same for one tenant.
@@ -65,6 +69,12 @@ impl Metrics {
                 &labels,
                 &SIZES,
             )?,
+            latency: metrics.histograms(
+                "loki_write_entry_propagation_latency_seconds",
+                "Time from when a log entry was taken until it was sent or dropped.",
+                &labels,
+                &LATENCIES,
+            )?,
             duration: metrics.histograms(
                 "loki_write_request_duration_seconds",
                 "Duration of send requests.",
@@ -102,6 +112,18 @@ impl OfTenant<'_> {
         let labels = [&*self.of.host, self.tenant, reason];
         self.of.dropped_entries.with_label_values(&labels).inc_by(entries as u64);
         self.of.dropped_bytes.with_label_values(&labels).inc_by(bytes as u64);
+    }
+
+    /// Blocks are done with: when each was taken, in milliseconds since the epoch, and its lines.
+    pub fn propagated(&self, blocks: &[(i64, u32)]) {
+        let now = stages::now() / 1_000_000;
+        // Counted apart first, as each line counts.
+        let latency = self.of.latency.with_label_values(&[&*self.of.host, self.tenant]).local();
+        for (taken, entries) in blocks {
+            let seconds = now.saturating_sub(*taken).max(0) as f64 / 1e3;
+            (0..*entries).for_each(|_| latency.observe(seconds));
+        }
+        latency.flush();
     }
 
     pub fn retried(&self) {

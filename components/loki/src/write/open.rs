@@ -1,6 +1,7 @@
 //! Open blocks: lines become bytes of push requests as they come. They belong to the component, so replacing
 //! an endpoint loses nothing.
 
+use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -51,12 +52,16 @@ pub(super) struct OpenBlocks {
 }
 
 /// Blocks by tenant.
+#[derive(Default)]
 struct Way {
     open: HashMap<String, Open>,
-    encoder: snap::raw::Encoder,
-    packed: Vec<u8>,
     /// Memory of a block that was packed.
     spare: Vec<u8>,
+}
+
+thread_local! {
+    /// What packing needs. One for each way would be out of the processor's caches by its next turn.
+    static PACKER: RefCell<(snap::raw::Encoder, Vec<u8>)> = RefCell::new((snap::raw::Encoder::new(), Vec::new()));
 }
 
 /// Some lines: whole `streams` fields of Loki's `PushRequest` (`pkg/push/push.proto`), but for the length of
@@ -105,7 +110,7 @@ impl Stream {
 impl OpenBlocks {
     pub fn new(outputs: Arc<Outputs<Blocks>>) -> Self {
         Self {
-            ways: std::array::from_fn(|_| Mutex::new(Way::new())),
+            ways: Default::default(),
             external: ArcSwap::default(),
             max_streams: AtomicUsize::new(usize::MAX),
             max_bytes: AtomicUsize::new(FULL),
@@ -186,43 +191,48 @@ impl OpenBlocks {
 }
 
 impl Way {
-    fn new() -> Self {
-        let open = HashMap::new();
-        let encoder = snap::raw::Encoder::new();
-        Self { open, encoder, packed: Vec::new(), spare: Vec::new() }
-    }
-
     /// The open block of a tenant.
     fn block(&mut self, tenant: &str) -> &mut Open {
-        let Self { open, spare, .. } = self;
+        let Self { open, spare } = self;
         open.entry_ref(tenant).or_insert_with(|| Open::new(std::mem::take(spare)))
     }
 
     fn pack(&mut self, number: usize, tenant: String, mut open: Open) -> Sealed {
         open.close_stream();
-        let Self { encoder, packed, .. } = self;
-        packed.resize(snap::raw::max_compress_len(open.bytes.len()), 0);
-        // It fails only for texts beyond 4 GiB; such a block is sent without its lines.
-        let len = encoder.compress(&open.bytes, packed).unwrap_or_default();
-        let head = encoded_len_varint(open.bytes.len() as u64).min(len);
         let content = Content {
             way: number as u64,
             tenant: tenant.into(),
             entries: open.entries,
             streams: open.streams.len() as u32,
             newest: open.newest / 1_000_000,
+            taken: stages::now() / 1_000_000 - open.since.elapsed().as_millis() as i64,
             plain: open.bytes.len() as u32,
-            packed: Bytes::copy_from_slice(&packed[head..len]),
+            packed: fragment(&open.bytes),
         };
         open.bytes.clear();
         if open.bytes.capacity() <= MAX_BUFFER {
             self.spare = open.bytes;
         }
-        if self.packed.capacity() > 2 * MAX_BUFFER {
-            self.packed = Vec::new();
-        }
         Sealed { content: Arc::new(content), receipts: open.receipts }
     }
+}
+
+/// Packed with snappy, without the length that stands before a whole text.
+fn fragment(plain: &[u8]) -> Bytes {
+    PACKER.with_borrow_mut(|(encoder, packed)| {
+        let room = snap::raw::max_compress_len(plain.len());
+        if packed.len() < room {
+            *packed = vec![0; room.next_power_of_two()];
+        }
+        // It fails only for texts beyond 4 GiB; such a block is sent without its lines.
+        let len = encoder.compress(plain, packed).unwrap_or_default();
+        let head = encoded_len_varint(plain.len() as u64).min(len);
+        let fragment = Bytes::copy_from_slice(&packed[head..len]);
+        if packed.len() > MAX_BUFFER {
+            *packed = Vec::new();
+        }
+        fragment
+    })
 }
 
 impl Open {
@@ -301,19 +311,44 @@ fn put_entry(out: &mut Vec<u8>, entry: &Entry<'_>, metadata: Pairs<'_>) {
     let (seconds, nanos) = (entry.time.div_euclid(NANOS) as u64, entry.time.rem_euclid(NANOS) as u64);
     let time = 2 + encoded_len_varint(seconds) + encoded_len_varint(nanos);
     let pair = |(name, value): &(&str, &str)| text_len(name) + text_len(value);
-    let pairs: usize = metadata.iter().map(|one| 1 + encoded_len_varint(pair(one) as u64) + pair(one)).sum();
-    out.push(TAG_2);
-    encode_varint((2 + time + text_len(entry.line) + pairs) as u64, out);
-    out.extend_from_slice(&[TAG_1, time as u8, TAG_1_NUMBER]);
-    encode_varint(seconds, out);
-    out.push(TAG_2_NUMBER);
-    encode_varint(nanos, out);
-    put_text(out, TAG_2, entry.line);
+    let mut length = 2 + time + text_len(entry.line);
+    for one in metadata {
+        length += 1 + encoded_len_varint(pair(one) as u64) + pair(one);
+    }
+    let mut head = Head { bytes: [0; 55], length: 0 };
+    head.put(TAG_2, length as u64);
+    head.put(TAG_1, time as u64);
+    head.put(TAG_1_NUMBER, seconds);
+    head.put(TAG_2_NUMBER, nanos);
+    head.put(TAG_2, entry.line.len() as u64);
+    out.extend_from_slice(&head.bytes[..head.length]);
+    out.extend_from_slice(entry.line.as_bytes());
     for one in metadata {
         out.push(TAG_3);
         encode_varint(pair(one) as u64, out);
         put_text(out, TAG_1, one.0);
         put_text(out, TAG_2, one.1);
+    }
+}
+
+/// What stands before a line: five tags with their numbers, of at most 10 bytes each. Byte by byte into the
+/// block they cost more than to pack it.
+struct Head {
+    bytes: [u8; 55],
+    length: usize,
+}
+
+impl Head {
+    fn put(&mut self, tag: u8, mut number: u64) {
+        let mut at = self.length + 1;
+        self.bytes[self.length] = tag;
+        while number >= 0x80 {
+            self.bytes[at] = number as u8 | 0x80;
+            number >>= 7;
+            at += 1;
+        }
+        self.bytes[at] = number as u8;
+        self.length = at + 1;
     }
 }
 

@@ -76,7 +76,8 @@ pub(super) struct Options {
 pub(super) struct Request {
     tenant: Box<str>,
     body: Bytes,
-    blocks: usize,
+    /// Of each block: when it was taken, and its lines.
+    blocks: Vec<(i64, u32)>,
     entries: usize,
     /// Its bytes before packing, and how many it was made with.
     plain: usize,
@@ -113,7 +114,8 @@ impl Protocol for Loki {
         blocks.iter().for_each(|block| body.extend_from_slice(&block.content.packed));
         let tenant = blocks.first().map(|block| block.content.tenant.clone()).unwrap_or_default();
         let (whole, is_empty) = (blocks.len(), blocks.is_empty());
-        let request = Request { tenant, body: body.into(), blocks: whole, entries, plain, limit };
+        let blocks = blocks.iter().map(|block| (block.content.taken, block.content.entries)).collect();
+        let request = Request { tenant, body: body.into(), blocks, entries, plain, limit };
         Built { request, is_empty, whole, part: 0, rows: entries, kept: entries }
     }
 
@@ -126,6 +128,7 @@ impl Protocol for Loki {
         let message = answer.as_ref().map_or_else(Clone::clone, |answer| answer.describe("lines", URL));
         match self.outcome(request, answer.as_ref().ok(), attempt) {
             Outcome::Delivered => {
+                metrics.propagated(&request.blocks);
                 metrics.sent(request.entries, request.body.len());
                 self.endpoint.delivered();
                 self.refused.lock().remove(&request.tenant);
@@ -137,6 +140,7 @@ impl Protocol for Loki {
                 Verdict::Rebuild
             }
             Outcome::Dropped(reason) => {
+                metrics.propagated(&request.blocks);
                 metrics.dropped(reason, request.entries, request.body.len());
                 self.endpoint.rejected(format_args!("{} log entries", request.entries), &message);
                 Verdict::Done
@@ -167,7 +171,7 @@ impl Loki {
         let max_retries = self.options.max_retries;
         match status {
             200..=299 => Outcome::Delivered,
-            _ if is_too_large && request.blocks > 1 => Outcome::TooLarge,
+            _ if is_too_large && request.blocks.len() > 1 => Outcome::TooLarge,
             // Loki has stored the good lines, and names one that it will never take.
             400 | 422 => Outcome::Dropped("ingester_error"),
             _ if is_too_large => Outcome::Dropped("ingester_error"),

@@ -145,6 +145,20 @@ async fn what_may_work_later_is_sent_again_and_what_loki_refuses_is_not() {
 }
 
 #[tokio::test]
+async fn the_latency_of_each_line_counts_from_when_it_was_taken() {
+    let (_server, _, url) = receiver(&[]);
+    let folder = tempfile::tempdir().unwrap();
+    let (component, to, setup) = write(folder.path(), &url, "");
+    send(&to, &[("app", "web")], &["of 1970", "too"], &Receipt::default());
+    component.flush();
+    let is_counted = |line: &str| {
+        line.starts_with("loki_write_entry_propagation_latency_seconds_bucket")
+            && line.ends_with("le=\"600\"} 2")
+    };
+    testkit::until("both lines are counted", || setup.metrics().text().lines().any(is_counted)).await;
+}
+
+#[tokio::test]
 async fn a_request_that_is_too_large_is_sent_in_parts() {
     let (_server, receiver, url) = receiver(&[413]);
     let folder = tempfile::tempdir().unwrap();

@@ -96,7 +96,7 @@ impl Sink {
 struct Deaf;
 
 impl Observer for Deaf {
-    fn read(&mut self, _: &str, _: u64, _: u64, _: u64) {}
+    fn read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}
 
     fn left(&mut self, _: &str) {}
 }

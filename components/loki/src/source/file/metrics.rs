@@ -18,7 +18,7 @@ pub(super) struct Metrics {
 
 /// What is known of each path. The library's own metrics would take 700 bytes for each number, and there may
 /// be ten thousands of files.
-type Paths = Arc<Mutex<BTreeMap<Box<str>, Figures>>>;
+type Paths = Arc<Mutex<BTreeMap<Arc<str>, Figures>>>;
 
 #[derive(Default)]
 struct Figures {
@@ -76,12 +76,12 @@ impl Metrics {
 }
 
 impl Observer for Metrics {
-    fn read(&mut self, path: &str, lines: u64, read: u64, size: u64) {
+    fn read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64) {
         let mut paths = self.paths.lock();
         if let Some(figures) = paths.get_mut(path) {
             *figures = Figures { read, size, lines: figures.lines + lines };
         } else {
-            paths.insert(path.into(), Figures { read, size, lines });
+            paths.insert(path.clone(), Figures { read, size, lines });
         }
     }
 
@@ -128,9 +128,9 @@ mod tests {
     fn each_path_has_its_figures_until_it_is_left() {
         let registry = Registry::detached();
         let mut metrics = Metrics::new(&registry).unwrap();
-        metrics.read("/a", 2, 10, 20);
-        metrics.read("/a", 3, 20, 20);
-        metrics.read("/b", 1, 5, 5);
+        metrics.read(&"/a".into(), 2, 10, 20);
+        metrics.read(&"/a".into(), 3, 20, 20);
+        metrics.read(&"/b".into(), 1, 5, 5);
         metrics.left("/b");
         let text = registry.text();
         for line in [

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant, SystemTime};
 use component::{
     BuildError, Component, Context, Event, Fanout, HealthCell, NoExports, RunError, Setup, Target, Told,
 };
+use model::Labels;
 use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
@@ -162,37 +163,11 @@ impl Reading {
         self.matched = Instant::now();
         self.reported = None;
         self.wrong.clear();
-        let mut targets = Vec::new();
-        for Target(labels) in &self.arguments.targets {
-            let path = labels.get("__path__").unwrap_or_default();
-            if path.is_empty() {
-                self.wrong.push(format!("target {labels} has no __path__"));
-                continue;
+        self.files.follow_each(self.matched, |want| {
+            for Target(labels) in &self.arguments.targets {
+                self.wrong.extend(paths(labels, &self.arguments, want));
             }
-            let mut own = labels.to_builder();
-            own.retain(|name, _| !name.starts_with("__"));
-            let own = own.build();
-            let mut add = |path: &str| targets.push(tail::Target { path: path.into(), labels: own.clone() });
-            if !self.arguments.file_match.enabled {
-                if path.contains('*') && !Path::new(path).exists() {
-                    self.wrong.push(format!(
-                        "{path} is a pattern, and is taken for the name of a file; set file_match {{ enabled = true }}"
-                    ));
-                }
-                add(path);
-                continue;
-            }
-            let except = labels.get("__path_exclude__").unwrap_or_default();
-            match Search::new(path, except, self.arguments.file_match.ignore_older_than) {
-                Ok(search) => {
-                    let found = search.find();
-                    found.files.keys().filter_map(|path| path.to_str()).for_each(add);
-                    self.wrong.extend(found.trouble);
-                }
-                Err(error) => self.wrong.push(error),
-            }
-        }
-        self.files.follow(targets, self.matched);
+        });
     }
 
     fn round(&mut self) -> Duration {
@@ -273,6 +248,28 @@ impl Reading {
         while !self.files.settle() && Instant::now() < until {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+    }
+}
+
+/// Names the files of a target, with the labels of their lines. Says what is wrong.
+fn paths(target: &Labels, arguments: &Arguments, want: &mut dyn FnMut(&str, &Labels)) -> Vec<String> {
+    let path = target.get("__path__").unwrap_or_default();
+    if path.is_empty() {
+        return vec![format!("target {target} has no __path__")];
+    }
+    let mut own = target.to_builder();
+    own.retain(|name, _| !name.starts_with("__"));
+    let own = own.build();
+    if !arguments.file_match.enabled {
+        want(path, &own);
+        let is_pattern = path.contains('*') && !Path::new(path).exists();
+        let remark = "is a pattern, and is taken for the name of a file; set file_match { enabled = true }";
+        return is_pattern.then(|| format!("{path} {remark}")).into_iter().collect();
+    }
+    let except = target.get("__path_exclude__").unwrap_or_default();
+    match Search::new(path, except, arguments.file_match.ignore_older_than) {
+        Ok(search) => search.each(&mut |path| path.to_str().into_iter().for_each(|path| want(path, &own))),
+        Err(error) => vec![error],
     }
 }
 
