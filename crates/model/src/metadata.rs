@@ -20,6 +20,23 @@ pub enum MetricType {
     StateSet,
 }
 
+impl MetricType {
+    /// As OpenMetrics and Prometheus' label `__type__` spell it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Unknown => "unknown",
+            Self::Counter => "counter",
+            Self::Gauge => "gauge",
+            Self::Histogram => "histogram",
+            Self::GaugeHistogram => "gaugehistogram",
+            Self::Summary => "summary",
+            Self::Info => "info",
+            Self::StateSet => "stateset",
+        }
+    }
+}
+
 /// What a target says about a metric family in `# TYPE`, `# HELP` and `# UNIT`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Metadata {

@@ -23,7 +23,7 @@ pub(super) fn exposition(batch: &Batch) -> String {
     let mut text = String::new();
     for family in families(batch) {
         let name = if is_plain(family.name) { family.name.to_owned() } else { format!("{:?}", family.name) };
-        let _ = writeln!(text, "# TYPE {name} {}", type_name(family.kind)); // writing to a string never fails
+        let _ = writeln!(text, "# TYPE {name} {}", family.kind.name()); // writing to a string never fails
         if let Some(said) = family.said {
             if !said.unit.is_empty() && family.name.ends_with(&format!("_{}", said.unit)) {
                 let _ = writeln!(text, "# UNIT {name} {}", said.unit);
@@ -38,19 +38,6 @@ pub(super) fn exposition(batch: &Batch) -> String {
     }
     text.push_str("# EOF\n");
     text
-}
-
-fn type_name(kind: MetricType) -> &'static str {
-    match kind {
-        MetricType::Unknown => "unknown",
-        MetricType::Counter => "counter",
-        MetricType::Gauge => "gauge",
-        MetricType::Histogram => "histogram",
-        MetricType::GaugeHistogram => "gaugehistogram",
-        MetricType::Summary => "summary",
-        MetricType::Info => "info",
-        MetricType::StateSet => "stateset",
-    }
 }
 
 /// All samples by family, in the order in which the families begin.

@@ -27,17 +27,7 @@ const UNIT: &str = "__unit__";
 
 impl<'a> Schema<'a> {
     pub(super) fn new(kind: MetricType, unit: &'a str) -> Self {
-        let kind = match kind {
-            MetricType::Unknown => "",
-            MetricType::Counter => "counter",
-            MetricType::Gauge => "gauge",
-            MetricType::Histogram => "histogram",
-            MetricType::GaugeHistogram => "gaugehistogram",
-            MetricType::Summary => "summary",
-            MetricType::Info => "info",
-            MetricType::StateSet => "stateset",
-        };
-        Self { kind, unit }
+        Self { kind: if kind == MetricType::Unknown { "" } else { kind.name() }, unit }
     }
 
     fn labels(self) -> impl Iterator<Item = (&'static str, &'a str)> {

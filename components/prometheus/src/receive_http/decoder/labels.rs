@@ -72,7 +72,7 @@ impl<'a> Texts<'a> {
         if type_and_unit && (kind != MetricType::Unknown || !unit.is_empty()) {
             pairs.retain(|(name, _)| *name != TYPE.as_bytes() && *name != UNIT.as_bytes());
             if kind != MetricType::Unknown {
-                pairs.push((TYPE.as_bytes(), type_name(kind).as_bytes()));
+                pairs.push((TYPE.as_bytes(), kind.name().as_bytes()));
             }
             pairs.push((UNIT.as_bytes(), unit)); // left out below if it is empty
         }
@@ -165,20 +165,6 @@ fn metric_type(kind: u8) -> MetricType {
         6 => MetricType::Info,
         7 => MetricType::StateSet,
         _ => MetricType::Unknown,
-    }
-}
-
-/// As Prometheus spells types in labels.
-fn type_name(kind: MetricType) -> &'static str {
-    match kind {
-        MetricType::Unknown => "unknown",
-        MetricType::Counter => "counter",
-        MetricType::Gauge => "gauge",
-        MetricType::Histogram => "histogram",
-        MetricType::GaugeHistogram => "gaugehistogram",
-        MetricType::Summary => "summary",
-        MetricType::Info => "info",
-        MetricType::StateSet => "stateset",
     }
 }
 
