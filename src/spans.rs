@@ -14,6 +14,7 @@ use runtime::{Controller, TracingConfig};
 use tokio::sync::Notify;
 use tracing::field::{Field, Visit};
 use tracing::span::{Id, Record};
+use tracing::subscriber::Interest;
 use tracing::{Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 use tracing_subscriber::registry::LookupSpan;
@@ -164,6 +165,16 @@ impl Visit for Open {
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
+    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
+        if is_traced(metadata) { Interest::sometimes() } else { Interest::always() }
+    }
+
+    /// Each request that is sent has a span, which is not made while nobody takes it.
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        !is_traced(metadata)
+            || self.0.config.lock().as_ref().is_some_and(|config| !config.write_to.is_empty())
+    }
+
     fn on_new_span(&self, attributes: &tracing::span::Attributes<'_>, id: &Id, context: Context<'_, S>) {
         let Some(span) = context.span(id).filter(|_| is_traced(attributes.metadata())) else { return };
         let outer = span.scope().skip(1).find(|outer| is_traced(outer.metadata()));

@@ -20,7 +20,7 @@ use crate::metadata::{self, Families};
 use crate::metrics::{EndpointMetrics, Metrics};
 use crate::negotiation::Negotiation;
 use crate::reports::Reporter;
-use crate::send::Post;
+use crate::send::{Post, Posting, posting};
 use crate::sender::{Encoders, Sender};
 
 /// Sends batches to one endpoint: durably if it has a disk, in order per source, and again until the receiver
@@ -53,6 +53,15 @@ impl Delivery {
     pub fn start<P: Post>(
         config: Config,
         post: P,
+        metrics: &Metrics,
+        handle: &Handle,
+    ) -> Result<Self, StartError> {
+        Self::start_with(config, posting(post), metrics, handle)
+    }
+
+    fn start_with(
+        config: Config,
+        post: Posting,
         metrics: &Metrics,
         handle: &Handle,
     ) -> Result<Self, StartError> {
@@ -133,13 +142,13 @@ fn show_limits(metrics: &EndpointMetrics, config: &Config) {
     metrics.message_version.set(if config.dialect.message == Message::V2 { 2 } else { 1 });
 }
 
-fn sender<P: Post>(
+fn sender(
     config: Config,
-    post: P,
+    post: Posting,
     endpoint: Arc<Endpoint<Queued>>,
     reporter: Reporter,
     families: Arc<Families>,
-) -> Sender<P> {
+) -> Sender {
     let encoder = |message| {
         let (external, relabel) = (config.external_labels.clone(), config.relabel.clone());
         Encoder::new(external, relabel, config.content, message, config.queue.max_samples_per_send)

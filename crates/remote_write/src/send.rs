@@ -2,8 +2,10 @@
 //! Authentication, TLS, proxies and redirects are the client's part.
 
 use std::future::Future;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use crate::encode::{Message, Tally};
@@ -21,6 +23,19 @@ pub trait Post: Send + Sync + 'static {
         headers: HeaderMap,
         body: Bytes,
     ) -> impl Future<Output = Result<Response, PostError>> + Send;
+}
+
+/// A [`Post`] whose type is not known, so that shards and encoders are compiled here, for speed, and not in
+/// the crate of the client.
+pub(crate) type Posting =
+    Box<dyn Fn(HeaderMap, Bytes) -> BoxFuture<'static, Result<Response, PostError>> + Send + Sync>;
+
+pub(crate) fn posting(post: impl Post) -> Posting {
+    let post = Arc::new(post);
+    Box::new(move |headers, body| {
+        let post = post.clone();
+        Box::pin(async move { post.post(headers, body).await })
+    })
 }
 
 /// The part of an answer that matters.

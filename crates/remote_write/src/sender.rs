@@ -18,14 +18,14 @@ use crate::metadata::Families;
 use crate::metrics::EndpointMetrics;
 use crate::negotiation::{Compression, Encoding, Negotiation, Next};
 use crate::reports::Reporter;
-use crate::send::{self, Post, PostError, Response};
+use crate::send::{self, PostError, Posting, Response};
 use crate::suspect::{Advice, Suspect};
 
 /// Nobody limits requests to less: an answer of 413 to so few bytes means something else.
 const ALWAYS_FITS: usize = 16 << 10;
 
 /// What all shards of an endpoint share.
-pub(crate) struct Sender<P> {
+pub(crate) struct Sender {
     pub config: Config,
     pub encoders: Encoders,
     pub negotiation: Negotiation,
@@ -33,7 +33,7 @@ pub(crate) struct Sender<P> {
     pub endpoint: Arc<Endpoint<Queued>>,
     pub reporter: Reporter,
     pub families: Arc<Families>,
-    pub post: P,
+    pub post: Posting,
     /// What templates had come to at the last look.
     pub templates: Mutex<[TemplateUsage; 2]>,
 }
@@ -75,7 +75,7 @@ pub(crate) struct Packed {
     series: Option<Box<str>>,
 }
 
-impl<P: Post> Protocol for Sender<P> {
+impl Protocol for Sender {
     type Payload = Queued;
     type Request = Packed;
     type Shard = Own;
@@ -173,7 +173,7 @@ impl<P: Post> Protocol for Sender<P> {
     }
 }
 
-impl<P: Post> Sender<P> {
+impl Sender {
     /// The oldest timestamp that is sent, in milliseconds.
     fn oldest(&self) -> i64 {
         let limit = self.config.queue.sample_age_limit;
@@ -257,7 +257,7 @@ impl<P: Post> Sender<P> {
         reporter.metrics.bytes.inc_by(packed.body.len() as u64);
         let began = Instant::now();
         let span = reporter.span(packed.counted.sent, packed.body.len(), retries);
-        let request = post.post(headers, packed.body.clone()).instrument(span.clone());
+        let request = post(headers, packed.body.clone()).instrument(span.clone());
         let answer = timeout(config.remote_timeout, request).await;
         reporter.metrics.duration.observe(began.elapsed().as_secs_f64());
         let answer = answer.unwrap_or_else(|_| {

@@ -20,11 +20,11 @@ use crate::answer::{Asked, Verdict, describe, judge};
 use crate::config::MetadataConfig;
 use crate::encode::{Message, Scratch, Tally, metadata_request};
 use crate::negotiation::{Compression, Next};
-use crate::send::{self, Post};
+use crate::send;
 use crate::sender::Sender;
 
 /// Sends what is known every interval; never ends.
-pub(crate) async fn run<P: Post>(sender: Arc<Sender<P>>, config: MetadataConfig) {
+pub(crate) async fn run(sender: Arc<Sender>, config: MetadataConfig) {
     let mut ticks = interval_at(Instant::now() + config.interval, config.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -43,7 +43,7 @@ pub(crate) async fn run<P: Post>(sender: Arc<Sender<P>>, config: MetadataConfig)
 }
 
 /// Sends one request until the receiver has judged it. False if it is too large and can be divided.
-async fn send<P: Post>(sender: &Sender<P>, families: &[Arc<Metadata>]) -> bool {
+async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
     let Sender { config, reporter, negotiation, .. } = sender;
     let metrics = &reporter.metrics;
     let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff);
@@ -90,18 +90,18 @@ async fn send<P: Post>(sender: &Sender<P>, families: &[Arc<Metadata>]) -> bool {
 }
 
 /// Gives a request up.
-fn failed<P: Post>(sender: &Sender<P>, families: &[Arc<Metadata>], message: &str) -> bool {
+fn failed(sender: &Sender, families: &[Arc<Metadata>], message: &str) -> bool {
     sender.reporter.metrics.metadata_failed.inc_by(families.len() as u64);
     sender.reporter.metadata_failed(message, false);
     true
 }
 
-async fn attempt<P: Post>(
-    sender: &Sender<P>,
+async fn attempt(
+    sender: &Sender,
     headers: HeaderMap,
     body: &Bytes,
 ) -> Result<send::Response, send::PostError> {
-    let answer = timeout(sender.config.remote_timeout, sender.post.post(headers, body.clone())).await;
+    let answer = timeout(sender.config.remote_timeout, (sender.post)(headers, body.clone())).await;
     answer.unwrap_or_else(|_| Err(send::PostError("no answer to metadata in time".into())))
 }
 
