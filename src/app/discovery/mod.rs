@@ -2,6 +2,7 @@
 //! go-discover, whose language Alloy's users have in their files. Its text is never shown: other sources'
 //! arguments are secrets, and whoever mistypes one may show it otherwise.
 
+#[cfg(feature = "all")]
 mod kubernetes;
 mod pairs;
 
@@ -10,8 +11,6 @@ use std::sync::Arc;
 use anyhow::{Result, bail};
 use cluster::PeerDiscovery;
 
-use ::kubernetes::Surroundings;
-use kubernetes::Kubernetes;
 use pairs::Pairs;
 
 /// What go-discover has and this program has not.
@@ -44,7 +43,14 @@ pub fn of(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
     }
     let pairs = Pairs::parse(flag)?;
     match pairs.get("provider") {
-        "k8s" => Ok(Some(Arc::new(Kubernetes::new(&pairs, Surroundings::of_process())?))),
+        #[cfg(feature = "all")]
+        "k8s" => {
+            Ok(Some(Arc::new(kubernetes::Kubernetes::new(&pairs, ::kubernetes::Surroundings::of_process())?)))
+        }
+        #[cfg(not(feature = "all"))]
+        "k8s" => bail!(
+            "--cluster.discover-peers: provider=k8s needs a program that was built without --no-default-features"
+        ),
         "" => bail!(
             "--cluster.discover-peers names no provider; give provider=k8s, or peers with --cluster.join-addresses"
         ),

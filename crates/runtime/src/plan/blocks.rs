@@ -240,7 +240,8 @@ impl Sorting<'_> {
             let mut known: Vec<&str> = self.rules.catalog.names().chain(setting::names()).collect();
             known.extend(defined.iter().map(String::as_str));
             let near = nearest(known.into_iter().map(|known| (name, known)));
-            let help = near.or_else(|| (!cfg!(feature = "all")).then(|| PART.to_owned()));
+            // The nearest name may be that of another component which was left out too.
+            let help = if cfg!(feature = "all") { near } else { Some(PART.to_owned()) };
             self.error(block, format!("cannot find the definition of component name {name:?}"), help);
             return Sort::Unusable;
         };
