@@ -414,6 +414,7 @@ mod tests {
     #[test]
     fn the_cost_is_that_since_the_beginning_and_of_all_processes_of_a_node() {
         let stats = |cpu_seconds| ProcessStats {
+            anonymous_bytes: 0,
             cpu_seconds,
             rss_bytes: 10,
             peak_rss_bytes: 20,
@@ -439,6 +440,7 @@ mod tests {
     #[test]
     fn the_longest_wait_for_a_processor_between_two_looks_counts() {
         let waited = |cpu_wait_seconds| ProcessStats {
+            anonymous_bytes: 0,
             cpu_seconds: 0.0,
             rss_bytes: 0,
             peak_rss_bytes: 0,

@@ -54,6 +54,8 @@ pub struct LogFigures {
     peak_rss_mib: u64,
     cores_at_rate: f64,
     rss_mib_at_rate: u64,
+    /// Without the pages of the program.
+    anonymous_mib_at_rate: u64,
     rss_bytes_per_quiet_file: u64,
 }
 
@@ -285,6 +287,7 @@ pub async fn read_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogFigures
         peak_rss_mib: read.peak_rss_bytes >> 20,
         cores_at_rate: (after.cpu_seconds - before.cpu_seconds) / options.seconds as f64,
         rss_mib_at_rate: after.rss_bytes >> 20,
+        anonymous_mib_at_rate: after.anonymous_bytes >> 20,
         rss_bytes_per_quiet_file: quiet.rss_bytes.saturating_sub(after.rss_bytes)
             / options.quiet.max(1) as u64,
     })

@@ -51,6 +51,8 @@ pub struct OtlpFigures {
     items_per_second_and_core: f64,
     cores_at_rate: f64,
     rss_mib_at_rate: u64,
+    /// Without the pages of the program.
+    anonymous_mib_at_rate: u64,
 }
 
 /// What passes, and what is done to it.
@@ -311,5 +313,6 @@ pub async fn pass_otlp(agent: &OtlpAgent, case: OtlpCase, load: &OtlpLoad) -> Re
         items_per_second_and_core: (load.items as f64 / (passed.cpu_seconds - before.cpu_seconds)).round(),
         cores_at_rate: (after.cpu_seconds - passed.cpu_seconds) / load.seconds as f64,
         rss_mib_at_rate: after.rss_bytes >> 20,
+        anonymous_mib_at_rate: after.anonymous_bytes >> 20,
     })
 }

@@ -11,6 +11,8 @@ pub struct ProcessStats {
     pub cpu_seconds: f64,
     /// Resident memory now, in bytes.
     pub rss_bytes: u64,
+    /// The part of it that is no page of a file, such as the program: the kernel can't take it back.
+    pub anonymous_bytes: u64,
     /// The most it ever was, in bytes.
     pub peak_rss_bytes: u64,
     /// How long the threads that it has now were ready to run and had no processor, all together, in seconds;
@@ -31,6 +33,7 @@ impl ProcessStats {
         Ok(Self {
             cpu_seconds: ticks as f64 / rustix::param::clock_ticks_per_second() as f64,
             rss_bytes: kilobytes(&status, "VmRSS:").ok_or_else(|| strange("VmRSS"))?,
+            anonymous_bytes: kilobytes(&status, "RssAnon:").ok_or_else(|| strange("RssAnon"))?,
             peak_rss_bytes: kilobytes(&status, "VmHWM:").ok_or_else(|| strange("VmHWM"))?,
             cpu_wait_seconds: Duration::from_nanos(waited_nanoseconds(pid)).as_secs_f64(),
         })

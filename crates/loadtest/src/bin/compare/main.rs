@@ -3,6 +3,8 @@
 //! --alloy PATH`.
 //! Prints a table and the same figures as JSON; what happens meanwhile goes to standard error.
 
+mod floor;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -35,6 +37,9 @@ struct Options {
     /// The binary of Grafana Alloy.
     #[arg(long)]
     alloy: Option<PathBuf>,
+    /// Measure the least that any agent has to do too: fetch, inflate, find the lines, send as many bytes.
+    #[arg(long)]
+    floor: bool,
     #[command(flatten)]
     load: Load,
     /// Time from an agent's start to its measurement.
@@ -51,13 +56,30 @@ struct Options {
     json: Option<PathBuf>,
 }
 
+fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    match arguments.split_first() {
+        Some((first, rest)) if first == floor::ARGUMENT => {
+            floor::run(rest).unwrap_or_else(|error| eprintln!("floor: {error}"));
+            ExitCode::FAILURE
+        }
+        _ => measure(),
+    }
+}
+
 #[tokio::main]
-async fn main() -> ExitCode {
+async fn measure() -> ExitCode {
     until_interrupted("compare", run(&Options::parse())).await
 }
 
 async fn run(options: &Options) -> Result<(), CompareError> {
-    let measured = compare(&agents(options), &load(options), |line| eprintln!("{line}")).await?;
+    let mut agents = agents(options);
+    if options.floor {
+        agents.push(
+            floor::agent().map_err(|source| CompareError::System { what: "the floor".to_owned(), source })?,
+        );
+    }
+    let measured = compare(&agents, &load(options), |line| eprintln!("{line}")).await?;
     println!("{}", table(&measured));
     let json = serde_json::to_string(&measured).unwrap_or_default();
     match &options.json {

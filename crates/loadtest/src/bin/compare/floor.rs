@@ -1,0 +1,158 @@
+//! The least that any agent has to do, as a program to be measured beside them: ask each target, inflate its
+//! answer, find the ends of its lines, and send a request of the right size. It reads no value, encodes
+//! nothing after the first answers, has one thread and waits in plain system calls.
+
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::time::{Duration, Instant};
+
+use http::Uri;
+use loadtest::measure::Agent;
+use prost::Message as _;
+use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
+
+/// The first argument of this program when it is to be the floor.
+pub const ARGUMENT: &str = "as-floor";
+/// An interval is cut into so many steps, as the collector's is.
+const STEPS: usize = 100;
+/// Samples of a request: the default of `max_samples_per_send`.
+const REQUEST: usize = 2000;
+
+/// This program as one more agent.
+pub fn agent() -> io::Result<Agent> {
+    Ok(Agent {
+        name: "floor".to_owned(),
+        binary: std::env::current_exe()?,
+        config_file: "nothing",
+        config: |_| String::new(),
+        arguments: |job| {
+            let (port, interval) = (job.port.to_string(), job.interval.as_millis().to_string());
+            vec![ARGUMENT.to_owned(), port, job.sd_url.clone(), job.write_url.clone(), interval]
+        },
+        extra: Vec::new(),
+        ready: "/",
+    })
+}
+
+/// Runs until it is ended. `arguments` are those of [`agent`].
+pub fn run(arguments: &[String]) -> io::Result<()> {
+    let [port, list, write, interval] = arguments else { return Err(io::Error::other("four arguments")) };
+    let step = Duration::from_millis(interval.parse().map_err(io::Error::other)?) / STEPS as u32;
+    let mut targets = targets(list)?;
+    let mut sink = Connection::open(write)?;
+    say_ready(port)?;
+    let mut inflater = libdeflater::Decompressor::new();
+    let (mut body, mut text) = (Vec::new(), vec![0; 64 << 20]);
+    let (mut series, mut request, mut waiting) = (Vec::new(), Vec::new(), 0);
+    let per_step = targets.len().div_ceil(STEPS).max(1);
+    let mut next = Instant::now();
+    loop {
+        let round = next;
+        for due in targets.chunks_mut(per_step) {
+            std::thread::sleep(next.saturating_duration_since(Instant::now()));
+            next += step;
+            due.iter_mut().try_for_each(|target| target.send("GET", "accept-encoding: gzip", &[]))?;
+            for target in due {
+                target.receive(&mut body)?;
+                let length = inflater.gzip_decompress(&body, &mut text).map_err(io::Error::other)?;
+                let text = &text[..length];
+                waiting +=
+                    memchr::memchr_iter(b'\n', text).filter(|at| text.get(at + 1) != Some(&b'#')).count();
+                if request.is_empty() {
+                    series.extend(series_of(text, target.uri.path()));
+                    request = packed(&series)?;
+                }
+                while waiting >= REQUEST && !request.is_empty() {
+                    waiting -= REQUEST;
+                    sink.send(
+                        "POST",
+                        "content-encoding: snappy\r\ncontent-type: application/x-protobuf",
+                        &request,
+                    )?;
+                    sink.receive(&mut body)?;
+                }
+            }
+        }
+        next = round + step * STEPS as u32;
+    }
+}
+
+fn say_ready(port: &str) -> io::Result<()> {
+    let (mut asking, _) = TcpListener::bind(format!("127.0.0.1:{port}"))?.accept()?;
+    let _asked = asking.read(&mut [0; 1024])?;
+    asking.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
+}
+
+/// A connection to each target of the list.
+fn targets(list: &str) -> io::Result<Vec<Connection>> {
+    let (mut connection, mut body) = (Connection::open(list)?, Vec::new());
+    connection.send("GET", "accept: application/json", &[])?;
+    connection.receive(&mut body)?;
+    let open = |group: &serde_json::Value| {
+        let address = group["targets"][0].as_str().unwrap_or_default();
+        let path = group["labels"]["__metrics_path__"].as_str().unwrap_or_default();
+        Connection::open(&format!("http://{address}{path}"))
+    };
+    serde_json::from_slice::<Vec<serde_json::Value>>(&body)?.iter().map(open).collect()
+}
+
+/// The series of a synthetic target, whose values have no comma and no space.
+fn series_of(text: &[u8], instance: &str) -> Vec<TimeSeries> {
+    let series = |line: &str| {
+        let (series, value) = line.rsplit_once(' ')?;
+        let (name, labels) = series.trim_end_matches('}').split_once('{').unwrap_or((series, ""));
+        let own = labels.split(',').filter_map(|label| label.split_once('='));
+        let all = [("__name__", name), ("instance", instance), ("job", "probe")].into_iter().chain(own);
+        let label =
+            |(name, value): (&str, &str)| Label { name: name.into(), value: value.trim_matches('"').into() };
+        let samples = vec![Sample { value: value.parse().ok()?, timestamp: 1_800_000_000_000 }];
+        Some(TimeSeries { labels: all.map(label).collect(), samples, ..TimeSeries::default() })
+    };
+    String::from_utf8_lossy(text).lines().filter(|line| !line.starts_with('#')).filter_map(series).collect()
+}
+
+/// The one request that is sent again and again; empty until there are enough series.
+fn packed(series: &[TimeSeries]) -> io::Result<Vec<u8>> {
+    let Some(series) = series.get(..REQUEST) else { return Ok(Vec::new()) };
+    let request = WriteRequest { timeseries: series.to_vec(), ..WriteRequest::default() };
+    Ok(snap::raw::Encoder::new().compress_vec(&request.encode_to_vec())?)
+}
+
+/// HTTP/1.1 with a server whose answers say their length.
+struct Connection {
+    uri: Uri,
+    stream: BufReader<TcpStream>,
+}
+
+impl Connection {
+    fn open(url: &str) -> io::Result<Self> {
+        let uri: Uri = url.parse().map_err(io::Error::other)?;
+        let stream = TcpStream::connect(uri.authority().map_or("", |authority| authority.as_str()))?;
+        stream.set_nodelay(true)?;
+        Ok(Self { uri, stream: BufReader::with_capacity(16 << 10, stream) })
+    }
+
+    fn send(&mut self, method: &str, headers: &str, body: &[u8]) -> io::Result<()> {
+        let (path, length) = (self.uri.path(), body.len());
+        let host = self.uri.authority().map_or("", |authority| authority.as_str());
+        let head = format!(
+            "{method} {path} HTTP/1.1\r\nhost: {host}\r\n{headers}\r\ncontent-length: {length}\r\n\r\n"
+        );
+        self.stream.get_mut().write_all(&[head.as_bytes(), body].concat())
+    }
+
+    fn receive(&mut self, body: &mut Vec<u8>) -> io::Result<()> {
+        let (mut line, mut length) = (String::new(), 0);
+        while line != "\r\n" {
+            line.clear();
+            if self.stream.read_line(&mut line)? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            if let Some(number) = line.strip_prefix("content-length:") {
+                length = number.trim().parse().map_err(io::Error::other)?;
+            }
+        }
+        body.resize(length, 0);
+        self.stream.read_exact(body)
+    }
+}
