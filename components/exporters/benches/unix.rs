@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // a bench that can't go on has failed
 
-use component::exporter::{Exporter as _, Families, Scrape, text};
+use component::exporter::{Exporter as _, Families, Scrape};
 use component::{Services, Setup};
 use exporter_components::unix::Unix;
 use syntax::Scope;
@@ -22,6 +22,6 @@ fn scrape(bencher: divan::Bencher<'_, '_>, arguments: &str) {
         let mut families = Families::default();
         let scrape = Scrape::within(std::time::Duration::from_secs(10));
         runtime.block_on(exporter.collect(&scrape, &mut families)).unwrap();
-        text(&families.0)
+        families.into_text()
     });
 }

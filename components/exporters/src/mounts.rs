@@ -12,6 +12,9 @@ use rustix::fs::StatFs;
 /// File systems that ask others, who may not answer for long: their names begin so.
 const REMOTE: [&str; 9] = ["nfs", "cifs", "smb", "fuse", "ceph", "gluster", "9p", "afs", "lustre"];
 
+/// File systems that know how full they are without asking a disk or anybody else.
+const PROMPT: [&str; 8] = ["ext2", "ext3", "ext4", "tmpfs", "ramfs", "rootfs", "erofs", "squashfs"];
+
 /// A mounted file system.
 #[derive(Debug, PartialEq)]
 pub struct Mount {
@@ -21,9 +24,22 @@ pub struct Mount {
     pub point: String,
     pub kind: String,
     pub is_read_only: bool,
+    /// Whether it, and every file system on the way to it, answers at once.
+    is_prompt: bool,
 }
 
 impl Mount {
+    /// Those of a whole table.
+    pub fn all(table: &str, root: &Path) -> Vec<Self> {
+        let mut mounts: Vec<Self> = table.lines().filter_map(|line| Self::read(line, root)).collect();
+        let slow = mounts.iter().filter(|mount| !PROMPT.contains(&&*mount.kind));
+        let slow: HashSet<PathBuf> = slow.map(|mount| PathBuf::from(&mount.point)).collect();
+        for mount in &mut mounts {
+            mount.is_prompt = !Path::new(&mount.point).ancestors().any(|folder| slow.contains(folder));
+        }
+        mounts
+    }
+
     /// `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda1 rw`:
     /// <https://man7.org/linux/man-pages/man5/proc_pid_mountinfo.5.html>
     pub fn read(line: &str, root: &Path) -> Option<Self> {
@@ -41,7 +57,14 @@ impl Mount {
         };
         let mut options = options.split(',').chain(own_options.split(','));
         let is_read_only = options.any(|option| ["ro", "emergency_ro"].contains(&option));
-        Some(Self { number, device: decoded(device), point, kind: kind.to_owned(), is_read_only })
+        Some(Self {
+            number,
+            device: decoded(device),
+            point,
+            kind: kind.to_owned(),
+            is_read_only,
+            is_prompt: false,
+        })
     }
 }
 
@@ -66,8 +89,8 @@ impl Asked {
         Self { timeout, stuck: Arc::default(), idle: Mutex::default() }
     }
 
-    /// Asks each file system that asks others by itself, and the rest in a row. Any may fail to answer: then
-    /// it is left alone until it does.
+    /// Asks each file system that asks others by itself, and the rest in a row. Any but the prompt ones may
+    /// fail to answer: then it is left alone until it does.
     pub fn states(&self, mounts: &[Mount], root: &Path) -> Vec<State> {
         let paths = mounts.iter().map(|mount| root.join(mount.point.trim_start_matches('/')));
         let mut states: Vec<State> = mounts.iter().map(|_| Err("mountpoint timeout".to_owned())).collect();
@@ -76,7 +99,9 @@ impl Asked {
             if self.stuck.lock().contains(&path) {
                 continue;
             }
-            if REMOTE.iter().any(|kind| mounts[at].kind.starts_with(kind)) {
+            if mounts[at].is_prompt {
+                states[at] = state_of(&path);
+            } else if REMOTE.iter().any(|kind| mounts[at].kind.starts_with(kind)) {
                 groups.push(vec![(at, path)]);
             } else {
                 local.push((at, path));
@@ -134,12 +159,16 @@ fn ask(
 ) {
     for (at, path) in group {
         stuck.lock().insert(path.clone());
-        let state = rustix::fs::statfs(&path).map_err(|error| told(&error.into()));
+        let state = state_of(&path);
         stuck.lock().remove(&path);
         if answers.send((at, state)).is_err() {
             return;
         }
     }
+}
+
+fn state_of(path: &Path) -> State {
+    rustix::fs::statfs(path).map_err(|error| told(&error.into()))
 }
 
 /// In the words of the system, without the number.
@@ -160,6 +189,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn what_lies_behind_a_server_or_below_one_is_not_prompt() {
+        let mounts = [
+            ("/", "ext4"),
+            ("/net", "nfs4"),
+            ("/net/a", "tmpfs"),
+            ("/netto", "tmpfs"),
+            ("/b", "ext4"),
+            ("/b", "fuse"),
+        ];
+        let table = mounts.map(|(point, kind)| format!("1 1 8:1 / {point} rw - {kind} x rw\n")).concat();
+        let prompt = Mount::all(&table, Path::new("/")).into_iter().filter(|mount| mount.is_prompt);
+        assert_eq!(prompt.map(|mount| mount.point).collect::<Vec<_>>(), ["/", "/netto"]);
+    }
+
+    #[test]
     fn mounts_are_read_as_the_host_sees_them() {
         let line =
             "36 35 98:0 / /host/my\\040disk rw,noatime shared:1 master:2 - ext4 /dev/sda1 ro,errors=continue";
@@ -170,6 +214,7 @@ mod tests {
             point: "/my disk".to_owned(),
             kind: "ext4".to_owned(),
             is_read_only: true,
+            is_prompt: false,
         };
         assert_eq!(found, expected);
         assert_eq!(

@@ -14,6 +14,8 @@ pub trait Component: Sized + Send + 'static {
     const NAME: &'static str;
     /// How far it may be relied upon.
     const STABILITY: Stability = Stability::GenerallyAvailable;
+    /// Another way to the same, if it loads and does nothing.
+    const INSTEAD: Option<&'static str> = None;
     /// What the block takes.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// What other blocks may refer to; [`NoExports`] if nothing.

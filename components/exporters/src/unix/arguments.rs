@@ -31,7 +31,7 @@ pub struct Arguments {
     /// Entries of the ARP table.
     #[syntax(block)]
     pub arp: Arp,
-    /// Has no effect.
+    /// Caches for disks.
     #[syntax(block)]
     pub bcache: Bcache,
     /// CPUs.
@@ -49,7 +49,7 @@ pub struct Arguments {
     /// Sensors.
     #[syntax(block)]
     pub hwmon: Hwmon,
-    /// Has no effect.
+    /// Load balancing of the kernel.
     #[syntax(block)]
     pub ipvs: Ipvs,
     /// Has no effect.
@@ -76,13 +76,13 @@ pub struct Arguments {
     /// Has no effect.
     #[syntax(block)]
     pub supervisord: Supervisord,
-    /// Has no effect.
+    /// Settings of the kernel, if `enable_collectors` has `sysctl`.
     #[syntax(block)]
     pub sysctl: Sysctl,
-    /// Has no effect.
+    /// Units of systemd, if `enable_collectors` has `systemd`.
     #[syntax(block)]
     pub systemd: Systemd,
-    /// Has no effect.
+    /// Tape drives.
     #[syntax(block)]
     pub tapestats: Tapestats,
     /// Metrics that others write into files.
@@ -107,7 +107,7 @@ pub struct Arp {
 /// Caches for disks.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Bcache {
-    /// Has no effect.
+    /// Whether it is shown what a cache holds, which takes the kernel long.
     pub priority_stats: bool,
 }
 
@@ -186,7 +186,7 @@ pub struct Hwmon {
 /// Load balancing of the kernel.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Ipvs {
-    /// Has no effect.
+    /// The labels of backends, if not all; backends that are the same in these are added up.
     pub backend_labels: Vec<String>,
 }
 
@@ -289,25 +289,25 @@ pub struct Supervisord {
 /// Settings of the kernel.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Sysctl {
-    /// Has no effect.
+    /// Settings whose numbers are shown: `vm.swappiness`, or `fs.file-nr:total,current,max` to name several.
     pub include: Vec<String>,
-    /// Has no effect.
+    /// Settings whose words are shown as labels.
     pub include_info: Vec<String>,
 }
 
 /// Units of systemd.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Systemd {
-    /// Has no effect.
+    /// Whether `node_systemd_service_restart_total` is there.
     pub enable_restarts: bool,
-    /// Has no effect.
+    /// Whether `node_systemd_unit_start_time_seconds` is there.
     pub start_time: bool,
-    /// Has no effect.
+    /// Whether `node_systemd_unit_tasks_current` and `node_systemd_unit_tasks_max` are there.
     pub task_metrics: bool,
-    /// Has no effect.
+    /// Units that are left out; a regular expression for the whole name.
     #[syntax(default = r".+\.(automount|device|mount|scope|slice)".to_owned())]
     pub unit_exclude: String,
-    /// Has no effect.
+    /// The only units that are shown; a regular expression for the whole name.
     #[syntax(default = ".+".to_owned())]
     pub unit_include: String,
 }
@@ -315,7 +315,7 @@ pub struct Systemd {
 /// Tape drives.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Tapestats {
-    /// Has no effect.
+    /// Drives that are left out; a regular expression.
     #[syntax(default = "^$".to_owned())]
     pub ignored_devices: String,
 }

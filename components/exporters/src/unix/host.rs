@@ -2,14 +2,21 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirEntryExt as _, FileExt as _};
+use std::mem::MaybeUninit;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Instant;
 
 use hashbrown::HashMap;
+use rustix::fs::{RawDir, SeekFrom};
 
-/// How many files stay open. Reading one anew costs a third of opening it again; more than these are opened
-/// each time, so that a machine with a thousand network devices does not use up the process's limit.
+/// How many files stay open below `/proc`, and how many below `/sys`. Reading one anew costs a third of
+/// opening it again; more than these are opened each time, so that a machine with a thousand network devices
+/// does not use up the process's limit.
 const MAX_OPEN: usize = 256;
+/// How many folders stay open.
+const MAX_FOLDERS: usize = 32;
 /// The kernel's pages have at least so many bytes.
 const PAGE: usize = 4096;
 /// More than the lines of [`Pieces::Lines`] have.
@@ -23,64 +30,153 @@ pub struct Host {
     pub sys: PathBuf,
     pub root: PathBuf,
     pub udev: PathBuf,
+    /// Until when whoever scrapes waits.
+    pub deadline: Instant,
     open_proc: HashMap<String, File>,
     open_sys: HashMap<String, File>,
-    /// Which files and folders the names in listed folders stood for.
-    inodes: HashMap<String, u64>,
+    /// What files below `/sys` have said that say the same as long as their device is there.
+    fixed: HashMap<String, Option<f64>>,
+    folders: HashMap<String, Folder>,
+    /// What `/proc/stat` has said in this scrape.
+    stat: Option<Arc<str>>,
     buffer: Vec<u8>,
+}
+
+/// A folder below `/sys` that was listed.
+#[derive(Default)]
+struct Folder {
+    open: Option<File>,
+    /// Names and the files that they stood for, in the kernel's order.
+    entries: Vec<(String, u64)>,
+    sorted: Arc<[String]>,
 }
 
 impl Host {
     pub fn new(proc: &str, sys: &str, root: &str, udev: &str) -> Self {
         let [proc, sys, root, udev] = [proc, sys, root, udev].map(PathBuf::from);
-        let (open_proc, open_sys) = (HashMap::new(), HashMap::new());
-        Self { proc, sys, root, udev, open_proc, open_sys, inodes: HashMap::new(), buffer: vec![0; 4096] }
+        let (open_proc, open_sys, fixed, folders) = Default::default();
+        let (deadline, buffer) = (Instant::now(), vec![0; 4 * PAGE]);
+        Self { proc, sys, root, udev, deadline, open_proc, open_sys, fixed, folders, stat: None, buffer }
+    }
+
+    /// Begins a scrape.
+    pub fn begin(&mut self, deadline: Instant) {
+        (self.deadline, self.stat) = (deadline, None);
     }
 
     /// What a file below `/proc` says now.
     pub fn proc(&mut self, path: &str) -> io::Result<String> {
-        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::Any)
+        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::Any).map(text)
+    }
+
+    /// The same of a file that the kernel writes in one go, as it does all that are no lists.
+    pub fn proc_whole(&mut self, path: &str) -> io::Result<String> {
+        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::One).map(text)
     }
 
     /// What a table below `/proc` says now whose lines are short: the kernel gives as many as fit into a
     /// page, so that a piece which leaves room for more is the last. Asking for another one would make it
     /// search from the start.
     pub fn proc_table(&mut self, path: &str) -> io::Result<String> {
-        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::Lines)
+        read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::Lines).map(text)
+    }
+
+    /// What a file below `/proc` says that does not stay open, as it may be gone for good the next time.
+    pub fn proc_once(&mut self, path: &str) -> io::Result<String> {
+        let length = whole(&File::open(self.proc.join(path))?, &mut self.buffer, Pieces::Any)?;
+        Ok(text(&self.buffer[..length]))
+    }
+
+    /// `/proc/stat`, which two collectors show and the kernel adds up from all CPUs.
+    pub fn stat(&mut self) -> io::Result<Arc<str>> {
+        let stat = match self.stat.take() {
+            Some(stat) => stat,
+            None => self.proc_whole("stat")?.into(),
+        };
+        Ok(self.stat.insert(stat).clone())
     }
 
     /// What a file below `/sys` says now, without the end of its line.
     pub fn sys(&mut self, path: &str) -> io::Result<String> {
-        let mut text = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, Pieces::One)?;
-        text.truncate(text.trim_end().len());
-        Ok(text)
+        let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, Pieces::One)?;
+        Ok(text(bytes.trim_ascii_end()))
     }
 
     /// The number in a file below `/sys`.
     pub fn sys_number(&mut self, path: &str) -> io::Result<f64> {
-        number(&self.sys(path)?)
+        let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, Pieces::One)?;
+        digits(bytes).map_or_else(|| number(&text(bytes)), Ok)
     }
 
-    /// What is in a folder below `/sys`, by name. A device may have taken the name of another one, whose
-    /// files are still open then.
-    pub fn sys_names(&mut self, folder: &str) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(self.sys.join(folder))?.flatten() {
-            let Ok(name) = entry.file_name().into_string() else { continue };
-            let path = format!("{folder}/{name}");
-            let before = self.inodes.get(&path).copied();
-            if before != Some(entry.ino()) {
-                if before.is_some() {
-                    let inside = format!("{path}/");
-                    self.open_sys.retain(|open, _| !open.starts_with(&inside));
-                }
-                self.inodes.insert(path, entry.ino());
-            }
-            names.push(name);
+    /// The number in a file that never changes, of a device that [`Self::sys_names`] has found.
+    pub fn sys_fixed(&mut self, path: &str) -> Option<f64> {
+        if let Some(known) = self.fixed.get(path) {
+            return *known;
         }
-        names.sort();
-        Ok(names)
+        let read = self.sys_number(path);
+        self.open_sys.remove(path);
+        if says_something(&read) {
+            self.fixed.insert(path.to_owned(), read.as_ref().ok().copied());
+        }
+        read.ok()
     }
+
+    /// What is in a folder below `/sys`, by name. What is kept of a device is forgotten when it has gone, or
+    /// another one has taken its name.
+    pub fn sys_names(&mut self, path: &str) -> io::Result<Arc<[String]>> {
+        if let Some(Folder { open: Some(open), entries, sorted }) = self.folders.get(path) {
+            let mut known = entries.iter();
+            let mut is_same = true;
+            let listed = list(open, &mut |name, inode| {
+                is_same &= known.next().is_some_and(|known| known.0.as_bytes() == name && known.1 == inode);
+            });
+            if listed.is_ok() && is_same && known.next().is_none() {
+                return Ok(sorted.clone());
+            }
+        }
+        let before = self.folders.remove(path).unwrap_or_default();
+        let mut entries = Vec::new();
+        let open = File::open(self.sys.join(path)).and_then(|open| {
+            list(&open, &mut |name, inode| entries.push((text(name), inode))).map(|()| open)
+        });
+        if before.entries != entries {
+            let here: HashMap<&str, u64> = entries.iter().map(|(name, inode)| (&**name, *inode)).collect();
+            for (gone, _) in before.entries.iter().filter(|(name, inode)| here.get(&**name) != Some(inode)) {
+                self.forget(&format!("{path}/{gone}"));
+            }
+        }
+        // Below `/sys`, a folder that was removed looks like an empty one.
+        let open = Some(open?).filter(|_| !entries.is_empty() && self.folders.len() < MAX_FOLDERS);
+        let mut sorted: Vec<String> = entries.iter().map(|(name, _)| name.clone()).collect();
+        sorted.sort();
+        let sorted: Arc<[String]> = sorted.into();
+        self.folders.insert(path.to_owned(), Folder { open, entries, sorted: sorted.clone() });
+        Ok(sorted)
+    }
+
+    fn forget(&mut self, gone: &str) {
+        let stays = |path: &str| {
+            !path.strip_prefix(gone).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        self.open_sys.retain(|path, _| stays(path));
+        self.fixed.retain(|path, _| stays(path));
+        self.folders.retain(|path, _| stays(path));
+    }
+}
+
+/// Reads a folder from its start.
+fn list(folder: &File, each: &mut dyn FnMut(&[u8], u64)) -> io::Result<()> {
+    rustix::fs::seek(folder, SeekFrom::Start(0))?;
+    let mut buffer = [MaybeUninit::uninit(); PAGE];
+    let mut entries = RawDir::new(folder, &mut buffer);
+    while let Some(entry) = entries.next() {
+        let entry = entry?;
+        let name = entry.file_name().to_bytes();
+        if name != b"." && name != b".." {
+            each(name, entry.ino());
+        }
+    }
+    Ok(())
 }
 
 /// In what a file comes.
@@ -94,36 +190,36 @@ enum Pieces {
     Any,
 }
 
-fn read(
+fn read<'a>(
     folder: &Path,
     path: &str,
     open: &mut HashMap<String, File>,
-    buffer: &mut Vec<u8>,
+    buffer: &'a mut Vec<u8>,
     pieces: Pieces,
-) -> io::Result<String> {
+) -> io::Result<&'a [u8]> {
     if let Some(file) = open.get(path) {
-        let text = whole(file, buffer, pieces);
-        if says_something(&text) {
-            return text;
+        let length = whole(file, buffer, pieces);
+        if says_something(&length) {
+            return Ok(&buffer[..length?]);
         }
         // The device may be another one by now.
         open.remove(path);
     }
     let file = File::open(folder.join(path))?;
-    let text = whole(&file, buffer, pieces);
-    if says_something(&text) && open.len() < MAX_OPEN {
+    let length = whole(&file, buffer, pieces);
+    if says_something(&length) && open.len() < MAX_OPEN {
         open.insert(path.to_owned(), file);
     }
-    text
+    Ok(&buffer[..length?])
 }
 
 /// A device that has no speed answers that the question is invalid, each time.
-fn says_something(text: &io::Result<String>) -> bool {
-    text.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::InvalidInput)
+fn says_something<T>(read: &io::Result<T>) -> bool {
+    read.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::InvalidInput)
 }
 
-/// The kernel writes such a file anew for whoever reads it from the start.
-fn whole(file: &File, buffer: &mut Vec<u8>, pieces: Pieces) -> io::Result<String> {
+/// The kernel writes such a file anew for whoever reads it from the start. Gives its length.
+fn whole(file: &File, buffer: &mut Vec<u8>, pieces: Pieces) -> io::Result<usize> {
     let mut length = 0;
     loop {
         if length == buffer.len() {
@@ -132,19 +228,23 @@ fn whole(file: &File, buffer: &mut Vec<u8>, pieces: Pieces) -> io::Result<String
             }
             buffer.resize(length * 2, 0);
         }
-        let more = file.read_at(&mut buffer[length..], length as u64)?;
+        // The kernel clears as much memory as it is asked for below `/proc/sys`.
+        let end = if length == 0 { PAGE } else { buffer.len() };
+        let more = file.read_at(&mut buffer[length..end], length as u64)?;
         length += more;
         let is_last = match pieces {
-            Pieces::One => length < buffer.len(),
-            Pieces::Lines => more + MAX_LINE < PAGE && length + MAX_LINE < buffer.len(),
+            Pieces::One => length < end,
+            Pieces::Lines => more + MAX_LINE < PAGE && length + MAX_LINE < end,
             Pieces::Any => false,
         };
         if more == 0 || is_last {
-            let text = &buffer[..length];
-            let text = std::str::from_utf8(text).map_or_else(|_| String::from_utf8_lossy(text), Into::into);
-            return Ok(text.into_owned());
+            return Ok(length);
         }
     }
+}
+
+fn text(bytes: &[u8]) -> String {
+    std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned)
 }
 
 /// What is in a folder, by name.
@@ -157,12 +257,28 @@ pub fn names(folder: &Path) -> io::Result<Vec<String>> {
 
 /// A number as the kernel writes it: decimal, or hexadecimal after `0x`.
 pub fn number(text: &str) -> io::Result<f64> {
+    if let Some(number) = digits(text.as_bytes()) {
+        return Ok(number);
+    }
     let text = text.trim();
     let read = match text.strip_prefix("0x") {
         Some(hex) => u64::from_str_radix(hex, 16).ok().map(|number| number as f64),
         None => text.parse().ok(),
     };
     read.ok_or_else(|| wrong(&format!("{text:?} is no number")))
+}
+
+/// What most numbers are, and a parser of floats takes long for.
+fn digits(text: &[u8]) -> Option<f64> {
+    let text = text.trim_ascii();
+    let mut number: u64 = 0;
+    for digit in text {
+        if !digit.is_ascii_digit() {
+            return None;
+        }
+        number = number.checked_mul(10)?.checked_add(u64::from(digit - b'0'))?;
+    }
+    (!text.is_empty()).then_some(number as f64)
 }
 
 /// The kernel says something that is not understood.
@@ -179,16 +295,40 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("a");
         let mut host = Host::new(folder.path().to_str().unwrap(), "", "", "");
-        fs::write(&path, "one\n".repeat(3_000)).unwrap();
-        assert_eq!(host.proc("a").unwrap().lines().count(), 3_000);
+        fs::write(&path, "one\n".repeat(9_000)).unwrap();
+        for read in [Host::proc, Host::proc_whole, Host::proc_table, Host::proc_once] {
+            assert_eq!(read(&mut host, "a").unwrap().lines().count(), 9_000);
+        }
         fs::write(&path, "two\n").unwrap();
         assert_eq!(host.proc("a").unwrap(), "two\n");
         assert!(host.proc("none").is_err());
     }
 
     #[test]
-    fn numbers_are_read_in_both_spellings() {
-        assert_eq!((number(" 12\n").unwrap(), number("0x1003").unwrap()), (12.0, 4099.0));
-        assert!(number("N/A").is_err());
+    fn nothing_is_kept_of_devices_that_have_gone() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut host = Host::new("", folder.path().to_str().unwrap(), "", "");
+        for round in 0..3 {
+            let device = format!("net/veth{round}");
+            fs::create_dir_all(folder.path().join(&device)).unwrap();
+            for file in ["mtu", "ifindex"] {
+                fs::write(folder.path().join(&device).join(file), round.to_string()).unwrap();
+            }
+            assert_eq!(*host.sys_names("net").unwrap(), [format!("veth{round}")]);
+            assert_eq!(host.sys_number(&format!("{device}/mtu")).unwrap(), f64::from(round));
+            assert_eq!(host.sys_fixed(&format!("{device}/ifindex")), Some(f64::from(round)));
+            assert_eq!((host.open_sys.len(), host.fixed.len()), (1, 1));
+            fs::remove_dir_all(folder.path().join("net")).unwrap();
+        }
+    }
+
+    #[test]
+    fn numbers_are_read_in_all_spellings() {
+        for (text, meant) in
+            [(" 12\n", 12.0), ("0x1003", 4099.0), ("-1.5", -1.5), ("100000000000000000000", 1e20)]
+        {
+            assert_eq!(number(text).unwrap(), meant);
+        }
+        assert!(number("N/A").is_err() && number("").is_err());
     }
 }

@@ -2,8 +2,10 @@
 
 mod arguments;
 mod collectors;
+mod dbus;
 mod filter;
 mod host;
+mod named;
 
 pub use host::{names, number};
 
@@ -13,7 +15,7 @@ use std::time::Instant;
 
 use arguments::Arguments;
 use collectors::{COLLECTORS, Collect, MISSING};
-use component::exporter::{Exporter, Families, Family, Scrape};
+use component::exporter::{Exporter, Families, Page, Scrape};
 use component::{BuildError, Setup};
 use host::Host;
 use parking_lot::Mutex;
@@ -29,11 +31,14 @@ pub struct Unix {
 struct Machine {
     host: Host,
     collectors: Vec<Collector>,
+    /// Bytes of the last page.
+    length: usize,
 }
 
 struct Collector {
     name: &'static str,
     collect: Collect,
+    is_usual: bool,
     /// What it said last of why it has nothing, so that the log has it once.
     trouble: String,
 }
@@ -49,7 +54,7 @@ impl Exporter for Unix {
         for (name, is_usual, new) in COLLECTORS {
             if runs(arguments, name, *is_usual) {
                 let collect = new(arguments).map_err(BuildError::new)?;
-                collectors.push(Collector { name, collect, trouble: String::new() });
+                collectors.push(Collector { name, collect, is_usual: *is_usual, trouble: String::new() });
             }
         }
         let names = collectors.iter().map(|collector| collector.name).collect();
@@ -60,7 +65,7 @@ impl Exporter for Unix {
         let missing = asked.chain(off).filter(is_unknown).cloned().collect();
         Ok(Self {
             id: setup.id().into(),
-            machine: Arc::new(Mutex::new(Machine { host, collectors })),
+            machine: Arc::new(Mutex::new(Machine { host, collectors, length: 0 })),
             names,
             missing,
         })
@@ -86,7 +91,7 @@ impl Exporter for Unix {
         let span = tracing::error_span!("component", component_id = &*self.id);
         let work = tokio::task::spawn_blocking(move || {
             let _of_component = span.enter();
-            machine.try_lock_until(deadline).map(|mut machine| machine.collect())
+            machine.try_lock_until(deadline).map(|mut machine| machine.collect(deadline))
         });
         let families = match tokio::time::timeout_at(deadline.into(), work).await {
             Ok(Ok(Some(families))) => families,
@@ -113,43 +118,48 @@ fn runs(arguments: &Arguments, name: &str, is_usual: bool) -> bool {
 }
 
 impl Machine {
-    fn collect(&mut self) -> Families {
+    fn collect(&mut self, deadline: Instant) -> Families {
         let mut out = Families::default();
         component::exporter::build_info("node_exporter", &mut out);
+        let mut page = Page::with_capacity(self.length + self.length / 16);
         let mut runs = Vec::with_capacity(self.collectors.len());
+        self.host.begin(deadline);
         for collector in &mut self.collectors {
-            let (start, before) = (Instant::now(), out.0.len());
-            let result = (collector.collect)(&mut self.host, &mut out);
-            if result.is_err() {
-                out.0.truncate(before);
+            let (start, before) = (Instant::now(), page.mark());
+            let result = (collector.collect)(&mut self.host, &mut page);
+            runs.push((collector.name, start.elapsed(), result.is_ok()));
+            match result {
+                Ok(()) => collector.trouble.clear(),
+                Err(error) => {
+                    page.back_to(before);
+                    collector.has_failed(&error, &mut out);
+                }
             }
-            runs.push((collector.name, start.elapsed().as_secs_f64(), f64::from(u8::from(result.is_ok()))));
-            collector.told(result);
         }
-        let family = out.gauge("node_scrape_collector_duration_seconds", "How long a collector took.");
-        runs.iter().for_each(|(name, seconds, _)| family.add(&[("collector", name)], *seconds));
-        let family = out.gauge(SUCCESS.0, SUCCESS.1);
-        runs.iter().for_each(|(name, _, success)| family.add(&[("collector", name)], *success));
-        // A machine without batteries has no batteries, rather than a family without any.
-        out.0.retain(|family: &Family| !family.metrics.is_empty());
+        let family = page.gauge("node_scrape_collector_duration_seconds", "How long a collector took.");
+        runs.iter().for_each(|(name, took, _)| family.add(&[("collector", name)], took.as_secs_f64()));
+        let family = page.gauge(SUCCESS.0, SUCCESS.1);
+        runs.iter()
+            .for_each(|(name, _, is_ok)| family.add(&[("collector", name)], f64::from(u8::from(*is_ok))));
+        let text = page.finish();
+        self.length = text.len();
+        out.written(text);
         out
     }
 }
 
 impl Collector {
-    fn told(&mut self, result: io::Result<()>) {
-        let trouble = result.err().map(|error| (error.to_string(), error.kind()));
-        let Some((trouble, kind)) = trouble else {
-            self.trouble.clear();
-            return;
-        };
-        // Most machines lack something.
-        if kind == io::ErrorKind::NotFound {
-            tracing::debug!(collector = self.name, "nothing to collect: {trouble}");
-        } else if self.trouble != trouble {
-            tracing::warn!(collector = self.name, "a collector has failed: {trouble}");
+    fn has_failed(&mut self, error: &io::Error, out: &mut Families) {
+        if !self.is_usual {
+            // Somebody has asked for it.
+            out.trouble(format!("the collector {} has failed: {error}", self.name));
+        } else if error.kind() == io::ErrorKind::NotFound {
+            // Most machines lack something.
+            tracing::debug!(collector = self.name, "nothing to collect: {error}");
+        } else if self.trouble != error.to_string() {
+            tracing::warn!(collector = self.name, "a collector has failed: {error}");
+            self.trouble = error.to_string();
         }
-        self.trouble = trouble;
     }
 }
 

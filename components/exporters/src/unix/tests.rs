@@ -1,11 +1,9 @@
-//! Exporters of this machine, of machines that lack something, and of the machine that node_exporter is
-//! tested with.
+//! Exporters of this machine, and of machines that lack something.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use component::Services;
-use component::exporter::text;
 use syntax::Scope;
 
 use super::*;
@@ -21,7 +19,7 @@ fn exporter(arguments: &str) -> Result<Unix, String> {
 async fn page(exporter: &Unix) -> String {
     let mut families = Families::default();
     exporter.collect(&Scrape::within(Duration::from_secs(60)), &mut families).await.unwrap();
-    text(&families.0)
+    families.into_text()
 }
 
 #[tokio::test]
@@ -55,17 +53,18 @@ fn collectors_are_chosen_as_in_alloy() {
 
 #[test]
 fn what_is_not_there_is_told_and_what_is_wrong_is_refused() {
-    let trouble = exporter("enable_collectors = [\"systemd\"]\ndisable_collectors = [\"cpuu\", \"zfs\"]")
+    let trouble = exporter("enable_collectors = [\"wifi\"]\ndisable_collectors = [\"cpuu\", \"perf\"]")
         .unwrap()
         .trouble();
     assert_eq!(
         trouble.as_deref(),
-        Some("not supported yet: systemd; no collectors: cpuu; the other collectors work")
+        Some("not supported yet: wifi; no collectors: cpuu; the other collectors work")
     );
     assert_eq!(exporter("").unwrap().trouble(), None);
     for (arguments, told) in [
         ("netdev {\ndevice_include = \"a\"\ndevice_exclude = \"b\"\n}", "netdev: give what"),
         ("vmstat {\nfields = \"(\"\n}", "vmstat > fields"),
+        ("ipvs {\nbackend_labels = [\"port\"]\n}", "there is no \"port\", only local_address"),
     ] {
         let error = exporter(arguments).map(drop).unwrap_err();
         assert!(error.contains(told), "{error}");
@@ -90,7 +89,7 @@ async fn a_collector_that_hangs_does_not_hold_up_the_scrape() {
     let _busy = exporter.machine.lock();
     let mut families = Families::default();
     exporter.collect(&Scrape::within(Duration::from_millis(50)), &mut families).await.unwrap();
-    assert!(text(&families.0).contains("node_scrape_collector_success{collector=\"cpu\"} 0"));
+    assert!(families.into_text().contains("node_scrape_collector_success{collector=\"cpu\"} 0"));
 }
 
 #[tokio::test]
@@ -121,44 +120,4 @@ async fn a_device_that_takes_the_name_of_another_is_another_one() {
     for mtu in ["{device=\"eth0\"} 9000", "{device=\"wan0\"} 1500"] {
         assert!(page.contains(&format!("node_network_mtu_bytes{mtu}")), "{page}");
     }
-}
-
-/// node_exporter's own machine, for whoever has its source: `NODE_EXPORTER_FIXTURES` names the folder
-/// `collector/fixtures` with `sys` unpacked. Prints what they have and we lack, of the collectors that are
-/// here.
-#[tokio::test]
-async fn node_exporters_fixtures_give_what_it_gives() {
-    let Some(fixtures) = std::env::var_os("NODE_EXPORTER_FIXTURES").map(std::path::PathBuf::from) else {
-        return;
-    };
-    let path = |name: &str| fixtures.join(name).display().to_string();
-    let arguments = format!(
-        "procfs_path = {:?}\nsysfs_path = {:?}\nudev_data_path = {:?}\nrootfs_path = \"/\"\n\
-         cpu {{\ninfo = true\nguest = true\nflags_include = \"^(aes|avx.?|constant_tsc)$\"\nbugs_include = \"^(cpu_meltdown|spectre_.*|mds)$\"\n}}\n\
-         textfile {{\ndirectory = {:?}\n}}\n",
-        path("proc"),
-        path("sys"),
-        path("udev/data"),
-        path("textfile/two_metric_files")
-    );
-    let ours = page(&exporter(&arguments).unwrap()).await;
-    let theirs = std::fs::read_to_string(fixtures.join("e2e-output.txt")).unwrap();
-    std::fs::write(fixtures.join("ours.txt"), &ours).unwrap();
-    let series = |text: &str| -> BTreeSet<String> {
-        text.lines().filter(|line| !line.starts_with('#')).map(sorted).collect()
-    };
-    let (ours, theirs) = (series(&ours), series(&theirs));
-    theirs.difference(&ours).for_each(|line| println!("- {line}"));
-    ours.difference(&theirs).for_each(|line| println!("+ {line}"));
-}
-
-/// A line with its labels in order, without empty ones.
-fn sorted(line: &str) -> String {
-    let Some((name, rest)) = line.split_once('{') else { return line.to_owned() };
-    let (labels, value) = rest.rsplit_once('}').unwrap_or((rest, ""));
-    let mut labels: Vec<&str> = labels.split("\",").map(|label| label.trim_end_matches('"')).collect();
-    labels.retain(|label| !label.ends_with('='));
-    labels.retain(|label| !label.ends_with("=\""));
-    labels.sort_unstable();
-    format!("{name}{{{}}}{value}", labels.join(","))
 }

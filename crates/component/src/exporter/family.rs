@@ -8,11 +8,11 @@ pub type Word = Cow<'static, str>;
 
 /// The families of one look, in the order in which they are shown.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Families(pub Vec<Family>, pub(super) Vec<String>);
+pub struct Families(pub Vec<Family>, pub(super) Vec<String>, pub(super) String);
 
 impl From<Vec<Family>> for Families {
     fn from(families: Vec<Family>) -> Self {
-        Self(families, Vec::new())
+        Self(families, Vec::new(), String::new())
     }
 }
 
@@ -35,6 +35,19 @@ impl Families {
     /// Says what can't be measured now, and why: the component shows it, and the log when it is new.
     pub fn trouble(&mut self, what: impl Into<String>) {
         self.1.push(what.into());
+    }
+
+    /// Takes the text of a [`Page`](super::Page), which is shown before the families. Whoever scrapes gets
+    /// text 0.0.4 then.
+    pub fn written(&mut self, text: String) {
+        self.2 = text;
+    }
+
+    /// All as text 0.0.4.
+    #[must_use]
+    pub fn into_text(self) -> String {
+        let text = super::text(&self.0);
+        if self.2.is_empty() { text } else { self.2 + &text }
     }
 
     /// Begins a family; there must be none of that name yet.

@@ -3,6 +3,7 @@
 
 mod accept;
 mod family;
+mod page;
 mod troubles;
 mod write;
 
@@ -22,6 +23,7 @@ use syntax::{Block, Stability};
 use tracing::Instrument as _;
 
 pub use family::{Families, Family, Kind, Metric, Points, Word};
+pub use page::{Mark, Page};
 pub use write::{open_metrics, text};
 
 use crate::component::{BuildError, Component, RunError};
@@ -54,6 +56,8 @@ pub trait Exporter: Sized + Send + Sync + 'static {
     const NAME: &'static str;
     /// How far it may be relied upon.
     const STABILITY: Stability = Stability::GenerallyAvailable;
+    /// See [`Component::INSTEAD`].
+    const INSTEAD: Option<&'static str> = None;
     /// What the block takes.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
@@ -141,6 +145,7 @@ impl<E: Exporter> Current<E> {
 impl<E: Exporter> Component for Exporting<E> {
     const NAME: &'static str = E::NAME;
     const STABILITY: Stability = E::STABILITY;
+    const INSTEAD: Option<&'static str> = E::INSTEAD;
     type Arguments = E::Arguments;
     type Exports = Exports;
 
@@ -254,10 +259,10 @@ impl<E: Exporter> ComponentHttp for Pages<E> {
             if let Err(error) = collected {
                 return reply(StatusCode::INTERNAL_SERVER_ERROR, TEXT, (error + "\n").into());
             }
-            let wanted = accept::wants_open_metrics(request.headers());
+            let wanted = families.2.is_empty() && accept::wants_open_metrics(request.headers());
             match wanted.then(|| open_metrics(&families.0)).flatten() {
                 Some(page) => reply(StatusCode::OK, OPEN_METRICS, page.into()),
-                None => reply(StatusCode::OK, TEXT, text(&families.0).into()),
+                None => reply(StatusCode::OK, TEXT, families.into_text().into()),
             }
         };
         Box::pin(answer.instrument(span))

@@ -151,8 +151,8 @@ impl Page {
     }
 }
 
-fn escaped(text: &str, quotes: bool) -> Cow<'_, str> {
-    if !text.contains(['\\', '\n', '"']) {
+pub(super) fn escaped(text: &str, quotes: bool) -> Cow<'_, str> {
+    if !text.bytes().any(|byte| matches!(byte, b'\\' | b'\n' | b'"')) {
         return text.into();
     }
     let text = text.replace('\\', "\\\\").replace('\n', "\\n");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use component::exporter::Families;
+use component::exporter::Page;
 use regex::Regex;
 
 use super::super::arguments::Cpu;
@@ -40,15 +40,16 @@ impl Times {
         Ok(Self { shows_guests: arguments.guest, info, last: BTreeMap::new() })
     }
 
-    pub fn collect(&mut self, host: &mut Host, out: &mut Families) -> io::Result<()> {
+    pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
         if let Some(info) = &self.info {
             info.collect(&host.proc("cpuinfo")?, out);
         }
-        self.read(&host.proc("stat")?)?;
+        self.read(&host.stat()?)?;
         let family = out.counter("node_cpu_seconds_total", "Seconds that each CPU spent in each mode.");
         for (cpu, times) in &self.last {
+            let cpu = cpu.to_string();
             for (mode, seconds) in MODES.iter().zip(times) {
-                family.add(&[("cpu", &cpu.to_string()), ("mode", mode)], *seconds);
+                family.add(&[("cpu", &cpu), ("mode", mode)], *seconds);
             }
         }
         if self.shows_guests {
@@ -61,7 +62,7 @@ impl Times {
             }
         }
         isolated(host, out);
-        throttles(host, out);
+        throttles(self.last.keys(), host, out);
         Ok(())
     }
 
@@ -90,7 +91,7 @@ impl Times {
 }
 
 impl Info {
-    fn collect(&self, text: &str, out: &mut Families) {
+    fn collect(&self, text: &str, out: &mut Page) {
         let cpus: Vec<BTreeMap<&str, &str>> =
             text.split("\n\n").map(fields).filter(|cpu| cpu.contains_key("processor")).collect();
         let of = |cpu: &BTreeMap<&str, &str>, key: &str| cpu.get(key).copied().unwrap_or_default().to_owned();
@@ -144,7 +145,7 @@ fn fields(cpu: &str) -> BTreeMap<&str, &str> {
 }
 
 /// CPUs that the scheduler leaves alone: `1,3-5`.
-fn isolated(host: &mut Host, out: &mut Families) {
+fn isolated(host: &mut Host, out: &mut Page) {
     let list = host.sys("devices/system/cpu/isolated").unwrap_or_default();
     let ranges = list.split(',').filter_map(|part| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
@@ -158,16 +159,13 @@ fn isolated(host: &mut Host, out: &mut Families) {
 }
 
 /// How often cores and packages were too hot, for those that count it.
-fn throttles(host: &mut Host, out: &mut Families) {
+fn throttles<'a>(cpus: impl Iterator<Item = &'a u32>, host: &mut Host, out: &mut Page) {
     const CPUS: &str = "devices/system/cpu";
     let (mut cores, mut packages) = (BTreeMap::new(), BTreeMap::new());
-    for cpu in host.sys_names(CPUS).unwrap_or_default() {
-        let is_cpu = cpu.strip_prefix("cpu").is_some_and(|number| number.parse::<u32>().is_ok());
-        // Virtual machines have no such counters.
-        if !is_cpu || !host.sys.join(CPUS).join(&cpu).join("thermal_throttle").exists() {
-            continue;
-        }
-        let mut read = |file: &str| host.sys(&format!("{CPUS}/{cpu}/{file}"));
+    // Virtual machines have no such counters.
+    let sys = host.sys.clone();
+    for cpu in cpus.take_while(|cpu| sys.join(format!("{CPUS}/cpu{cpu}/thermal_throttle")).exists()) {
+        let mut read = |file: &str| host.sys(&format!("{CPUS}/cpu{cpu}/{file}"));
         let (Ok(package), Ok(core)) = (read("topology/physical_package_id"), read("topology/core_id")) else {
             continue;
         };

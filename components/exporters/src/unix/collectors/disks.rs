@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::path::Path;
 
-use component::exporter::{Families, Kind};
+use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
 use super::super::host::{Host, number, wrong};
@@ -39,8 +39,8 @@ struct Disk<'a> {
     udev: HashMap<String, String>,
 }
 
-pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("diskstats")?;
+pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc_table("diskstats")?;
     let mut disks = Vec::new();
     for line in text.lines() {
         let mut words = line.split_ascii_whitespace();
@@ -54,7 +54,7 @@ pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Families) -> i
     }
     for (at, (column, unit, help)) in COLUMNS.iter().enumerate() {
         let kind = if column.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
-        let family = out.family(format!("node_disk_{column}"), *help, kind);
+        let family = out.family(format_args!("node_disk_{column}"), *help, kind);
         for disk in &disks {
             // Older kernels have fewer.
             if let Some(value) = disk.numbers.get(at) {
@@ -67,7 +67,7 @@ pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Families) -> i
 }
 
 /// What udev knows of disks.
-fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Families) {
+fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
     let of = |disk: &Disk<'_>, keys: &[&str]| {
         let found = keys.iter().find_map(|key| disk.udev.get(*key).filter(|value| !value.is_empty()));
         found.cloned().unwrap_or_default()
@@ -158,7 +158,7 @@ struct Array<'a> {
     synced: f64,
 }
 
-pub fn mdadm(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("mdstat")?;
     let arrays = arrays(&text)?;
     let family = out.gauge("node_md_disks", "Disks of an array that are in use, have failed or wait.");
@@ -187,7 +187,7 @@ pub fn mdadm(host: &mut Host, out: &mut Families) -> io::Result<()> {
         arrays.iter().for_each(|array| family.add(&[("device", array.name)], value(array)));
     }
     let devices = host.sys_names("block").unwrap_or_default();
-    let devices: Vec<String> = devices.into_iter().filter(|name| name.starts_with("md")).collect();
+    let devices: Vec<&String> = devices.iter().filter(|name| name.starts_with("md")).collect();
     for (file, name, help) in [
         ("raid_disks", "node_md_raid_disks", "Disks that an array is made for."),
         ("degraded", "node_md_degraded", "Disks that an array lacks."),

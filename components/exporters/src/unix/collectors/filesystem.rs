@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::io;
 
-use component::exporter::Families;
+use component::exporter::Page;
 use rustix::fs::StatFs;
 
 use super::super::arguments;
@@ -15,6 +15,9 @@ pub struct Filesystem {
     mount_points: Filter,
     types: Filter,
     asked: Asked,
+    /// The table of mounts as it was last read, and those of them that are shown.
+    table: String,
+    mounts: Vec<Mount>,
 }
 
 impl Filesystem {
@@ -27,42 +30,41 @@ impl Filesystem {
             )?,
             types: Filter::new("filesystem > fs_types_exclude", "", &arguments.fs_types_exclude)?,
             asked: Asked::within(arguments.mount_timeout),
+            table: String::new(),
+            mounts: Vec::new(),
         })
     }
 
-    pub fn collect(&mut self, host: &mut Host, out: &mut Families) -> io::Result<()> {
+    pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
         // What process 1 sees, as this one may be in a container.
         let text = host.proc("1/mountinfo").or_else(|_| host.proc("self/mountinfo"))?;
-        let mut seen = HashSet::new();
-        let mut mounts = Vec::new();
-        for mount in text.lines().filter_map(|line| Mount::read(line, &host.root)) {
-            let is_new = seen.insert((mount.device.clone(), mount.point.clone(), mount.kind.clone()));
-            if is_new && self.mount_points.shows(&mount.point) && self.types.shows(&mount.kind) {
-                mounts.push(mount);
-            }
+        if text != self.table {
+            let mut seen = HashSet::new();
+            self.mounts = Mount::all(&text, &host.root);
+            self.mounts.retain(|mount| {
+                let is_new = seen.insert((mount.device.clone(), mount.point.clone(), mount.kind.clone()));
+                is_new && self.mount_points.shows(&mount.point) && self.types.shows(&mount.kind)
+            });
+            self.table = text;
         }
-        let states = self.asked.states(&mounts, &host.root);
-        show(&mounts.into_iter().zip(states).collect::<Vec<_>>(), out);
+        show(&self.mounts, &self.asked.states(&self.mounts, &host.root), out);
         Ok(())
     }
 }
 
-fn show(mounts: &[(Mount, State)], out: &mut Families) {
-    let labels = |mount: &Mount, error: &str| {
-        [
-            ("device", mount.device.clone()),
-            ("mountpoint", mount.point.clone()),
-            ("fstype", mount.kind.clone()),
-            ("device_error", error.to_owned()),
-        ]
-    };
+fn show(mounts: &[Mount], states: &[State], out: &mut Page) {
     let flag = |is_so| f64::from(u8::from(is_so));
-    let mut all = |name, help, value: &dyn Fn(&Mount, &State) -> Option<f64>| {
-        let family = out.gauge(format!("node_filesystem_{name}"), help);
-        for (mount, state) in mounts {
+    let mut all = |name: &str, help: &str, value: &dyn Fn(&Mount, &State) -> Option<f64>| {
+        let family = out.gauge(format_args!("node_filesystem_{name}"), help);
+        for (mount, state) in mounts.iter().zip(states) {
             if let Some(value) = value(mount, state) {
-                let labels = labels(mount, state.as_ref().err().map_or("", |error| error));
-                family.add(&labels.each_ref().map(|(name, text)| (*name, &**text)), value);
+                let labels = [
+                    ("device", &*mount.device),
+                    ("mountpoint", &mount.point),
+                    ("fstype", &mount.kind),
+                    ("device_error", state.as_ref().err().map_or("", |error| error)),
+                ];
+                family.add(&labels, value);
             }
         }
     };

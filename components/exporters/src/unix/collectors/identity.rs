@@ -4,11 +4,11 @@ use std::collections::HashMap;
 use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use component::exporter::{Families, Kind};
+use component::exporter::{Kind, Page};
 
 use super::super::host::{Host, number, wrong};
 
-pub fn uname(_: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let uname = rustix::system::uname();
     let texts = [
         ("sysname", uname.sysname()),
@@ -25,7 +25,7 @@ pub fn uname(_: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// `/etc/os-release`: <https://www.freedesktop.org/software/systemd/man/latest/os-release.html>
-pub fn os(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn os(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const LABELS: [&str; 12] = [
         "build_id",
         "id",
@@ -43,9 +43,11 @@ pub fn os(host: &mut Host, out: &mut Families) -> io::Result<()> {
     let read = |path| std::fs::read_to_string(host.root.join(path));
     let text = read("etc/os-release").or_else(|_| read("usr/lib/os-release"))?;
     let lines = text.lines().filter_map(|line| line.trim().split_once('='));
-    let values: HashMap<String, &str> =
-        lines.map(|(key, value)| (key.to_lowercase(), value.trim_matches(['"', '\'']))).collect();
-    let of = |label| values.get(label).copied().unwrap_or_default();
+    let lines: Vec<(&str, &str)> = lines.collect();
+    let of = |label: &str| {
+        let found = lines.iter().rfind(|(key, _)| key.eq_ignore_ascii_case(label));
+        found.map_or("", |(_, value)| value.trim_matches(['"', '\'']))
+    };
     out.gauge("node_os_info", "The operating system; the value is 1.")
         .add(&LABELS.map(|label| (label, of(label))), 1.0);
     // `12.04.5` counts as 12.04.
@@ -55,7 +57,9 @@ pub fn os(host: &mut Host, out: &mut Families) -> io::Result<()> {
         out.gauge("node_os_version", "Version of the operating system, the first two parts.")
             .add(&labels, version);
     }
-    if let Ok(end) = of("support_end").parse::<jiff::civil::Date>() {
+    if let Some(Ok(end)) =
+        Some(of("support_end")).filter(|end| !end.is_empty()).map(str::parse::<jiff::civil::Date>)
+    {
         let end = end.to_zoned(jiff::tz::TimeZone::UTC).map_err(|error| wrong(&error.to_string()))?;
         let help = "When support of the operating system ends, in seconds since 1970.";
         out.gauge("node_os_support_end_timestamp_seconds", help).one(end.timestamp().as_second() as f64);
@@ -63,7 +67,7 @@ pub fn os(host: &mut Host, out: &mut Families) -> io::Result<()> {
     Ok(())
 }
 
-pub fn time(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     out.gauge("node_time_seconds", "The machine's time, in seconds since 1970.").one(now.as_secs_f64());
     let zoned = jiff::Zoned::now();
@@ -93,7 +97,7 @@ pub fn time(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// How well the clock is kept: `adjtimex(2)`.
-pub fn timex(_: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let clock = clock::state()?;
     for (name, help, value) in [
         ("offset_seconds", "How far the clock is off.", clock.offset),
@@ -114,7 +118,7 @@ pub fn timex(_: &mut Host, out: &mut Families) -> io::Result<()> {
             f64::from(u8::from(clock.is_synchronized)),
         ),
     ] {
-        out.gauge(format!("node_timex_{name}"), help).one(value);
+        out.gauge(format_args!("node_timex_{name}"), help).one(value);
     }
     for (name, help, value) in [
         ("pps_jitter_total", "Pulses with too much jitter.", clock.pulse_jitters),
@@ -122,13 +126,13 @@ pub fn timex(_: &mut Host, out: &mut Families) -> io::Result<()> {
         ("pps_error_total", "Calibrations that failed.", clock.pulse_errors),
         ("pps_stability_exceeded_total", "Pulses that were not stable.", clock.pulse_instabilities),
     ] {
-        out.counter(format!("node_timex_{name}"), help).one(value);
+        out.counter(format_args!("node_timex_{name}"), help).one(value);
     }
     Ok(())
 }
 
 /// What the firmware says of the machine. Serial numbers are for root alone.
-pub fn dmi(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn dmi(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FILES: [(&str, &str); 20] = [
         ("bios_date", "bios_date"),
         ("bios_release", "bios_release"),
@@ -160,13 +164,16 @@ pub fn dmi(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// Frequencies of the CPUs; the kernel has them in kHz.
-pub fn cpufreq(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const CPUS: &str = "devices/system/cpu";
-    let cpus: Vec<String> = host.sys_names(CPUS)?;
+    let cpus = host.sys_names(CPUS)?;
     let cpus =
         cpus.iter().filter_map(|name| name.strip_prefix("cpu")).filter(|cpu| cpu.parse::<u32>().is_ok());
     let cpus: Vec<&str> =
         cpus.filter(|cpu| host.sys.join(format!("{CPUS}/cpu{cpu}/cpufreq")).exists()).collect();
+    if cpus.is_empty() {
+        return Ok(());
+    }
     for (file, name, help) in [
         ("cpuinfo_cur_freq", "node_cpu_frequency_hertz", "Frequency of a CPU."),
         ("cpuinfo_avg_freq", "node_cpu_frequency_avg_hertz", "Frequency of a CPU on average."),
@@ -204,7 +211,7 @@ pub fn cpufreq(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// Energy that packages, cores and memory have used, where the processor counts it.
-pub fn rapl(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn rapl(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const ZONES: &str = "class/powercap";
     let mut seen = HashMap::<String, usize>::new();
     for zone in host.sys_names(ZONES)?.iter().filter(|name| name.contains(':')) {
@@ -221,8 +228,9 @@ pub fn rapl(host: &mut Host, out: &mut Families) -> io::Result<()> {
         let joules = number(&host.sys(&format!("{ZONES}/{zone}/energy_uj"))?)? / 1e6;
         let path = host.sys.join(ZONES).join(zone);
         let family = format!("node_rapl_{}_joules_total", name.replace('-', "_"));
-        let help = format!("Energy that the zone {name} has used.");
-        out.counter(family, help).add(&[("index", &index), ("path", &path.to_string_lossy())], joules);
+        let help = format_args!("Energy that the zone {name} has used.");
+        out.more(family, help, Kind::Counter)
+            .add(&[("index", &index), ("path", &path.to_string_lossy())], joules);
     }
     Ok(())
 }

@@ -5,22 +5,22 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use component::exporter::Families;
+use component::exporter::Page;
 
 use super::super::host::{Host, names, number, wrong};
 
-pub fn loadavg(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("loadavg")?;
+pub fn loadavg(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc_whole("loadavg")?;
     for (minutes, load) in ["1", "5", "15"].iter().zip(text.split(' ')) {
-        out.gauge(format!("node_load{minutes}"), format!("Load, on average of {minutes} min."))
+        out.gauge(format_args!("node_load{minutes}"), format_args!("Load, on average of {minutes} min."))
             .one(number(load)?);
     }
     Ok(())
 }
 
 /// Files that are open, and how many may be.
-pub fn filefd(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("sys/fs/file-nr")?;
+pub fn filefd(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc_whole("sys/fs/file-nr")?;
     let [open, _, most] = text.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
         return Err(wrong("file-nr has no three numbers"));
     };
@@ -29,18 +29,21 @@ pub fn filefd(host: &mut Host, out: &mut Families) -> io::Result<()> {
     Ok(())
 }
 
-pub fn entropy(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let mut read = |file: &str| number(&host.proc(&format!("sys/kernel/random/{file}"))?);
+pub fn entropy(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let mut read = |file: &str| number(&host.proc_whole(&["sys/kernel/random/", file].concat())?);
     out.gauge("node_entropy_available_bits", "Bits of entropy that are there.").one(read("entropy_avail")?);
     out.gauge("node_entropy_pool_size_bits", "Bits of entropy that there can be.").one(read("poolsize")?);
     Ok(())
 }
 
 /// Lines of `/proc/stat` that are no CPU.
-pub fn stat(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("stat")?;
-    let lines: BTreeMap<&str, &str> = text.lines().filter_map(|line| line.split_once(' ')).collect();
-    let first = |key| number(lines.get(key).and_then(|line| line.split(' ').next()).unwrap_or_default());
+pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.stat()?;
+    let lines: Vec<(&str, &str)> = text.lines().filter_map(|line| line.split_once(' ')).collect();
+    let first = |key| {
+        let (_, values) = lines.iter().rfind(|(name, _)| *name == key).copied().unwrap_or_default();
+        number(values.split(' ').next().unwrap_or_default())
+    };
     for (key, name, help) in [
         ("intr", "node_intr_total", "Interrupts."),
         ("ctxt", "node_context_switches_total", "Context switches."),
@@ -59,7 +62,7 @@ pub fn stat(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// How long CPUs ran processes and let them wait.
-pub fn schedstat(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("schedstat")?;
     let cpus = text.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '));
     let cpus: Vec<(&str, Vec<&str>)> = cpus.map(|(cpu, rest)| (cpu, rest.split(' ').collect())).collect();
@@ -78,7 +81,7 @@ pub fn schedstat(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// Processes and threads by what they do.
-pub fn processes(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let (mut pids, mut threads) = (0.0, 0.0);
     let (mut states, mut thread_states) = (BTreeMap::<char, f64>::new(), BTreeMap::<char, f64>::new());
     for pid in numbered(&host.proc)? {
@@ -104,13 +107,13 @@ pub fn processes(host: &mut Host, out: &mut Families) -> io::Result<()> {
         (
             "node_processes_max_threads",
             "How many threads there may be.",
-            number(&host.proc("sys/kernel/threads-max")?)?,
+            number(&host.proc_whole("sys/kernel/threads-max")?)?,
         ),
         ("node_processes_pids", "Processes.", pids),
         (
             "node_processes_max_processes",
             "How many processes there may be.",
-            number(&host.proc("sys/kernel/pid_max")?)?,
+            number(&host.proc_whole("sys/kernel/pid_max")?)?,
         ),
     ] {
         out.gauge(name, help).one(value);
@@ -144,7 +147,7 @@ fn state_of(stat: &Path) -> Option<(char, f64)> {
     Some((fields.next()?.chars().next()?, fields.nth(16)?.parse().ok()?))
 }
 
-pub fn selinux(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn selinux(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let enforce = host.sys("fs/selinux/enforce").and_then(|text| number(&text)).ok();
     out.gauge("node_selinux_enabled", "Whether SELinux is there.")
         .one(f64::from(u8::from(enforce.is_some())));

@@ -2,45 +2,42 @@
 
 use std::io;
 
-use component::exporter::Families;
+use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
 use super::super::host::{Host, number};
+use super::super::named::Named;
 
 /// `/proc/meminfo`: `Active(anon):  12 kB` is `node_memory_Active_anon_bytes`.
-pub fn meminfo(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    for line in host.proc("meminfo")?.lines() {
-        let Some((name, value)) = line.split_once(':') else { continue };
-        let name = name.replace('(', "_").replace(')', "");
-        let (value, name) = match value.trim().strip_suffix(" kB") {
-            Some(value) => (number(value)? * 1024.0, format!("node_memory_{name}_bytes")),
-            None => (number(value)?, format!("node_memory_{name}")),
-        };
-        out.gauge(name, "A line of /proc/meminfo.").one(value);
+pub fn meminfo(lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let mut metric = |name: &str, value: &str| {
+        let unit = if value.ends_with(" kB") { "_bytes" } else { "" };
+        Some(format!("node_memory_{}{unit}", name.replace('(', "_").replace(')', "")))
+    };
+    for (name, value) in lines.read(&host.proc_whole("meminfo")?, &mut metric) {
+        let (value, unit) = value.strip_suffix(" kB").map_or((value, 1.0), |value| (value, 1024.0));
+        out.gauge(name, "A line of /proc/meminfo.").one(number(value)? * unit);
     }
     Ok(())
 }
 
 /// `/proc/vmstat`, the lines that are asked for.
-pub fn vmstat(fields: &mut Filter, host: &mut Host, out: &mut Families) -> io::Result<()> {
-    for line in host.proc("vmstat")?.lines() {
-        let Some((name, value)) = line.split_once(' ') else { continue };
-        if fields.shows(name) {
-            out.untyped(format!("node_vmstat_{name}"), "A line of /proc/vmstat.").one(number(value)?);
-        }
+pub fn vmstat(fields: &mut Filter, lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let mut metric = |name: &str, _: &str| fields.shows(name).then(|| format!("node_vmstat_{name}"));
+    for (name, value) in lines.read(&host.proc_table("vmstat")?, &mut metric) {
+        out.family(name, "A line of /proc/vmstat.", Kind::Untyped).one(number(value)?);
     }
     Ok(())
 }
 
 /// How long processes have waited for CPU, memory and disks. `full`: none of them could go on.
-pub fn pressure(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn pressure(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut found = Err(io::ErrorKind::NotFound.into());
     for (resource, shows) in [("cpu", "some"), ("io", "some full"), ("memory", "some full"), ("irq", "full")]
     {
-        let Ok(text) = host.proc(&format!("pressure/{resource}")) else { continue };
+        let Ok(text) = host.proc_whole(&["pressure/", resource].concat()) else { continue };
         for line in text.lines() {
-            let (Some((kind, _)), Some((_, total))) = (line.split_once(' '), line.rsplit_once("total="))
-            else {
+            let (Some((kind, _)), Some((_, total))) = (line.split_once(' '), line.rsplit_once('=')) else {
                 continue;
             };
             if !shows.contains(kind) {
@@ -48,8 +45,8 @@ pub fn pressure(host: &mut Host, out: &mut Families) -> io::Result<()> {
             }
             let (word, whom) =
                 if kind == "full" { ("stalled", "all processes") } else { ("waiting", "some process") };
-            let help = format!("Seconds for which {whom} had to wait for {resource}.");
-            let name = format!("node_pressure_{resource}_{word}_seconds_total");
+            let help = format_args!("Seconds for which {whom} had to wait for {resource}.");
+            let name = format_args!("node_pressure_{resource}_{word}_seconds_total");
             out.counter(name, help).one(number(total)? / 1000.0 / 1000.0);
             found = Ok(());
         }

@@ -1,26 +1,36 @@
 //! What can be collected. Names, labels and units are those of node_exporter 1.10, which Alloy 1.18 has
-//! inside:
-/// <https://github.com/prometheus/node_exporter>
+//! inside: <https://github.com/prometheus/node_exporter>
+
+mod adapters;
+mod attributes;
+mod bcache;
 mod cpu;
+mod details;
 mod disks;
 mod filesystem;
 mod identity;
+mod ipvs;
 mod kernel;
 mod memory;
 mod network;
+mod nfs;
 mod sensors;
+mod systemd;
+mod tcpstat;
 mod textfile;
+mod volumes;
 
 use std::io;
 
-use component::exporter::Families;
+use component::exporter::Page;
 
 use super::arguments::Arguments;
 use super::filter::Filter;
 use super::host::Host;
+use super::named::Named;
 
 /// Reads and shows one thing. An error leaves none of its metrics.
-pub type Collect = Box<dyn FnMut(&mut Host, &mut Families) -> io::Result<()> + Send>;
+pub type Collect = Box<dyn FnMut(&mut Host, &mut Page) -> io::Result<()> + Send>;
 
 type New = fn(&Arguments) -> Result<Collect, String>;
 
@@ -30,12 +40,20 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
         let mut devices = Filter::new("arp", &given.arp.device_include, &given.arp.device_exclude)?;
         Ok(Box::new(move |host, out| network::arp(&mut devices, host, out)))
     }),
+    ("bcache", true, |given| {
+        let shows_priorities = given.bcache.priority_stats;
+        Ok(Box::new(move |host, out| bcache::bcache(shows_priorities, host, out)))
+    }),
     ("bonding", true, |_| Ok(Box::new(network::bonding))),
+    ("btrfs", true, |_| Ok(Box::new(volumes::btrfs))),
+    ("buddyinfo", false, |_| Ok(Box::new(details::buddyinfo))),
+    ("cgroups", false, |_| Ok(Box::new(details::cgroups))),
     ("conntrack", true, |_| Ok(Box::new(network::conntrack))),
     ("cpu", true, |given| {
         let mut times = cpu::Times::new(&given.cpu)?;
         Ok(Box::new(move |host, out| times.collect(host, out)))
     }),
+    ("cpu_vulnerabilities", false, |_| Ok(Box::new(details::cpu_vulnerabilities))),
     ("cpufreq", true, |_| Ok(Box::new(identity::cpufreq))),
     ("diskstats", true, |given| {
         let mut devices = Filter::new("disk", &given.disk.device_include, given.disk.excluded())?;
@@ -44,6 +62,7 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("dmi", true, |_| Ok(Box::new(identity::dmi))),
     ("edac", true, |_| Ok(Box::new(sensors::edac))),
     ("entropy", true, |_| Ok(Box::new(kernel::entropy))),
+    ("fibrechannel", true, |_| Ok(Box::new(adapters::fibrechannel))),
     ("filefd", true, |_| Ok(Box::new(kernel::filefd))),
     ("filesystem", true, |given| {
         let mut filesystem = filesystem::Filesystem::new(&given.filesystem)?;
@@ -53,9 +72,20 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
         let mut chips = Filter::new("hwmon", &given.hwmon.chip_include, &given.hwmon.chip_exclude)?;
         Ok(Box::new(move |host, out| sensors::hwmon(&mut chips, host, out)))
     }),
+    ("infiniband", true, |_| Ok(Box::new(adapters::infiniband))),
+    ("interrupts", false, |_| Ok(Box::new(details::interrupts))),
+    ("ipvs", true, |given| {
+        let ipvs = ipvs::Ipvs::new(&given.ipvs.backend_labels)?;
+        Ok(Box::new(move |host, out| ipvs.collect(host, out)))
+    }),
+    ("ksmd", false, |_| Ok(Box::new(details::ksmd))),
     ("loadavg", true, |_| Ok(Box::new(kernel::loadavg))),
     ("mdadm", true, |_| Ok(Box::new(disks::mdadm))),
-    ("meminfo", true, |_| Ok(Box::new(memory::meminfo))),
+    ("meminfo", true, |_| {
+        let mut lines = Named::default();
+        Ok(Box::new(move |host, out| memory::meminfo(&mut lines, host, out)))
+    }),
+    ("meminfo_numa", false, |_| Ok(Box::new(details::meminfo_numa))),
     ("netclass", true, |given| {
         let mut devices = Filter::new("netclass > ignored_devices", "", &given.netclass.ignored_devices)?;
         let hides = given.netclass.ignore_invalid_speed_device;
@@ -69,6 +99,8 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
         let mut netstat = network::Netstat::new(Filter::new("netstat > fields", &given.netstat.fields, "")?);
         Ok(Box::new(move |host, out| netstat.collect(host, out)))
     }),
+    ("nfs", true, |_| Ok(Box::new(nfs::client))),
+    ("nfsd", true, |_| Ok(Box::new(nfs::server))),
     ("nvme", true, |_| Ok(Box::new(sensors::nvme))),
     ("os", true, |_| Ok(Box::new(identity::os))),
     ("powersupplyclass", true, |given| {
@@ -82,8 +114,22 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("schedstat", true, |_| Ok(Box::new(kernel::schedstat))),
     ("selinux", true, |_| Ok(Box::new(kernel::selinux))),
     ("sockstat", true, |_| Ok(Box::new(network::sockstat))),
+    ("softirqs", false, |_| Ok(Box::new(details::softirqs))),
     ("softnet", true, |_| Ok(Box::new(network::softnet))),
     ("stat", true, |_| Ok(Box::new(kernel::stat))),
+    ("sysctl", false, |given| {
+        let asked = given.sysctl.clone();
+        Ok(Box::new(move |host, out| details::sysctl(&asked, host, out)))
+    }),
+    ("systemd", false, |given| {
+        let mut systemd = systemd::Systemd::new(&given.systemd)?;
+        Ok(Box::new(move |host, out| systemd.collect(host, out)))
+    }),
+    ("tapestats", true, |given| {
+        let mut devices = Filter::new("tapestats > ignored_devices", "", &given.tapestats.ignored_devices)?;
+        Ok(Box::new(move |host, out| adapters::tapestats(&mut devices, host, out)))
+    }),
+    ("tcpstat", false, |_| Ok(Box::new(tcpstat::tcpstat))),
     ("textfile", true, |given| {
         let folder = given.textfile.directory.clone();
         Ok(Box::new(move |host, out| textfile::textfile(&folder, host, out)))
@@ -95,49 +141,37 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("uname", true, |_| Ok(Box::new(identity::uname))),
     ("vmstat", true, |given| {
         let mut fields = Filter::new("vmstat > fields", &given.vmstat.fields, "")?;
-        Ok(Box::new(move |host, out| memory::vmstat(&mut fields, host, out)))
+        let mut lines = Named::default();
+        Ok(Box::new(move |host, out| memory::vmstat(&mut fields, &mut lines, host, out)))
     }),
+    ("xfs", true, |_| Ok(Box::new(volumes::xfs))),
+    ("zfs", true, |_| Ok(Box::new(volumes::zfs))),
 ];
 
 /// Collectors of node_exporter that are not here yet. Asking for one shows in the health, the others work.
 pub const MISSING: &[&str] = &[
-    "bcache",
     "boottime",
-    "btrfs",
-    "buddyinfo",
-    "cgroups",
     "devstat",
     "drbd",
     "drm",
     "ethtool",
     "exec",
-    "fibrechannel",
-    "infiniband",
-    "interrupts",
-    "ipvs",
-    "ksmd",
     "lnstat",
     "logind",
-    "meminfo_numa",
     "mountstats",
     "netisr",
     "network_route",
-    "nfs",
-    "nfsd",
     "ntp",
+    "pcidevice",
     "perf",
     "qdisc",
     "runit",
     "slabinfo",
-    "softirqs",
     "supervisord",
-    "sysctl",
-    "systemd",
-    "tapestats",
-    "tcpstat",
+    "swap",
     "thermal",
+    "watchdog",
     "wifi",
-    "xfs",
-    "zfs",
+    "xfrm",
     "zoneinfo",
 ];

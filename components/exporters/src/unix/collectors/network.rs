@@ -1,12 +1,13 @@
 //! Network devices and protocols.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::io;
 
-use component::exporter::{Families, Kind};
+use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
 use super::super::host::{Host, number, wrong};
+use super::super::named::Named;
 
 /// The columns of `/proc/net/dev`.
 const COLUMNS: [&str; 16] = [
@@ -28,16 +29,16 @@ const COLUMNS: [&str; 16] = [
     "transmit_compressed",
 ];
 
-pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("net/dev")?;
+pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc_table("net/dev")?;
     let lines = text.lines().skip(2).filter_map(|line| line.trim().rsplit_once(':'));
     let lines: Vec<(&str, Vec<&str>)> = lines
         .filter(|(device, _)| devices.shows(device))
         .map(|(device, numbers)| (device, numbers.split_ascii_whitespace().collect()))
         .collect();
     for (at, column) in COLUMNS.iter().enumerate() {
-        let help = format!("The column {column} of /proc/net/dev.");
-        let family = out.counter(format!("node_network_{column}_total"), help);
+        let help = format_args!("The column {column} of /proc/net/dev.");
+        let family = out.counter(format_args!("node_network_{column}_total"), help);
         for (device, numbers) in &lines {
             family.add(&[("device", device)], number(numbers.get(at).copied().unwrap_or_default())?);
         }
@@ -45,160 +46,158 @@ pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Families) -> io::
     Ok(())
 }
 
-/// Files below `/sys/class/net/<device>`, and what they are called as metrics.
-const PROPERTIES: [(&str, &str, Kind); 16] = [
-    ("addr_assign_type", "address_assign_type", Kind::Gauge),
-    ("carrier", "carrier", Kind::Gauge),
-    ("carrier_changes", "carrier_changes_total", Kind::Counter),
-    ("carrier_up_count", "carrier_up_changes_total", Kind::Counter),
-    ("carrier_down_count", "carrier_down_changes_total", Kind::Counter),
-    ("dev_id", "device_id", Kind::Gauge),
-    ("dormant", "dormant", Kind::Gauge),
-    ("flags", "flags", Kind::Gauge),
-    ("ifindex", "iface_id", Kind::Gauge),
-    ("iflink", "iface_link", Kind::Gauge),
-    ("link_mode", "iface_link_mode", Kind::Gauge),
-    ("mtu", "mtu_bytes", Kind::Gauge),
-    ("name_assign_type", "name_assign_type", Kind::Gauge),
-    ("netdev_group", "net_dev_group", Kind::Gauge),
-    ("tx_queue_len", "transmit_queue_length", Kind::Gauge),
-    ("type", "protocol_type", Kind::Gauge),
+/// Files below `/sys/class/net/<device>`, what they are called as metrics, and whether they ever change.
+const PROPERTIES: [(&str, &str, Kind, bool); 15] = [
+    ("addr_assign_type", "address_assign_type", Kind::Gauge, true),
+    ("carrier", "carrier", Kind::Gauge, true),
+    ("carrier_changes", "carrier_changes_total", Kind::Counter, true),
+    ("carrier_up_count", "carrier_up_changes_total", Kind::Counter, true),
+    ("carrier_down_count", "carrier_down_changes_total", Kind::Counter, true),
+    ("dev_id", "device_id", Kind::Gauge, false),
+    ("dormant", "dormant", Kind::Gauge, true),
+    ("ifindex", "iface_id", Kind::Gauge, false),
+    ("iflink", "iface_link", Kind::Gauge, true),
+    ("link_mode", "iface_link_mode", Kind::Gauge, true),
+    ("mtu", "mtu_bytes", Kind::Gauge, true),
+    ("name_assign_type", "name_assign_type", Kind::Gauge, false),
+    ("netdev_group", "net_dev_group", Kind::Gauge, true),
+    ("tx_queue_len", "transmit_queue_length", Kind::Gauge, true),
+    ("type", "protocol_type", Kind::Gauge, true),
 ];
 
+/// What is known of a network device.
+struct Device<'a> {
+    name: &'a str,
+    properties: [Option<f64>; PROPERTIES.len()],
+    flags: Option<f64>,
+    /// In megabits. One that does not know its speed has none, or -1.
+    speed: Option<f64>,
+    /// In the order of [`Device::TEXTS`].
+    texts: [String; 5],
+}
+
+impl<'a> Device<'a> {
+    const TEXTS: [&'static str; 5] = ["address", "broadcast", "duplex", "operstate", "ifalias"];
+
+    fn read(name: &'a str, host: &mut Host) -> Self {
+        let at = |file: &str| ["class/net/", name, "/", file].concat();
+        let properties =
+            PROPERTIES.map(
+                |(file, _, _, changes)| {
+                    if changes { host.sys_number(&at(file)).ok() } else { host.sys_fixed(&at(file)) }
+                },
+            );
+        let [flags, speed] = ["flags", "speed"].map(|file| host.sys_number(&at(file)).ok());
+        let texts = Self::TEXTS.map(|file| host.sys(&at(file)).unwrap_or_default());
+        Self { name, properties, flags, speed, texts }
+    }
+}
+
 pub fn netclass(
-    devices: &mut Filter,
+    shown: &mut Filter,
     hides_invalid_speed: bool,
     host: &mut Host,
-    out: &mut Families,
+    out: &mut Page,
 ) -> io::Result<()> {
-    const DEVICES: &str = "class/net";
-    let mut names = host.sys_names(DEVICES)?;
+    const HELP: &str = "A file below /sys/class/net.";
+    let names = host.sys_names("class/net")?;
     // That one is a file.
-    names.retain(|name| name != "bonding_masters" && devices.shows(name));
-    let devices = names;
-    for (file, name, kind) in PROPERTIES {
-        let family = out.family(format!("node_network_{name}"), "A file below /sys/class/net.", kind);
+    let names = names.iter().filter(|name| *name != "bonding_masters" && shown.shows(name));
+    let devices: Vec<Device<'_>> = names.map(|name| Device::read(name, host)).collect();
+    let show = |family: &mut Page, value: &dyn Fn(&Device<'_>) -> Option<f64>| {
         for device in &devices {
-            if let Ok(value) = host.sys_number(&format!("{DEVICES}/{device}/{file}")) {
-                family.add(&[("device", device)], value);
+            if let Some(value) = value(device) {
+                family.add(&[("device", device.name)], value);
             }
         }
+    };
+    for (at, (_, name, kind, _)) in PROPERTIES.iter().enumerate() {
+        show(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| device.properties[at]);
     }
-    let family = out.gauge("node_network_speed_bytes", "Speed of a network device in bytes per second.");
-    for device in &devices {
-        // A device that does not know its speed has none, or -1.
-        let megabits = host.sys_number(&format!("{DEVICES}/{device}/speed"));
-        if let Ok(megabits) = megabits
-            && (megabits >= 0.0 || !hides_invalid_speed)
-        {
-            family.add(&[("device", device)], (megabits * 1e6 / 8.0).trunc());
-        }
-    }
-    let (mut up, mut infos) = (Vec::new(), Vec::new());
-    for device in &devices {
-        let mut read = |file| host.sys(&format!("{DEVICES}/{device}/{file}")).unwrap_or_default();
-        let state = read("operstate");
-        up.push((device, f64::from(u8::from(state == "up"))));
-        let is_up = number(&read("flags")).map(|flags| flags as u64 & 1 == 1);
-        let admin = is_up.map_or("unknown", |is_up| if is_up { "up" } else { "down" });
-        infos.push([
-            ("device", device.clone()),
-            ("address", read("address")),
-            ("broadcast", read("broadcast")),
-            ("duplex", read("duplex")),
-            ("operstate", state),
-            ("adminstate", admin.to_owned()),
-            ("ifalias", read("ifalias")),
-        ]);
-    }
-    let family = out.gauge("node_network_up", "Whether a network device works.");
-    up.iter().for_each(|(device, is_up)| family.add(&[("device", device)], *is_up));
+    show(out.gauge("node_network_flags", HELP), &|device| device.flags);
+    show(
+        out.gauge("node_network_speed_bytes", "Speed of a network device in bytes per second."),
+        &|device| {
+            device.speed.filter(|speed| *speed >= 0.0 || !hides_invalid_speed).map(|speed| speed * 1e6 / 8.0)
+        },
+    );
+    show(out.gauge("node_network_up", "Whether a network device works."), &|device| {
+        Some(f64::from(u8::from(device.texts[3] == "up")))
+    });
     let family = out.gauge("node_network_info", "What a network device is; the value is 1.");
-    infos.iter().for_each(|info| family.add(&info.each_ref().map(|(name, text)| (*name, &**text)), 1.0));
+    for device in &devices {
+        let admin = device.flags.map_or("unknown", |flags| if flags as u64 & 1 == 1 { "up" } else { "down" });
+        let mut labels = vec![("device", device.name), ("adminstate", admin)];
+        labels.extend(Device::TEXTS.into_iter().zip(device.texts.iter().map(String::as_str)));
+        family.add(&labels, 1.0);
+    }
     Ok(())
 }
 
 /// Counters of protocols, those that are asked for: `Tcp_InSegs`. The kernel has hundreds.
 pub struct Netstat {
     fields: Filter,
-    /// By the names in a line: at which places those are that are shown, and what they are called.
-    shown: HashMap<String, Vec<(usize, String)>>,
+    /// For each line of names: at which places those are that are shown, and what they are called.
+    lines: Vec<(String, Vec<(usize, String)>)>,
+    of_ipv6: Named,
 }
 
 impl Netstat {
     pub fn new(fields: Filter) -> Self {
-        Self { fields, shown: HashMap::new() }
+        Self { fields, lines: Vec::new(), of_ipv6: Named::default() }
     }
 
-    pub fn collect(&mut self, host: &mut Host, out: &mut Families) -> io::Result<()> {
-        for file in ["net/netstat", "net/snmp"] {
-            let text = host.proc(file)?;
-            let mut lines = text.lines();
-            while let (Some(names), Some(values)) = (lines.next(), lines.next()) {
-                let (_, values) = values.split_once(": ").ok_or_else(|| wrong("a line has no protocol"))?;
-                self.show(names, values.split(' '), out)?;
+    pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
+        const HELP: &str = "A counter of a network protocol.";
+        let text = host.proc_whole("net/netstat")? + &host.proc_whole("net/snmp")?;
+        let (mut lines, mut place) = (text.lines(), 0);
+        while let (Some(names), Some(values)) = (lines.next(), lines.next()) {
+            if self.lines.get(place).is_none_or(|(known, _)| known != names) {
+                self.lines.truncate(place);
+                let shown = self.choose(names).ok_or_else(|| wrong("a line has no protocol"))?;
+                self.lines.push((names.to_owned(), shown));
             }
-        }
-        // Without IPv6 there is no such file.
-        for line in host.proc("net/snmp6").unwrap_or_default().lines() {
-            if let Some((name, value)) = line.split_once(char::is_whitespace) {
-                self.show(name, [value], out)?;
+            let (mut values, mut passed) = (values.split_ascii_whitespace().skip(1), 0);
+            for (at, name) in &self.lines[place].1 {
+                let Some(value) = values.nth(at - passed) else { break };
+                passed = at + 1;
+                out.family(name, HELP, Kind::Untyped).one(number(value)?);
             }
+            place += 1;
         }
-        Ok(())
-    }
-
-    fn show<'a>(
-        &mut self,
-        names: &str,
-        values: impl IntoIterator<Item = &'a str>,
-        out: &mut Families,
-    ) -> io::Result<()> {
-        if !self.shown.contains_key(names) {
-            let shown = self.choose(names);
-            self.shown.insert(names.to_owned(), shown);
-        }
-        let (mut values, mut passed) = (values.into_iter(), 0);
-        for (at, name) in self.shown.get(names).into_iter().flatten() {
-            let Some(value) = values.nth(at - passed) else { break };
-            passed = at + 1;
-            out.untyped(name.clone(), "A counter of a network protocol.").one(number(value)?);
-        }
-        Ok(())
-    }
-
-    /// Reads names: `Tcp: InSegs OutSegs`, or `Ip6InReceives` alone.
-    fn choose(&mut self, names: &str) -> Vec<(usize, String)> {
-        let six = |names: &str| names.find('6').map(|at| at + 1);
-        let (protocol, names) = match (names.split_once(": "), six(names)) {
-            (Some(parts), _) => parts,
-            (None, Some(end)) => names.split_at(end),
-            (None, None) => return Vec::new(),
+        // Without IPv6 there is no such file. `Ip6InReceives` is `Ip6_InReceives`.
+        let text = host.proc_whole("net/snmp6").unwrap_or_default();
+        let mut metric = |name: &str, _: &str| {
+            let key = name.replacen('6', "6_", 1);
+            self.fields.shows(&key).then(|| format!("node_netstat_{key}"))
         };
+        for (name, value) in self.of_ipv6.read(&text, &mut metric) {
+            out.family(name, HELP, Kind::Untyped).one(number(value)?);
+        }
+        Ok(())
+    }
+
+    /// Reads names: `Tcp: InSegs OutSegs`.
+    fn choose(&mut self, names: &str) -> Option<Vec<(usize, String)>> {
+        let (protocol, names) = names.split_once(": ")?;
         let keys = names.split(' ').map(|name| format!("{protocol}_{name}")).enumerate();
         let shown = keys.filter(|(_, key)| self.fields.shows(key));
-        shown.map(|(at, key)| (at, format!("node_netstat_{key}"))).collect()
+        Some(shown.map(|(at, key)| (at, format!("node_netstat_{key}"))).collect())
     }
 }
 
-pub fn sockstat(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    const HELP: &str = "A figure of /proc/net/sockstat.";
     let page = rustix::param::page_size() as f64;
     for file in ["net/sockstat", "net/sockstat6"] {
-        for line in host.proc(file).unwrap_or_default().lines() {
-            let Some((protocol, pairs)) = line.split_once(": ") else { continue };
-            let words: Vec<&str> = pairs.split(' ').collect();
-            for pair in words.chunks_exact(2) {
-                let value = number(pair[1])?;
-                let (name, help) = match (protocol, pair[0]) {
-                    ("sockets", _) => ("sockets_used".to_owned(), "Sockets in use.".to_owned()),
-                    (protocol, word) => {
-                        (format!("{protocol}_{word}"), format!("{word} of {protocol} sockets."))
-                    }
-                };
-                out.gauge(format!("node_sockstat_{name}"), help).one(value);
-                if pair[0] == "mem" {
-                    let help = format!("Memory of {protocol} sockets.");
-                    out.gauge(format!("node_sockstat_{name}_bytes"), help).one(value * page);
+        for line in host.proc_whole(file).unwrap_or_default().lines() {
+            let Some((protocol, pairs)) = line.split_once(':') else { continue };
+            let mut words = pairs.split_ascii_whitespace();
+            while let (Some(word), Some(value)) = (words.next(), words.next()) {
+                let value = number(value)?;
+                out.gauge(format_args!("node_sockstat_{protocol}_{word}"), HELP).one(value);
+                if word == "mem" {
+                    out.gauge(format_args!("node_sockstat_{protocol}_mem_bytes"), HELP).one(value * page);
                 }
             }
         }
@@ -207,8 +206,8 @@ pub fn sockstat(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// How each CPU copes with packets: `/proc/net/softnet_stat`, in hexadecimal numbers without names.
-pub fn softnet(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("net/softnet_stat")?;
+pub fn softnet(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc_table("net/softnet_stat")?;
     let mut cpus = Vec::new();
     for (line, words) in text.lines().enumerate() {
         let words = words.split_ascii_whitespace().map(|word| u32::from_str_radix(word, 16));
@@ -225,7 +224,7 @@ pub fn softnet(host: &mut Host, out: &mut Families) -> io::Result<()> {
         (10, "flow_limit_count_total", Kind::Counter, "How often a flow was limited."),
         (11, "backlog_len", Kind::Gauge, "Packets that wait for a CPU."),
     ] {
-        let family = out.family(format!("node_softnet_{name}"), help, kind);
+        let family = out.family(format_args!("node_softnet_{name}"), help, kind);
         for (cpu, words) in &cpus {
             family.add(&[("cpu", cpu)], f64::from(words.get(at).copied().unwrap_or_default()));
         }
@@ -233,8 +232,8 @@ pub fn softnet(host: &mut Host, out: &mut Families) -> io::Result<()> {
     Ok(())
 }
 
-pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let text = host.proc("net/arp")?;
+pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc_table("net/arp")?;
     let mut entries = BTreeMap::<&str, f64>::new();
     for device in text.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().last()) {
         if devices.shows(device) {
@@ -247,21 +246,16 @@ pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Families) -> io::Res
 }
 
 /// Connections that the firewall follows.
-pub fn conntrack(host: &mut Host, out: &mut Families) -> io::Result<()> {
-    let mut read = |file| number(&host.proc(&format!("sys/net/netfilter/{file}"))?);
+pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let mut read = |file: &str| number(&host.proc_whole(&["sys/net/netfilter/", file].concat())?);
     let (entries, limit) = (read("nf_conntrack_count")?, read("nf_conntrack_max")?);
     out.gauge("node_nf_conntrack_entries", "Connections that are followed.").one(entries);
     out.gauge("node_nf_conntrack_entries_limit", "How many connections can be followed.").one(limit);
     // Many kernels are built without.
-    let Ok(text) = host.proc("net/stat/nf_conntrack") else { return Ok(()) };
+    let Ok(text) = host.proc_table("net/stat/nf_conntrack") else { return Ok(()) };
     let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     let names = lines.next().unwrap_or_default();
-    let mut sums = HashMap::<&str, u64>::new();
-    for line in lines {
-        for (name, value) in names.iter().zip(line) {
-            *sums.entry(name).or_default() += u64::from_str_radix(value, 16).unwrap_or_default();
-        }
-    }
+    let cpus: Vec<Vec<&str>> = lines.collect();
     for (name, help) in [
         ("found", "Entries that were found."),
         ("invalid", "Packets that can't be followed."),
@@ -272,14 +266,16 @@ pub fn conntrack(host: &mut Host, out: &mut Families) -> io::Result<()> {
         ("early_drop", "Entries that made room for others."),
         ("search_restart", "Searches that had to begin anew."),
     ] {
-        let value = sums.get(name).copied().unwrap_or_default() as f64;
-        out.gauge(format!("node_nf_conntrack_stat_{name}"), help).one(value);
+        let at = names.iter().position(|known| *known == name);
+        let counts = cpus.iter().filter_map(|cpu| u64::from_str_radix(cpu.get(at?)?, 16).ok());
+        let value = counts.sum::<u64>() as f64;
+        out.gauge(format_args!("node_nf_conntrack_stat_{name}"), help).one(value);
     }
     Ok(())
 }
 
 /// Memory that waits in UDP sockets.
-pub fn udp_queues(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut found = Err(io::ErrorKind::NotFound.into());
     let mut queues = Vec::new();
     for (file, ip) in [("net/udp", "v4"), ("net/udp6", "v6")] {
@@ -300,7 +296,7 @@ pub fn udp_queues(host: &mut Host, out: &mut Families) -> io::Result<()> {
 }
 
 /// Network devices that are several at once.
-pub fn bonding(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn bonding(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const DEVICES: &str = "class/net";
     let masters = host.sys(&format!("{DEVICES}/bonding_masters"))?;
     let mut counts = Vec::new();

@@ -5,20 +5,16 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use component::exporter::{Families, Kind};
+use component::exporter::{Kind, Page};
 
 use super::super::filter::Filter;
 use super::super::host::{Host, names, number};
 
-pub fn thermal_zone(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "class/thermal";
     let devices = host.sys_names(FOLDER)?;
-    let mut of = |prefix: &str,
-                  file: &str,
-                  label: &'static str,
-                  family: &mut component::exporter::Family,
-                  unit: f64| {
-        for device in &devices {
+    let mut of = |prefix: &str, file: &str, label: &'static str, family: &mut Page, unit: f64| {
+        for device in devices.iter() {
             let Some(name) = device.strip_prefix(prefix) else { continue };
             let kind = host.sys(&format!("{FOLDER}/{device}/type")).unwrap_or_default();
             if let Ok(value) = host.sys_number(&format!("{FOLDER}/{device}/{file}")) {
@@ -48,7 +44,7 @@ struct Chip {
 }
 
 /// Sensors of chips. <https://docs.kernel.org/hwmon/sysfs-interface.html>
-pub fn hwmon(shown: &mut Filter, host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn hwmon(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let folder = host.sys.join("class/hwmon");
     let chips: Vec<Chip> = names(&folder)?.iter().map(|name| chip(folder.join(name), name)).collect();
     for chip in &chips {
@@ -106,7 +102,7 @@ const KINDS: [(&str, f64, &str); 13] = [
     ("in", 1e-3, "volts"),
 ];
 
-fn sensors(name: &str, chip: &Chip, out: &mut Families) {
+fn sensors(name: &str, chip: &Chip, out: &mut Page) {
     if !chip.own.is_empty() {
         out.more("node_hwmon_chip_names", "What a chip is called; the value is 1.", Kind::Gauge)
             .add(&[("chip", name), ("chip_name", &chip.own)], 1.0);
@@ -121,7 +117,7 @@ fn sensors(name: &str, chip: &Chip, out: &mut Families) {
 }
 
 /// `temp1_input`: a kind of sensor, its number, and what of it is in the file.
-fn element(chip: &str, folder: &Path, file: &str, out: &mut Families) {
+fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     let Some((kind, unit, suffix)) = KINDS.iter().find(|(kind, ..)| file.starts_with(kind)) else { return };
     let rest = &file[kind.len()..];
     let digits = rest.len() - rest.trim_start_matches(|one: char| one.is_ascii_digit()).len();
@@ -243,13 +239,16 @@ const SUPPLY_LABELS: [&str; 11] = [
     "scope",
 ];
 
-pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "class/power_supply";
-    let mut supplies = host.sys_names(FOLDER)?;
-    supplies.retain(|name| shown.shows(name));
+    let names = host.sys_names(FOLDER)?;
+    let supplies: Vec<&String> = names.iter().filter(|name| shown.shows(name)).collect();
+    if supplies.is_empty() {
+        return Ok(());
+    }
     for (file, name, unit) in SUPPLIES {
-        let help = format!("The file {file} below /sys/class/power_supply.");
-        let family = out.gauge(format!("node_power_supply_{name}"), help);
+        let help = format_args!("The file {file} below /sys/class/power_supply.");
+        let family = out.gauge(format_args!("node_power_supply_{name}"), help);
         for supply in &supplies {
             if let Ok(value) = host.sys_number(&format!("{FOLDER}/{supply}/{file}")) {
                 family.add(&[("power_supply", supply)], value / unit);
@@ -261,15 +260,15 @@ pub fn powersupplyclass(shown: &mut Filter, host: &mut Host, out: &mut Families)
         let texts = SUPPLY_LABELS
             .map(|file| (file, host.sys(&format!("{FOLDER}/{supply}/{file}")).unwrap_or_default()));
         let texts = texts.iter().map(|(label, text)| (*label, &**text)).filter(|(_, text)| !text.is_empty());
-        family.add(&std::iter::once(("power_supply", &**supply)).chain(texts).collect::<Vec<_>>(), 1.0);
+        family.add(&std::iter::once(("power_supply", supply.as_str())).chain(texts).collect::<Vec<_>>(), 1.0);
     }
     Ok(())
 }
 
-pub fn nvme(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn nvme(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "class/nvme";
     let family = out.gauge("node_nvme_info", "What an NVMe disk is; the value is 1.");
-    for device in host.sys_names(FOLDER)? {
+    for device in host.sys_names(FOLDER)?.iter() {
         let mut read = |file| host.sys(&format!("{FOLDER}/{device}/{file}")).unwrap_or_default();
         let texts = [
             ("firmware_revision", read("firmware_rev")),
@@ -278,37 +277,37 @@ pub fn nvme(host: &mut Host, out: &mut Families) -> io::Result<()> {
             ("state", read("state")),
         ];
         let texts = texts.iter().map(|(label, text)| (*label, &**text));
-        family.add(&std::iter::once(("device", &*device)).chain(texts).collect::<Vec<_>>(), 1.0);
+        family.add(&std::iter::once(("device", &**device)).chain(texts).collect::<Vec<_>>(), 1.0);
     }
     Ok(())
 }
 
 /// Errors of the memory, by controller and row.
-pub fn edac(host: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn edac(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "devices/system/edac/mc";
     let (mut controllers, mut rows) = (BTreeMap::new(), BTreeMap::new());
     // Most machines have no controller that counts.
     let folders = host.sys_names(FOLDER).unwrap_or_default();
-    for folder in &folders {
+    for folder in folders.iter() {
         let Some(controller) = folder.strip_prefix("mc").filter(|index| index.parse::<u32>().is_ok()) else {
             continue;
         };
         let mut read = |file: &str| host.sys_number(&format!("{FOLDER}/{folder}/{file}"));
         controllers.insert(controller, [read("ce_count")?, read("ue_count")?]);
         rows.insert((controller, "unknown".to_owned()), [read("ce_noinfo_count")?, read("ue_noinfo_count")?]);
-        for name in host.sys_names(&format!("{FOLDER}/{folder}"))? {
+        for name in host.sys_names(&format!("{FOLDER}/{folder}"))?.iter() {
             let Some(row) = name.strip_prefix("csrow") else { continue };
             let mut read = |file: &str| host.sys_number(&format!("{FOLDER}/{folder}/{name}/{file}"));
             rows.insert((controller, row.to_owned()), [read("ce_count")?, read("ue_count")?]);
         }
     }
     for (at, word) in ["correctable", "uncorrectable"].iter().enumerate() {
-        let help = format!("Errors of the memory that were {word}.");
-        let family = out.counter(format!("node_edac_{word}_errors_total"), help.clone());
+        let help = format_args!("Errors of the memory that were {word}.");
+        let family = out.counter(format_args!("node_edac_{word}_errors_total"), help);
         controllers
             .iter()
             .for_each(|(controller, counts)| family.add(&[("controller", controller)], counts[at]));
-        let family = out.counter(format!("node_edac_csrow_{word}_errors_total"), help);
+        let family = out.counter(format_args!("node_edac_csrow_{word}_errors_total"), help);
         for ((controller, row), counts) in &rows {
             family.add(&[("controller", controller), ("csrow", row)], counts[at]);
         }
@@ -336,9 +335,9 @@ mod tests {
         ] {
             fs::write(folder.path().join(file), text).unwrap();
         }
-        let mut out = Families::default();
+        let mut out = Page::default();
         sensors("chip", &chip(folder.path().to_owned(), "hwmon0"), &mut out);
-        let text = component::exporter::text(&out.0);
+        let text = out.finish();
         for line in [
             "node_hwmon_chip_names{chip=\"chip\",chip_name=\"coretemp\"} 1",
             "node_hwmon_temp_celsius{chip=\"chip\",sensor=\"temp1\"} 42",

@@ -6,7 +6,7 @@ use std::io;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use component::exporter::{Families, Family};
+use component::exporter::{Family, Page, text};
 
 use super::super::host::{Host, names};
 use crate::text::parse;
@@ -15,10 +15,10 @@ use crate::text::parse;
 const MAX_BYTES: u64 = 64 << 20;
 
 /// `*.prom` in a folder. What can't be read is told, and the other files are there all the same.
-pub fn textfile(folder: &str, _: &mut Host, out: &mut Families) -> io::Result<()> {
+pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut has_failed = false;
     let mut times = Vec::new();
-    let mut known = HashMap::new();
+    let (mut known, mut joined) = (HashMap::new(), Vec::new());
     let files = if folder.is_empty() { Ok(Vec::new()) } else { names(Path::new(folder)) };
     if let Err(error) = &files {
         has_failed = true;
@@ -28,7 +28,7 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Families) -> io::Result<()
         let path = Path::new(folder).join(name);
         match read(&path) {
             Ok((families, time)) => {
-                families.into_iter().for_each(|family| join(family, &path, &mut known, out));
+                families.into_iter().for_each(|family| join(family, &path, &mut known, &mut joined));
                 times.push((path.to_string_lossy().into_owned(), time));
             }
             Err(error) => {
@@ -37,6 +37,7 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Families) -> io::Result<()
             }
         }
     }
+    out.append(&text(&joined));
     if !times.is_empty() {
         let family =
             out.gauge("node_textfile_mtime_seconds", "When a file was written, in seconds since 1970.");
@@ -49,6 +50,10 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Families) -> io::Result<()
 
 fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     let metadata = fs::metadata(path).map_err(|error| error.to_string())?;
+    // A pipe would wait for a writer.
+    if !metadata.is_file() {
+        return Err("it is no regular file".to_owned());
+    }
     if metadata.len() > MAX_BYTES {
         return Err(format!("it has more than {MAX_BYTES} bytes"));
     }
@@ -62,20 +67,18 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
 }
 
 /// Several files may have metrics of one name.
-fn join(mut family: Family, path: &Path, known: &mut HashMap<String, usize>, out: &mut Families) {
+fn join(mut family: Family, path: &Path, known: &mut HashMap<String, usize>, out: &mut Vec<Family>) {
     if let Some(at) = known.get(&*family.name) {
-        out.0[*at].metrics.append(&mut family.metrics);
+        out[*at].metrics.append(&mut family.metrics);
         return;
     }
     family.help.get_or_insert_with(|| format!("Metric read from {}", path.display()).into());
-    known.insert(family.name.clone().into_owned(), out.0.len());
-    out.0.push(family);
+    known.insert(family.name.clone().into_owned(), out.len());
+    out.push(family);
 }
 
 #[cfg(test)]
 mod tests {
-    use component::exporter::text;
-
     use super::*;
 
     #[test]
@@ -90,9 +93,10 @@ mod tests {
         ] {
             fs::write(folder.path().join(name), text).unwrap();
         }
-        let mut out = Families::default();
+        rustix::fs::mkfifoat(rustix::fs::CWD, folder.path().join("f.prom"), 0o600.into()).unwrap();
+        let mut out = Page::default();
         textfile(folder.path().to_str().unwrap(), &mut Host::new("", "", "", ""), &mut out).unwrap();
-        let text = text(&out.0);
+        let text = out.finish();
         assert!(text.contains("backup_ok{db=\"a\"} 1\nbackup_ok{db=\"b\"} 0\n"), "{text}");
         assert!(
             text.contains("node_textfile_scrape_error 1")

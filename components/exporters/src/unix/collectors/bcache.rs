@@ -1,0 +1,102 @@
+//! Fast disks as caches of slow ones: <https://docs.kernel.org/admin-guide/bcache.html>
+
+use std::io;
+
+use component::exporter::Page;
+
+use super::super::host::Host;
+use super::attributes::{Attribute, add, is_numbered};
+
+const SET: [Attribute; 10] = [
+    ("average_key_size", "average_key_size_sectors", 1.0),
+    ("btree_cache_size", "btree_cache_size_bytes", 1.0),
+    ("cache_available_percent", "cache_available_percent", 1.0),
+    ("congested", "congested", 1.0),
+    ("root_usage_percent", "root_usage_percent", 1.0),
+    ("tree_depth", "tree_depth", 1.0),
+    ("internal/active_journal_entries", "active_journal_entries", 1.0),
+    ("internal/btree_nodes", "btree_nodes", 1.0),
+    // node_exporter takes these microseconds for nanoseconds, and dashboards know its figure.
+    ("internal/btree_read_average_duration_us", "btree_read_average_duration_seconds", 1e-9),
+    ("internal/cache_read_races", "cache_read_races_total", 1.0),
+];
+const SLOW_DISK: [Attribute; 8] = [
+    ("dirty_data", "dirty_data_bytes", 1.0),
+    ("stats_total/bypassed", "bypassed_bytes_total", 1.0),
+    ("stats_total/cache_bypass_hits", "cache_bypass_hits_total", 1.0),
+    ("stats_total/cache_bypass_misses", "cache_bypass_misses_total", 1.0),
+    ("stats_total/cache_hits", "cache_hits_total", 1.0),
+    ("stats_total/cache_miss_collisions", "cache_miss_collisions_total", 1.0),
+    ("stats_total/cache_misses", "cache_misses_total", 1.0),
+    ("stats_total/cache_readaheads", "cache_readaheads_total", 1.0),
+];
+const FAST_DISK: [Attribute; 3] = [
+    ("io_errors", "io_errors", 1.0),
+    ("metadata_written", "metadata_written_bytes_total", 1.0),
+    ("written", "written_bytes_total", 1.0),
+];
+/// Lines of the two files that have several values, and their metrics.
+const LINES: [(&str, &str); 7] = [
+    ("target", "dirty_target_bytes"),
+    ("rate", "writeback_rate"),
+    ("proportional", "writeback_rate_proportional_term"),
+    ("integral", "writeback_rate_integral_term"),
+    ("change", "writeback_change"),
+    ("Unused", "priority_stats_unused_percent"),
+    ("Metadata", "priority_stats_metadata_percent"),
+];
+const HELP: &str = "What the kernel says below /sys/fs/bcache.";
+
+pub fn bcache(shows_priorities: bool, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    for uuid in host.sys_names("fs/bcache").unwrap_or_default().iter().filter(|name| name.contains('-')) {
+        let folder = format!("fs/bcache/{uuid}");
+        show(&folder, &SET, None, &[("uuid", uuid)], host, out);
+        for disk in host.sys_names(&folder)?.iter() {
+            let (label, attributes, lines) = if is_numbered(disk, "bdev") {
+                ("backing_device", &SLOW_DISK[..], Some("writeback_rate_debug"))
+            } else if is_numbered(disk, "cache") {
+                ("cache_device", &FAST_DISK[..], shows_priorities.then_some("priority_stats"))
+            } else {
+                continue;
+            };
+            show(&format!("{folder}/{disk}"), attributes, lines, &[("uuid", uuid), (label, disk)], host, out);
+        }
+    }
+    Ok(())
+}
+
+fn show(
+    folder: &str,
+    attributes: &[Attribute],
+    file_of_lines: Option<&str>,
+    labels: &[(&'static str, &str)],
+    host: &mut Host,
+    out: &mut Page,
+) {
+    let mut read = |file: &str| host.sys(&format!("{folder}/{file}")).unwrap_or_default();
+    for (file, name, unit) in attributes {
+        if let Some(value) = amount(&read(file)) {
+            add(format!("node_bcache_{name}"), HELP, labels, value * unit, out);
+        }
+    }
+    let text = file_of_lines.map(read).unwrap_or_default();
+    for (key, value) in text.lines().filter_map(|line| line.split_once(':')) {
+        if let (Some((_, name)), Some(value)) = (LINES.iter().find(|(known, _)| *known == key), amount(value))
+        {
+            add(format!("node_bcache_{name}"), HELP, labels, value, out);
+        }
+    }
+}
+
+/// `-1.5M/sec`. The digit behind the point counts hundreds of 1,024: `bch_hprint` in the kernel's
+/// `drivers/md/bcache/util.c`.
+fn amount(text: &str) -> Option<f64> {
+    let text = text.trim().trim_end_matches("/sec").trim_end_matches('%');
+    let Some(power) = "kMGTPEZY".chars().position(|unit| text.ends_with(unit)) else {
+        return text.parse().ok();
+    };
+    let digits = &text[..text.len() - 1];
+    let (whole, part) = digits.split_once('.').unwrap_or((digits, "0"));
+    let (whole, part): (f64, f64) = (whole.parse().ok()?, part.parse().ok()?);
+    Some(((whole + (part / 10.24).copysign(whole)) * 1024_f64.powi(power as i32 + 1)).trunc())
+}

@@ -1,0 +1,158 @@
+//! Tables of the kernel that few ask for, as they make many series.
+
+use std::io;
+
+use component::exporter::{Kind, Page};
+
+use super::super::arguments::Sysctl;
+use super::super::host::{Host, number, wrong};
+use super::attributes::{Attribute, add, is_numbered, show};
+
+/// `9: 12 0 IO-APIC 9-fasteoi acpi`, `NMI: 47 50 Non-maskable interrupts`: a column for each CPU.
+pub fn interrupts(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc("interrupts")?;
+    let cpus = text.lines().next().unwrap_or_default().split_whitespace().count();
+    let family = out.counter("node_interrupts_total", "Interrupts that each CPU has handled.");
+    for (kind, rest) in text.lines().filter_map(|line| line.trim_start().split_once(':')) {
+        let words: Vec<&str> = rest.split_whitespace().collect();
+        // Sums of all CPUs have no more than their number.
+        let Some((counts, about @ [first, devices @ ..])) = words.split_at_checked(cpus) else { continue };
+        let (info, devices) = match kind.parse::<u32>() {
+            Ok(_) => ((*first).to_owned(), devices.join(" ")),
+            Err(_) => (about.join(" "), String::new()),
+        };
+        for (cpu, count) in counts.iter().enumerate() {
+            let labels = [("cpu", &*cpu.to_string()), ("type", kind), ("info", &info), ("devices", &devices)];
+            family.add(&labels, number(count)?);
+        }
+    }
+    Ok(())
+}
+
+pub fn softirqs(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc("softirqs")?;
+    let family = out.counter("node_softirqs_functions_total", "Soft interrupts that each CPU has handled.");
+    for (kind, counts) in text.lines().filter_map(|line| line.trim_start().split_once(':')) {
+        for (cpu, count) in counts.split_whitespace().enumerate() {
+            family.add(&[("cpu", &cpu.to_string()), ("type", kind)], number(count)?);
+        }
+    }
+    Ok(())
+}
+
+/// `Node 0, zone DMA 1 0 1`: free blocks of 1, 2, 4 … pages.
+pub fn buddyinfo(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let text = host.proc("buddyinfo")?;
+    let family = out.gauge("node_buddyinfo_blocks", "Free blocks of memory by the power of their size.");
+    for line in text.lines() {
+        let [_, node, _, zone, ref counts @ ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            continue;
+        };
+        for (size, count) in counts.iter().enumerate() {
+            let labels = [("node", node.trim_end_matches(',')), ("zone", zone), ("size", &size.to_string())];
+            family.add(&labels, number(count)?);
+        }
+    }
+    Ok(())
+}
+
+pub fn cgroups(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    for line in host.proc("cgroups")?.lines().skip(1) {
+        let [name, _, groups, is_on] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
+        let labels = [("subsys_name", name)];
+        add("node_cgroups_cgroups", "Groups of a controller.", &labels, number(groups)?, out);
+        add("node_cgroups_enabled", "Whether a controller is on.", &labels, number(is_on)?, out);
+    }
+    Ok(())
+}
+
+/// Pages of the same content that are kept once: <https://docs.kernel.org/admin-guide/mm/ksm.html>
+pub fn ksmd(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    const FILES: [Attribute; 9] = [
+        ("full_scans", "full_scans_total", 1.0),
+        ("merge_across_nodes", "merge_across_nodes", 1.0),
+        ("pages_shared", "pages_shared", 1.0),
+        ("pages_sharing", "pages_sharing", 1.0),
+        ("pages_to_scan", "pages_to_scan", 1.0),
+        ("pages_unshared", "pages_unshared", 1.0),
+        ("pages_volatile", "pages_volatile", 1.0),
+        ("run", "run", 1.0),
+        ("sleep_millisecs", "sleep_seconds", 1e-3),
+    ];
+    host.sys_names("kernel/mm/ksm")?;
+    show("node_ksmd", ("kernel/mm/ksm", &FILES), &[], host, out);
+    Ok(())
+}
+
+/// `Node 0 Active(anon): 12 kB`, and `numa_hit 12`.
+pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    const NODES: &str = "devices/system/node";
+    const HELP: &str = "What the kernel says of the memory of a NUMA node.";
+    for folder in host.sys_names(NODES).unwrap_or_default().iter().filter(|name| is_numbered(name, "node")) {
+        let labels = [("node", &folder["node".len()..])];
+        for line in host.sys(&format!("{NODES}/{folder}/meminfo"))?.lines() {
+            let [_, _, name, value, ref unit @ ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+                continue;
+            };
+            let name = name.replace('(', "_").replace([')', ':'], "");
+            let value = number(value)? * if unit.is_empty() { 1.0 } else { 1024.0 };
+            out.more(format!("node_memory_numa_{name}"), HELP, Kind::Gauge).add(&labels, value);
+        }
+        let counters = host.sys(&format!("{NODES}/{folder}/numastat"))?;
+        for (name, value) in counters.lines().filter_map(|line| line.split_once(' ')) {
+            add(format!("node_memory_numa_{name}_total"), HELP, &labels, number(value)?, out);
+        }
+    }
+    Ok(())
+}
+
+/// `Mitigation: Retpolines`: <https://docs.kernel.org/admin-guide/hw-vuln/>
+pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
+    const FOLDER: &str = "devices/system/cpu/vulnerabilities";
+    let family = out.gauge("node_cpu_vulnerabilities_info", "A known flaw of CPUs; the value is 1.");
+    for name in host.sys_names(FOLDER).unwrap_or_default().iter() {
+        let text = host.sys(&format!("{FOLDER}/{name}"))?;
+        let states = ["not affected", "vulnerable", "mitigation", "unknown"];
+        let (state, mitigation) =
+            match states.into_iter().find(|state| text.to_lowercase().starts_with(state)) {
+                Some(state @ "not affected") => (state, ""),
+                Some(state) => (state, text.split_once(' ').map_or("", |(_, rest)| rest)),
+                None => ("unknown", &*text),
+            };
+        family.add(&[("codename", name), ("state", state), ("mitigation", mitigation)], 1.0);
+    }
+    Ok(())
+}
+
+/// Settings of the kernel. `fs.file-nr:total,current,max` names the numbers of one that has several.
+pub fn sysctl(asked: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()> {
+    let mut read = |name: &str| {
+        let text = host.proc(&format!("sys/{}", name.replace('.', "/")));
+        text.map_err(|error| wrong(&format!("the setting {name} can't be read: {error}")))
+    };
+    for setting in &asked.include {
+        let (setting, keys) =
+            setting.split_once(':').map_or((&**setting, None), |(name, keys)| (name, Some(keys)));
+        let text = read(setting)?;
+        let values: Vec<&str> = text.split_whitespace().collect();
+        if keys.is_some_and(|keys| keys.split(',').count() != values.len()) {
+            return Err(wrong(&format!("the setting {setting} has {} numbers: name each", values.len())));
+        }
+        for (at, value) in values.iter().enumerate() {
+            let key = keys.and_then(|keys| keys.split(',').nth(at));
+            let name =
+                format!("node_sysctl_{setting}{}", key.map(|key| format!("_{key}")).unwrap_or_default());
+            let name = name.replace(|one: char| !one.is_ascii_alphanumeric(), "_");
+            let index = [("index", &*at.to_string())];
+            let labels = if key.is_none() && values.len() > 1 { &index[..] } else { &[] };
+            out.more(name, "A setting of the kernel.", Kind::Untyped).add(labels, number(value)?);
+        }
+    }
+    let family = out.gauge("node_sysctl_info", "A setting of the kernel; the value is 1.");
+    for setting in &asked.include_info {
+        for (at, word) in read(setting)?.split_whitespace().enumerate() {
+            family.add(&[("name", setting), ("value", word), ("index", &at.to_string())], 1.0);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,98 @@
+//! Load balancing of the kernel: `/proc/net/ip_vs` and its sums.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use component::exporter::Page;
+
+use super::super::host::{Host, number, wrong};
+
+const LABELS: [&str; 6] =
+    ["local_address", "local_port", "remote_address", "remote_port", "proto", "local_mark"];
+const SUMS: [(&str, &str); 5] = [
+    ("node_ipvs_connections_total", "Connections that were balanced."),
+    ("node_ipvs_incoming_packets_total", "Packets that came."),
+    ("node_ipvs_outgoing_packets_total", "Packets that went."),
+    ("node_ipvs_incoming_bytes_total", "Bytes that came."),
+    ("node_ipvs_outgoing_bytes_total", "Bytes that went."),
+];
+const OF_BACKENDS: [(&str, &str); 3] = [
+    ("node_ipvs_backend_weight", "Weight of a backend."),
+    ("node_ipvs_backend_connections_active", "Connections to a backend that are established."),
+    ("node_ipvs_backend_connections_inactive", "Other connections to a backend."),
+];
+
+pub struct Ipvs {
+    /// Places in [`LABELS`]. Backends that are the same in these are added up.
+    shown: Vec<usize>,
+}
+
+impl Ipvs {
+    pub fn new(labels: &[String]) -> Result<Self, String> {
+        if let Some(unknown) = labels.iter().find(|label| !LABELS.contains(&label.as_str())) {
+            return Err(format!(
+                "ipvs > backend_labels: there is no {unknown:?}, only {}",
+                LABELS.join(", ")
+            ));
+        }
+        let is_shown = |at: &usize| labels.is_empty() || labels.iter().any(|label| label == LABELS[*at]);
+        Ok(Self { shown: (0..LABELS.len()).filter(is_shown).collect() })
+    }
+
+    pub fn collect(&self, host: &mut Host, out: &mut Page) -> io::Result<()> {
+        let sums = host.proc("net/ip_vs_stats")?;
+        for ((name, help), sum) in
+            SUMS.into_iter().zip(sums.lines().nth(2).unwrap_or_default().split_whitespace())
+        {
+            out.counter(name, help).one(number(&format!("0x{sum}"))?);
+        }
+        let backends =
+            self.backends(&host.proc("net/ip_vs")?).ok_or_else(|| wrong("ip_vs has a strange line"))?;
+        for (at, (name, help)) in OF_BACKENDS.into_iter().enumerate() {
+            let family = out.gauge(name, help);
+            for (texts, values) in &backends {
+                let labels: Vec<_> =
+                    self.shown.iter().zip(texts).map(|(at, text)| (LABELS[*at], &**text)).collect();
+                family.add(&labels, values[at]);
+            }
+        }
+        Ok(())
+    }
+
+    /// Behind three lines of headings: each service, and its backends below it.
+    fn backends(&self, text: &str) -> Option<BTreeMap<Vec<String>, [f64; 3]>> {
+        let mut backends = BTreeMap::<_, [f64; 3]>::new();
+        let mut labels: [String; 6] = Default::default();
+        for line in text.lines().skip(3) {
+            match line.split_whitespace().collect::<Vec<_>>()[..] {
+                ["->", backend, _, weight, active, inactive, ..] => {
+                    (labels[2], labels[3]) = address(backend)?;
+                    let sums = backends
+                        .entry(self.shown.iter().map(|at| labels[*at].clone()).collect())
+                        .or_default();
+                    for (sum, value) in sums.iter_mut().zip([weight, active, inactive]) {
+                        *sum += number(value).ok()?;
+                    }
+                }
+                ["FWM", mark, ..] => labels = ["", "0", "", "", "FWM", mark].map(str::to_owned),
+                [protocol, service, ..] => {
+                    let (host, port) = address(service)?;
+                    labels = [&*host, &port, "", "", protocol, ""].map(str::to_owned);
+                }
+                _ => {}
+            }
+        }
+        Some(backends)
+    }
+}
+
+/// `C0A80016:0CEA`, or `[2620:0000:…:0001]:0050`.
+fn address(text: &str) -> Option<(String, String)> {
+    let (host, port) = text.rsplit_once(':')?;
+    let host = match host.strip_prefix('[') {
+        Some(six) => six.trim_end_matches(']').parse::<Ipv6Addr>().ok()?.to_string(),
+        None => Ipv4Addr::from(u32::from_str_radix(host, 16).ok()?).to_string(),
+    };
+    Some((host, u16::from_str_radix(port, 16).ok()?.to_string()))
+}

@@ -1,0 +1,182 @@
+//! Units of systemd: <https://www.freedesktop.org/software/systemd/man/latest/org.freedesktop.systemd1.html>
+
+use std::collections::BTreeMap;
+use std::io;
+use std::time::Instant;
+
+use component::exporter::{Kind, Page};
+
+use super::super::arguments;
+use super::super::dbus::{Connection, Object, Reader, Value};
+use super::super::filter::Filter;
+use super::super::host::{Host, wrong};
+
+const SYSTEMD: &str = "org.freedesktop.systemd1";
+const MANAGER: &str = "/org/freedesktop/systemd1";
+const SYSTEM_BUS: &str = "unix:path=/var/run/dbus/system_bus_socket";
+/// Where systemd answers root on a machine without a bus.
+const PRIVATE: &str = "unix:path=/run/systemd/private";
+const STATES: [&str; 5] = ["active", "activating", "deactivating", "inactive", "failed"];
+
+/// A kind of units, a property of theirs, its metric, how many of it make a unit, and what it is.
+type Property = (&'static str, &'static str, &'static str, f64, &'static str);
+
+const USUAL: [Property; 4] = [
+    ("Socket", "NAccepted", "socket_accepted_connections_total", 1.0, "Connections that a socket took."),
+    ("Socket", "NConnections", "socket_current_connections", 1.0, "Connections that a socket has."),
+    ("Socket", "NRefused", "socket_refused_connections_total", 1.0, "Connections that a socket refused."),
+    ("Timer", "LastTriggerUSec", "timer_last_trigger_seconds", 1e6, "When a timer last went off."),
+];
+const RESTARTS: [Property; 1] =
+    [("Service", "NRestarts", "service_restart_total", 1.0, "How often a service was started again.")];
+const TASKS: [Property; 2] = [
+    ("Service", "TasksCurrent", "unit_tasks_current", 1.0, "Threads of a service."),
+    ("Service", "TasksMax", "unit_tasks_max", 1.0, "How many threads a service may have."),
+];
+
+pub struct Systemd {
+    included: Filter,
+    not_excluded: Filter,
+    properties: Vec<Property>,
+    shows_start: bool,
+}
+
+struct Unit {
+    name: String,
+    path: String,
+    is_loaded: bool,
+    state: String,
+}
+
+impl Systemd {
+    pub fn new(arguments: &arguments::Systemd) -> Result<Self, String> {
+        let whole = |pattern: &str| format!("^(?:{pattern})$");
+        let restarts = RESTARTS.into_iter().filter(|_| arguments.enable_restarts);
+        let tasks = TASKS.into_iter().filter(|_| arguments.task_metrics);
+        Ok(Self {
+            included: Filter::new("systemd > unit_include", &whole(&arguments.unit_include), "")?,
+            not_excluded: Filter::new("systemd > unit_exclude", "", &whole(&arguments.unit_exclude))?,
+            properties: USUAL.into_iter().chain(restarts).chain(tasks).collect(),
+            shows_start: arguments.start_time,
+        })
+    }
+
+    pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
+        // The other collectors need some of the time too.
+        let now = Instant::now();
+        let deadline = now + host.deadline.saturating_duration_since(now) / 2;
+        let given = std::env::var("DBUS_SYSTEM_BUS_ADDRESS").ok().filter(|address| !address.is_empty());
+        let address = given.as_deref().unwrap_or(SYSTEM_BUS);
+        let connection = Connection::to_bus(address, deadline).or_else(|error| match given {
+            Some(_) => Err(error),
+            None => Connection::to_program(PRIVATE, deadline).map_err(|_| error),
+        });
+        connection.and_then(|mut connection| self.ask(&mut connection, out)).map_err(|error| {
+            let is_missing = error.kind() == io::ErrorKind::NotFound;
+            let remedy = if is_missing { "; in a container, mount the machine's socket there" } else { "" };
+            wrong(&format!("systemd can't be asked at {address}: {error}{remedy}"))
+        })
+    }
+
+    fn ask(&mut self, systemd: &mut Connection, out: &mut Page) -> io::Result<()> {
+        let manager = Object { owner: SYSTEMD, path: MANAGER };
+        let answer = systemd.call(&manager, &format!("{SYSTEMD}.Manager"), "ListUnits", &[])?;
+        let units = answer.map_err(|refusal| wrong(&refusal))?.structures(Unit::read);
+        let units = units.ok_or_else(|| wrong("the list of units is cut off"))?;
+        let mut counts: BTreeMap<&str, f64> = STATES.into_iter().map(|state| (state, 0.0)).collect();
+        units.iter().for_each(|unit| *counts.entry(&unit.state).or_default() += 1.0);
+        let family = out.gauge("node_systemd_units", "Units in each state.");
+        counts.iter().for_each(|(state, count)| family.add(&[("state", state)], *count));
+        of_manager(systemd, out)?;
+        for unit in &units {
+            if unit.is_loaded && self.included.shows(&unit.name) && self.not_excluded.shows(&unit.name) {
+                self.of_unit(unit, systemd, out)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn of_unit(&self, unit: &Unit, systemd: &mut Connection, out: &mut Page) -> io::Result<()> {
+        let name = ("name", &*unit.name);
+        let kind = match ["Service", "Mount"].into_iter().find(|kind| unit.is(kind)) {
+            Some(kind) => text(systemd, &unit.path, kind, "Type")?.unwrap_or_default(),
+            None => String::new(),
+        };
+        let family = out.more("node_systemd_unit_state", "Which state a unit is in.", Kind::Gauge);
+        for state in STATES {
+            family.add(&[name, ("state", state), ("type", &kind)], f64::from(u8::from(unit.state == state)));
+        }
+        for (kind, key, metric, per_unit, help) in self.properties.iter().filter(|(kind, ..)| unit.is(kind)) {
+            if let Some(value) = number(systemd, &unit.path, kind, key)? {
+                // node_exporter has refused connections as a gauge.
+                let is_counter = metric.ends_with("_total") && *key != "NRefused";
+                let kind = if is_counter { Kind::Counter } else { Kind::Gauge };
+                out.more(format!("node_systemd_{metric}"), help, kind).add(&[name], value / per_unit);
+            }
+        }
+        if self.shows_start {
+            let start = match &*unit.state {
+                "active" => number(systemd, &unit.path, "Unit", "ActiveEnterTimestamp")?,
+                _ => Some(0.0),
+            };
+            let help = "When a unit became active, in seconds since 1970; 0 if it is not.";
+            let family = out.more("node_systemd_unit_start_time_seconds", help, Kind::Gauge);
+            start.into_iter().for_each(|start| family.add(&[name], start / 1e6));
+        }
+        Ok(())
+    }
+}
+
+impl Unit {
+    fn read(list: &mut Reader) -> Option<Self> {
+        let [name, _about, load, state, _detail, _followed, path] = [(); 7].map(|()| list.text());
+        let _job = (list.number()?, list.text()?, list.text()?);
+        Some(Self { name: name?, path: path?, is_loaded: load? == "loaded", state: state? })
+    }
+
+    fn is(&self, kind: &str) -> bool {
+        self.name.rsplit_once('.').is_some_and(|(_, own)| own.eq_ignore_ascii_case(kind))
+    }
+}
+
+fn of_manager(systemd: &mut Connection, out: &mut Page) -> io::Result<()> {
+    let mut read = |key| text(systemd, MANAGER, "Manager", key);
+    // `252.22-1~deb12u1`, `systemd 219`
+    let version = read("Version")?.unwrap_or_default();
+    let digits = version.split(|one: char| !one.is_ascii_digit() && one != '.').find(|part| part.len() >= 3);
+    let digits: Vec<&str> = digits.unwrap_or_default().split('.').take(2).collect();
+    out.gauge("node_systemd_version", "Version of systemd, the first two parts.")
+        .add(&[("version", &version)], digits.join(".").parse().unwrap_or_default());
+    let virtualization = read("Virtualization")?;
+    let kind =
+        virtualization.as_deref().map_or("unknown", |kind| if kind.is_empty() { "none" } else { kind });
+    out.gauge("node_systemd_virtualization_info", "In what the machine runs; the value is 1.")
+        .add(&[("virtualization_type", kind)], 1.0);
+    if let Some(state) = read("SystemState")? {
+        out.gauge("node_systemd_system_running", "Whether the system has started, and no unit has failed.")
+            .one(f64::from(u8::from(state == "running")));
+    }
+    Ok(())
+}
+
+/// None for a property that this version does not have, or a unit that has gone.
+fn property(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<Value>> {
+    let (object, interface) = (Object { owner: SYSTEMD, path }, format!("{SYSTEMD}.{kind}"));
+    let answer = systemd.call(&object, "org.freedesktop.DBus.Properties", "Get", &[&interface, key])?;
+    Ok(answer.ok().and_then(|mut answer| answer.variant()))
+}
+
+fn text(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<String>> {
+    Ok(match property(systemd, path, kind, key)? {
+        Some(Value::Text(text)) => Some(text),
+        _ => None,
+    })
+}
+
+/// The largest number stands for what is not counted, or has no limit.
+fn number(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<f64>> {
+    Ok(match property(systemd, path, kind, key)? {
+        Some(Value::Number(number)) if number != u64::MAX => Some(number as f64),
+        _ => None,
+    })
+}

@@ -1,0 +1,261 @@
+//! As much of D-Bus as it takes to ask systemd: calls with texts as arguments, one after the other.
+//! <https://dbus.freedesktop.org/doc/dbus-specification.html>
+
+use std::io::{self, BufReader, Read as _, Write as _};
+use std::os::unix::net::UnixStream;
+use std::time::Instant;
+
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+
+use super::host::wrong;
+
+/// The system bus takes no larger messages unless it is told to; 100,000 units have 25 MB.
+const MAX_MESSAGE: usize = 32 << 20;
+/// The line that lets us in has 37 bytes.
+const MAX_GREETING: usize = 512;
+/// What every message begins with, up to the length of its fields.
+const START: usize = 16;
+/// Types of messages.
+const CALL: u8 = 1;
+const ERROR: u8 = 3;
+/// The flag that keeps the bus from starting who is not there.
+const NO_AUTO_START: u8 = 2;
+/// Fields of the header.
+const PATH: u8 = 1;
+const INTERFACE: u8 = 2;
+const MEMBER: u8 = 3;
+const REPLY_SERIAL: u8 = 5;
+const DESTINATION: u8 = 6;
+const SIGNATURE: u8 = 8;
+
+/// A connection to a bus, or to a program itself, for a while.
+pub struct Connection {
+    stream: BufReader<UnixStream>,
+    deadline: Instant,
+    serial: u32,
+}
+
+/// Who is called.
+pub struct Object<'a> {
+    pub owner: &'a str,
+    pub path: &'a str,
+}
+
+/// What a method returns, or the words in which it was refused.
+pub type Answer = Result<Reader, String>;
+
+impl Connection {
+    /// Connects to a bus at an address such as `unix:path=/run/dbus/system_bus_socket`.
+    pub fn to_bus(address: &str, deadline: Instant) -> io::Result<Self> {
+        const BUS: &str = "org.freedesktop.DBus";
+        let mut connection = Self::to_program(address, deadline)?;
+        let bus = Object { owner: BUS, path: "/org/freedesktop/DBus" };
+        connection.call(&bus, BUS, "Hello", &[])?.map_err(|refusal| wrong(&refusal))?;
+        Ok(connection)
+    }
+
+    /// Connects to a program that listens itself.
+    pub fn to_program(address: &str, deadline: Instant) -> io::Result<Self> {
+        let socket =
+            rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+        let mut connection = Self { stream: BufReader::new(socket.into()), deadline, serial: 0 };
+        // Connecting waits too, when nobody accepts.
+        connection.limit()?;
+        rustix::net::connect(connection.stream.get_ref(), &socket_of(address)?)?;
+        let user: String =
+            rustix::process::geteuid().as_raw().to_string().chars().flat_map(|digit| ['3', digit]).collect();
+        connection.stream.get_mut().write_all(format!("\0AUTH EXTERNAL {user}\r\nBEGIN\r\n").as_bytes())?;
+        let mut greeting = Vec::new();
+        while !greeting.ends_with(b"\r\n") && greeting.len() < MAX_GREETING {
+            connection.read(&mut greeting, 1)?;
+        }
+        if !greeting.starts_with(b"OK ") {
+            return Err(wrong(
+                "this user is not let in; in a container, it must be one that the machine knows",
+            ));
+        }
+        Ok(connection)
+    }
+
+    /// Calls a method. An error is one of the connection, which is of no use then.
+    pub fn call(
+        &mut self,
+        object: &Object<'_>,
+        interface: &str,
+        method: &str,
+        arguments: &[&str],
+    ) -> io::Result<Answer> {
+        self.serial += 1;
+        let fields =
+            [(PATH, object.path), (DESTINATION, object.owner), (INTERFACE, interface), (MEMBER, method)];
+        self.limit()?;
+        self.stream.get_mut().write_all(&call(self.serial, fields, arguments))?;
+        // Signals come unasked.
+        loop {
+            let (is_error, serial, mut body) = self.message()?;
+            if serial == Some(self.serial) {
+                return Ok(if is_error { Err(body.text().unwrap_or_default()) } else { Ok(body) });
+            }
+        }
+    }
+
+    /// The next message: whether it is an error, to which call it answers, and what it says.
+    fn message(&mut self) -> io::Result<(bool, Option<u32>, Reader)> {
+        let broken = || wrong("the answer is no message of D-Bus");
+        let mut message = Reader { bytes: Vec::new(), at: 4 };
+        self.read(&mut message.bytes, START)?;
+        let [body, _serial, fields] = [(); 3].map(|()| message.number().unwrap_or_default() as usize);
+        if !b"lB".contains(&message.bytes[0]) || body.saturating_add(fields) > MAX_MESSAGE {
+            return Err(broken());
+        }
+        self.read(&mut message.bytes, fields.next_multiple_of(8) + body)?;
+        let mut serial = None;
+        while message.next_before(START + fields) {
+            let [field] = message.fixed().ok_or_else(broken)?;
+            if let (REPLY_SERIAL, Value::Number(number)) = (field, message.variant().ok_or_else(broken)?) {
+                serial = u32::try_from(number).ok();
+            }
+        }
+        Ok((message.bytes[1] == ERROR, serial, message))
+    }
+
+    fn read(&mut self, bytes: &mut Vec<u8>, more: usize) -> io::Result<()> {
+        let mut filled = bytes.len();
+        bytes.resize(filled + more, 0);
+        while filled < bytes.len() {
+            if self.stream.buffer().is_empty() {
+                self.limit()?;
+            }
+            match self.stream.read(&mut bytes[filled..]) {
+                Ok(0) => return Err(wrong("the connection was closed")),
+                Ok(length) => filled += length,
+                Err(error)
+                    if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the socket wait no longer than until the deadline.
+    fn limit(&self) -> io::Result<()> {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "no answer within half of the scrape's time",
+            ));
+        }
+        self.stream.get_ref().set_read_timeout(Some(left))?;
+        self.stream.get_ref().set_write_timeout(Some(left))
+    }
+}
+
+/// The first socket of those that an address names.
+fn socket_of(address: &str) -> io::Result<SocketAddrUnix> {
+    let keys =
+        address.split(';').filter_map(|one| one.strip_prefix("unix:")).flat_map(|keys| keys.split(','));
+    for (key, value) in keys.filter_map(|key| key.split_once('=')) {
+        let value: Vec<u8> = percent_encoding::percent_decode_str(value).collect();
+        match key {
+            "path" => return Ok(SocketAddrUnix::new(value)?),
+            "abstract" => return Ok(SocketAddrUnix::new_abstract_name(&value)?),
+            _ => {}
+        }
+    }
+    Err(wrong("the address names no socket: write unix:path=/run/dbus/system_bus_socket"))
+}
+
+fn call(serial: u32, fields: [(u8, &str); 4], arguments: &[&str]) -> Vec<u8> {
+    let pad = |out: &mut Vec<u8>, to: usize| out.resize(out.len().next_multiple_of(to), 0);
+    let text = |out: &mut Vec<u8>, text: &str| {
+        pad(out, 4);
+        out.extend((text.len() as u32).to_le_bytes().into_iter().chain(text.bytes()).chain([0]));
+    };
+    let mut body = Vec::new();
+    arguments.iter().for_each(|argument| text(&mut body, argument));
+    let mut header = Vec::new();
+    for (field, value) in fields {
+        header.extend([field, 1, if field == PATH { b'o' } else { b's' }, 0]);
+        text(&mut header, value);
+        pad(&mut header, 8);
+    }
+    header.extend([SIGNATURE, 1, b'g', 0, arguments.len() as u8]);
+    header.extend(arguments.iter().map(|_| b's').chain([0]));
+    let mut message = vec![b'l', CALL, NO_AUTO_START, 1];
+    message.extend([body.len() as u32, serial, header.len() as u32].into_iter().flat_map(u32::to_le_bytes));
+    message.extend(header);
+    pad(&mut message, 8);
+    message.extend(body);
+    message
+}
+
+/// What a property is.
+pub enum Value {
+    Text(String),
+    Number(u64),
+}
+
+/// Reads the values of a message in their order; none if it is cut off.
+pub struct Reader {
+    bytes: Vec<u8>,
+    at: usize,
+}
+
+impl Reader {
+    /// So many bytes, the least significant first.
+    fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
+        self.at = self.at.next_multiple_of(N);
+        let mut bytes: [u8; N] = *self.bytes.get(self.at..)?.first_chunk()?;
+        self.at += N;
+        if self.bytes[0] == b'B' {
+            bytes.reverse();
+        }
+        Some(bytes)
+    }
+
+    fn letters(&mut self, length: usize) -> Option<String> {
+        let text = String::from_utf8_lossy(self.bytes.get(self.at..)?.get(..length)?).into_owned();
+        self.at += length + 1;
+        Some(text)
+    }
+
+    fn signature(&mut self) -> Option<String> {
+        let [length] = self.fixed()?;
+        self.letters(length.into())
+    }
+
+    pub fn number(&mut self) -> Option<u32> {
+        self.fixed().map(u32::from_le_bytes)
+    }
+
+    /// A text, or the path of an object.
+    pub fn text(&mut self) -> Option<String> {
+        let length = self.number()?;
+        self.letters(length as usize)
+    }
+
+    /// A value that says its type; none also for types that nobody here asks for.
+    pub fn variant(&mut self) -> Option<Value> {
+        match &*self.signature()? {
+            "s" | "o" => self.text().map(Value::Text),
+            "g" => self.signature().map(Value::Text),
+            "u" => self.number().map(|number| Value::Number(number.into())),
+            "t" => self.fixed().map(|bytes| Value::Number(u64::from_le_bytes(bytes))),
+            _ => None,
+        }
+    }
+
+    /// An array of structures, each read by `one`.
+    pub fn structures<T>(&mut self, one: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
+        let length = self.number()? as usize;
+        let end = self.at.next_multiple_of(8).checked_add(length)?;
+        std::iter::from_fn(|| self.next_before(end).then(|| one(self))).collect()
+    }
+
+    /// Goes to where the next structure begins, and says whether that is before the end.
+    fn next_before(&mut self, end: usize) -> bool {
+        self.at = self.at.next_multiple_of(8);
+        self.at < end
+    }
+}

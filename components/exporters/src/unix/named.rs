@@ -1,0 +1,50 @@
+//! Files with a name and a value in each line. They have hundreds, the same ones each time, so that what
+//! becomes of a line is worked out once for its place.
+
+/// By the place of a line: its name with the character behind it, and its metric if it is shown.
+#[derive(Default)]
+pub struct Named(Vec<(String, Option<String>)>);
+
+impl Named {
+    /// The metrics, and what stands behind their names. `metric` is asked for name and value of a new line.
+    pub fn read<'a>(
+        &'a mut self,
+        text: &'a str,
+        metric: &mut dyn FnMut(&str, &str) -> Option<String>,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> + use<'a> {
+        let mut shown = Vec::new();
+        let mut start = 0;
+        for (place, end) in memchr::memchr_iter(b'\n', text.as_bytes()).enumerate() {
+            let line = &text.as_bytes()[start..end];
+            if !self.0.get(place).is_some_and(|(name, _)| line.starts_with(name.as_bytes())) {
+                self.0.truncate(place);
+                let line = &text[start..end];
+                self.0.push(match line.split_once([':', ' ', '\t']) {
+                    Some((name, value)) => (line[..=name.len()].to_owned(), metric(name, value)),
+                    None => ("\n".to_owned(), None),
+                });
+            }
+            if let (name, Some(_)) = &self.0[place] {
+                shown.push((place, &text[start + name.len()..end]));
+            }
+            start = end + 1;
+        }
+        shown.into_iter().filter_map(|(place, value)| Some((self.0[place].1.as_deref()?, value)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_takes_the_place_of_another_has_its_own_name() {
+        let mut named = Named::default();
+        let mut read = |text| {
+            let mut metric = |name: &str, _: &str| (name != "hidden").then(|| name.to_uppercase());
+            named.read(text, &mut metric).map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>()
+        };
+        assert_eq!(read("a 1\nhidden 2\n\nb:3\n"), ["A=1", "B=3"]);
+        assert_eq!(read("ab 4\na 5\nhidden 6\n"), ["AB=4", "A=5"]);
+    }
+}

@@ -1,0 +1,177 @@
+//! Text 0.0.4 that is written while it is measured, for an exporter whose scrapes are so short that making
+//! [`Families`](super::Families) first would be a large part of them.
+
+use std::fmt::{Display, Write as _};
+use std::ops::Range;
+
+use super::family::Kind;
+
+/// A page of counters and gauges. Help texts are our own: one line, without backslashes.
+#[derive(Debug, Default)]
+pub struct Page {
+    text: String,
+    /// Where the name of each family stands in the text.
+    names: Vec<Range<usize>>,
+    /// Where each run of lines begins, and whose they are. Values go to the last one.
+    runs: Vec<(usize, usize)>,
+    /// Whether the last run is no more than the heading of a family.
+    is_bare: bool,
+}
+
+/// How far a page was written.
+#[derive(Clone, Copy, Debug)]
+pub struct Mark([usize; 3]);
+
+impl Page {
+    /// An empty one with room for so many bytes.
+    #[must_use]
+    pub fn with_capacity(bytes: usize) -> Self {
+        // Hardly a family has fewer bytes.
+        let families = bytes / 100;
+        let (names, runs) = (Vec::with_capacity(families), Vec::with_capacity(families));
+        Self { text: String::with_capacity(bytes), names, runs, is_bare: false }
+    }
+
+    /// Begins a gauge.
+    pub fn gauge(&mut self, name: impl Display, help: impl Display) -> &mut Self {
+        self.begin(&name, &help, Kind::Gauge)
+    }
+
+    /// Begins a counter.
+    pub fn counter(&mut self, name: impl Display, help: impl Display) -> &mut Self {
+        self.begin(&name, &help, Kind::Counter)
+    }
+
+    /// Begins a family; there must be none of that name yet. One that gets no value is left out.
+    pub fn family(&mut self, name: impl Display, help: impl Display, kind: Kind) -> &mut Self {
+        self.begin(&name, &help, kind)
+    }
+
+    /// Goes on with the family of that name, begun if there is none. It looks through all of them.
+    pub fn more(&mut self, name: impl AsRef<str>, help: impl Display, kind: Kind) -> &mut Self {
+        let name = name.as_ref();
+        if self.resume(name) { self } else { self.begin(&name, &help, kind) }
+    }
+
+    fn begin(&mut self, name: &dyn Display, help: &dyn Display, kind: Kind) -> &mut Self {
+        self.mark();
+        self.runs.push((self.text.len(), self.names.len()));
+        self.text.push_str("# HELP ");
+        let start = self.text.len();
+        let _ = write!(self.text, "{name}"); // writing to a string never fails
+        let name = start..self.text.len();
+        let _ = write!(self.text, " {help}\n# TYPE ");
+        self.text.extend_from_within(name.clone());
+        self.text.push_str(match kind {
+            Kind::Counter => " counter\n",
+            Kind::Gauge => " gauge\n",
+            _ => " untyped\n",
+        });
+        self.names.push(name);
+        self.is_bare = true;
+        self
+    }
+
+    fn resume(&mut self, name: &str) -> bool {
+        self.mark();
+        let is_it = |known: &Range<usize>| self.text.as_bytes()[known.clone()] == *name.as_bytes();
+        let Some(family) = self.names.iter().rposition(is_it) else { return false };
+        self.runs.push((self.text.len(), family));
+        true
+    }
+
+    /// Adds a value with its labels to the family.
+    pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
+        let Some((_, family)) = self.runs.last() else { return };
+        self.is_bare = false;
+        self.text.extend_from_within(self.names[*family].clone());
+        for (at, (name, text)) in labels.iter().enumerate() {
+            self.text.push(if at == 0 { '{' } else { ',' });
+            self.text.push_str(name);
+            self.text.push_str("=\"");
+            self.text.push_str(&super::write::escaped(text, true));
+            self.text.push('"');
+        }
+        self.text.push_str(if labels.is_empty() { " " } else { "} " });
+        let _ = match value {
+            // Most are whole numbers, which are written much faster as such.
+            _ if (value as i32 as f64) == value || (value as u64 as f64) == value && value < 1e18 => {
+                writeln!(self.text, "{}", value as i64)
+            }
+            f64::INFINITY => writeln!(self.text, "+Inf"),
+            f64::NEG_INFINITY => writeln!(self.text, "-Inf"),
+            _ => writeln!(self.text, "{value}"),
+        };
+    }
+
+    /// Adds the only value.
+    pub fn one(&mut self, value: f64) {
+        self.add(&[], value);
+    }
+
+    /// Adds whole families that are text already.
+    pub fn append(&mut self, text: &str) {
+        self.mark();
+        self.runs.push((self.text.len(), self.names.len()));
+        self.names.push(0..0);
+        self.text.push_str(text);
+    }
+
+    /// Ends the family, and says how far that is.
+    pub fn mark(&mut self) -> Mark {
+        if std::mem::take(&mut self.is_bare)
+            && let Some((start, _)) = self.runs.pop()
+        {
+            self.text.truncate(start);
+            self.names.pop();
+        }
+        Mark([self.text.len(), self.names.len(), self.runs.len()])
+    }
+
+    /// Forgets what came after the mark.
+    pub fn back_to(&mut self, Mark([text, names, runs]): Mark) {
+        self.is_bare = false;
+        self.text.truncate(text);
+        self.names.truncate(names);
+        self.runs.truncate(runs);
+    }
+
+    /// The text, with the lines of each family together.
+    #[must_use]
+    pub fn finish(mut self) -> String {
+        self.mark();
+        if self.runs.is_sorted_by_key(|(_, family)| family) {
+            return self.text;
+        }
+        let ends = self.runs.iter().skip(1).map(|(start, _)| *start).chain([self.text.len()]);
+        let mut runs: Vec<_> =
+            self.runs.iter().zip(ends).map(|(&(start, family), end)| (family, start..end)).collect();
+        runs.sort_by_key(|(family, _)| *family);
+        runs.into_iter().map(|(_, run)| &self.text[run]).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn families_stay_together_and_what_is_empty_or_taken_back_is_left_out() {
+        let mut page = Page::default();
+        page.counter("a_total", "A.").add(&[("of", "\"1\"\n")], 1e12);
+        page.gauge("empty", "Nothing.");
+        page.more("b", "B.", Kind::Gauge).one(-0.5);
+        let mark = page.mark();
+        page.more("a_total", "A.", Kind::Counter).add(&[("of", "lost")], 1.0);
+        page.gauge("c", "Lost.").one(1.0);
+        page.back_to(mark);
+        page.append("d 1\n");
+        page.more("a_total", "A.", Kind::Counter).add(&[("of", "2"), ("and", "")], f64::INFINITY);
+        page.more("c", "Nothing.", Kind::Gauge);
+        assert_eq!(
+            page.finish(),
+            "# HELP a_total A.\n# TYPE a_total counter\na_total{of=\"\\\"1\\\"\\n\"} 1000000000000\n\
+             a_total{of=\"2\",and=\"\"} +Inf\n# HELP b B.\n# TYPE b gauge\nb -0.5\nd 1\n"
+        );
+    }
+}
