@@ -42,6 +42,13 @@ pub fn index() -> String {
     for (name, way) in runtime::MISSING {
         let _ = writeln!(index, "| `{name}` | {way} |");
     }
+    index.push_str(
+        "\n## Components that load and do nothing\n\nThe rest of a configuration with one of them runs, and its \
+         health says why it does nothing.\n\n| component | another way |\n|---|---|\n",
+    );
+    for (name, way) in super::all().into_iter().filter_map(|known| Some((known.name, known.instead?))) {
+        let _ = writeln!(index, "| `{name}` | {way} |");
+    }
     index
 }
 

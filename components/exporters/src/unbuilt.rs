@@ -25,6 +25,7 @@ pub struct Nothing<A>(PhantomData<fn() -> A>);
 impl<A: Unbuilt> Exporter for Nothing<A> {
     const NAME: &'static str = A::NAME;
     const STABILITY: Stability = A::STABILITY;
+    const INSTEAD: Option<&'static str> = Some(A::INSTEAD);
     type Arguments = A;
 
     fn new(_: &A, _: &Setup) -> Result<Self, BuildError> {

@@ -258,6 +258,8 @@ pub struct Windows;
 
 impl Exporter for Windows {
     const NAME: &'static str = "prometheus.exporter.windows";
+    const INSTEAD: Option<&'static str> =
+        Some("run windows_exporter there and scrape it with prometheus.scrape");
     type Arguments = Arguments;
 
     fn new(_: &Arguments, _: &Setup) -> Result<Self, BuildError> {

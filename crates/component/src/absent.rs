@@ -35,6 +35,9 @@ pub struct Idle<A: Absent>(PhantomData<A>);
 impl<A: Absent> Component for Idle<A> {
     const NAME: &'static str = A::NAME;
     const STABILITY: Stability = A::STABILITY;
+    const INSTEAD: Option<&'static str> = match A::WHY {
+        Why::Elsewhere(why) | Why::Missing(why) => Some(why),
+    };
     type Arguments = A::Arguments;
     type Exports = NoExports;
 

@@ -50,6 +50,8 @@ pub struct Registration {
     pub name: &'static str,
     /// How far the component may be relied upon.
     pub stability: Stability,
+    /// See [`Component::INSTEAD`].
+    pub instead: Option<&'static str>,
     /// What the block takes.
     pub arguments: fn() -> &'static Schema,
     /// What it exports.
@@ -67,6 +69,7 @@ impl Registration {
         Self {
             name: C::NAME,
             stability: C::STABILITY,
+            instead: C::INSTEAD,
             arguments: C::Arguments::schema,
             exports: C::Exports::schema,
             decode: decode::<C>,
