@@ -122,7 +122,7 @@ pub const COLLECTORS: &[Collector] = &[
         since: 0,
         // Half of it has moved to pg_stat_checkpointer.
         query: |_, version| {
-            let rest = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(EXTRACT(EPOCH FROM stats_reset), 0)";
+            let rest = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0)";
             let moved = "checkpoints_timed, checkpoints_req, checkpoint_write_time, checkpoint_sync_time, \
                          buffers_checkpoint, buffers_backend, buffers_backend_fsync";
             let moved = if version >= 170_000 { "NULL, NULL, NULL, NULL, NULL, NULL, NULL" } else { moved };
@@ -154,7 +154,7 @@ pub const COLLECTORS: &[Collector] = &[
             format!(
                 "SELECT datid, datname, numbackends, xact_commit, xact_rollback, blks_read, blks_hit, tup_returned, \
                  tup_fetched, tup_inserted, tup_updated, tup_deleted, conflicts, temp_files, temp_bytes, deadlocks, \
-                 blk_read_time, blk_write_time, COALESCE(EXTRACT(EPOCH FROM stats_reset), 0), {active} \
+                 blk_read_time, blk_write_time, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0), {active} \
                  FROM pg_stat_database WHERE datname IS NOT NULL"
             )
         },
@@ -205,10 +205,10 @@ pub const COLLECTORS: &[Collector] = &[
         0,
         "SELECT current_database(), schemaname, relname, seq_scan, seq_tup_read, COALESCE(idx_scan, 0), \
          COALESCE(idx_tup_fetch, 0), n_tup_ins, n_tup_upd, n_tup_del, n_tup_hot_upd, n_live_tup, n_dead_tup, \
-         n_mod_since_analyze, COALESCE(EXTRACT(EPOCH FROM last_vacuum)::bigint, 0), \
-         COALESCE(EXTRACT(EPOCH FROM last_autovacuum)::bigint, 0), \
-         COALESCE(EXTRACT(EPOCH FROM last_analyze)::bigint, 0), \
-         COALESCE(EXTRACT(EPOCH FROM last_autoanalyze)::bigint, 0), vacuum_count, autovacuum_count, analyze_count, \
+         n_mod_since_analyze, COALESCE(FLOOR(EXTRACT(EPOCH FROM last_vacuum)), 0), \
+         COALESCE(FLOOR(EXTRACT(EPOCH FROM last_autovacuum)), 0), \
+         COALESCE(FLOOR(EXTRACT(EPOCH FROM last_analyze)), 0), \
+         COALESCE(FLOOR(EXTRACT(EPOCH FROM last_autoanalyze)), 0), vacuum_count, autovacuum_count, analyze_count, \
          autoanalyze_count, pg_indexes_size(relid), pg_table_size(relid) FROM pg_stat_user_tables",
         ["datname", "schemaname", "relname"],
         [
@@ -341,7 +341,7 @@ pub const COLLECTORS: &[Collector] = &[
         false,
         170_000,
         "SELECT num_timed, num_requested, restartpoints_timed, restartpoints_req, restartpoints_done, write_time, \
-         sync_time, buffers_written, COALESCE(EXTRACT(EPOCH FROM stats_reset), 0) FROM pg_stat_checkpointer",
+         sync_time, buffers_written, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0) FROM pg_stat_checkpointer",
         [],
         [
             counter("num_timed_total"),

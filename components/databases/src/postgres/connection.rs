@@ -1,6 +1,8 @@
 //! A session with a server. Its answers come as text.
 
 use std::path::PathBuf;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use net::{Dialer, Wire};
@@ -23,6 +25,10 @@ pub struct Connection {
     /// 150020 is version 15.20.
     pub version: u32,
     driver: JoinHandle<()>,
+    /// The way to the server, on which questions are taken back.
+    way: (Source, Arc<Dialer>),
+    /// Until when answers are of use.
+    until: Instant,
 }
 
 impl Drop for Connection {
@@ -32,7 +38,7 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    pub async fn open(source: &Source, dialer: &Dialer) -> Result<Self, String> {
+    pub async fn open(source: &Source, dialer: &Arc<Dialer>, until: Instant) -> Result<Self, String> {
         let source = &source.completed();
         let limit = source.get("connect_timeout").and_then(|seconds| seconds.parse().ok());
         let limit = limit.filter(|seconds| *seconds > 0).map_or(PATIENCE, Duration::from_secs);
@@ -46,14 +52,24 @@ impl Connection {
             // What breaks it is told to whoever asks.
             let _ = connection.await;
         });
-        let mut session = Self { client, version: 0, driver };
+        let mut session = Self { client, version: 0, driver, way: (source.clone(), dialer.clone()), until };
         let version = session.ask("SHOW server_version_num").await?;
         session.version = version.first().and_then(|number| number.parse().ok()).unwrap_or_default();
         Ok(session)
     }
 
+    /// A question may take three quarters of the time that is left, so that those after it are asked too.
     pub async fn ask(&mut self, query: &str) -> Result<Rows, String> {
-        let answer = self.client.simple_query(query).await.map_err(|error| told(&error))?;
+        let limit = self.until.saturating_duration_since(Instant::now()) * 3 / 4;
+        let mut answer = pin!(self.client.simple_query(query));
+        let answer = match tokio::time::timeout(limit, &mut answer).await {
+            Ok(answer) => answer.map_err(|error| told(&error))?,
+            Err(_) => {
+                self.cancel();
+                let late = |_| "no answer in time: look for locks, or raise scrape_timeout".to_owned();
+                answer.await.map_err(late)?
+            }
+        };
         let mut rows = Rows::default();
         for message in answer {
             match message {
@@ -67,6 +83,18 @@ impl Connection {
             }
         }
         Ok(rows)
+    }
+
+    /// Takes back what the server works on. While it waits for a lock it does not notice that a connection is
+    /// closed: each scrape would leave one behind, until the server takes no more.
+    fn cancel(&self) {
+        let (token, (source, dialer)) = (self.client.cancel_token(), self.way.clone());
+        tokio::spawn(async move {
+            // If this fails too, the scrape says that there was no answer.
+            if let Ok(wire) = wire(&source, &dialer, Instant::now() + PATIENCE).await {
+                let _ = token.cancel_query_raw(wire, NoTls).await;
+            }
+        });
     }
 }
 

@@ -9,6 +9,7 @@ mod custom;
 mod server;
 mod source;
 
+use std::sync::Arc;
 use std::time::Instant;
 
 pub use arguments::Arguments;
@@ -33,7 +34,16 @@ pub struct Postgres {
 /// One server, and how its TLS is checked.
 struct Connector {
     source: Source,
-    dialer: Dialer,
+    dialer: Arc<Dialer>,
+}
+
+/// A source's part of a scrape.
+#[derive(Clone, Copy)]
+struct Turn {
+    is_first: bool,
+    /// Sources for several databases of a server would each give the server's own figures.
+    is_of_new_server: bool,
+    until: tokio::time::Instant,
 }
 
 impl Exporter for Postgres {
@@ -46,7 +56,7 @@ impl Exporter for Postgres {
             if !source.completed().checks_name() {
                 dialer = dialer.for_any_name();
             }
-            Ok::<_, BuildError>(Connector { source, dialer })
+            Ok::<_, BuildError>(Connector { source, dialer: Arc::new(dialer) })
         };
         let sources = arguments.sources().map_err(BuildError::new)?;
         Ok(Self {
@@ -69,27 +79,33 @@ impl Exporter for Postgres {
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let start = Instant::now();
-        let (mut reached, mut has_failed) = (0, false);
+        let (mut reached, mut has_failed) = (Vec::new(), false);
         for (at, connector) in self.sources.iter().enumerate() {
+            // A server that hangs takes its share of the time, and leaves the others theirs.
+            let now = Instant::now();
+            let until =
+                now + scrape.deadline.saturating_duration_since(now) / (self.sources.len() - at) as u32;
+            let place = connector.source.place();
+            let turn =
+                Turn { is_first: at == 0, is_of_new_server: !reached.contains(&place), until: until.into() };
             let mut is_up = false;
-            let look = self.look(connector, at == 0, &mut is_up, out);
-            let look = tokio::time::timeout_at(scrape.deadline.into(), look).await;
+            let look = tokio::time::timeout_at(turn.until, self.look(connector, turn, &mut is_up, out)).await;
             match look.unwrap_or_else(|_| Err("no answer in time".to_owned())) {
                 Ok(is_whole) => has_failed |= !is_whole,
                 Err(error) => {
                     has_failed = true;
                     let what = if is_up { "does not tell everything" } else { "can't be asked" };
-                    out.trouble(format!("{} {what}: {error}", connector.source.place()));
+                    out.trouble(format!("{place} {what}: {error}"));
                 }
             }
             // One slow question does not make it look dead.
-            reached += usize::from(is_up);
+            reached.extend(is_up.then_some(place));
         }
         if self.custom.is_some() {
             custom::only_once(out);
         }
         let number = |is_true: bool| f64::from(u8::from(is_true));
-        out.gauge("pg_up", "Whether a server has answered.").one(number(reached > 0));
+        out.gauge("pg_up", "Whether a server has answered.").one(number(!reached.is_empty()));
         let help = "Whether something could not be asked.";
         out.gauge("pg_exporter_last_scrape_error", help).one(number(has_failed));
         let help = "How long the last scrape took.";
@@ -110,22 +126,22 @@ impl Postgres {
     async fn look(
         &self,
         connector: &Connector,
-        is_first: bool,
+        turn: Turn,
         is_up: &mut bool,
         out: &mut Families,
     ) -> Result<bool, String> {
         let Connector { source, dialer } = connector;
-        let mut connection = Connection::open(source, dialer).await?;
+        let mut connection = Connection::open(source, dialer, turn.until).await?;
         *is_up = true;
         let queries = match &self.custom {
             Some(custom) => custom.load(out).await,
             None => None,
         };
         let mut is_whole = queries.is_some() || self.custom.is_none();
-        if !self.arguments.disable_default_metrics {
+        if !self.arguments.disable_default_metrics && turn.is_of_new_server {
             let is_custom = |name: &str| queries.as_ref().is_some_and(|queries| queries.has(name));
             is_whole &= server::show(&self.arguments, &source.place(), is_custom, &mut connection, out).await;
-            if is_first {
+            if turn.is_first {
                 self.run_collectors(&mut connection, out).await;
             }
         }
@@ -135,7 +151,7 @@ impl Postgres {
             for database in self.databases(&mut connection).await? {
                 let source = source.with_database(&database);
                 // Clouds have databases that nobody else may enter.
-                is_whole &= match Connection::open(&source, dialer).await {
+                is_whole &= match Connection::open(&source, dialer, turn.until).await {
                     Ok(mut connection) => custom.show(&queries, &source, false, &mut connection, out).await,
                     Err(error) => {
                         out.trouble(format!("the database {database}: {error}"));
