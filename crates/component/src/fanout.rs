@@ -1,6 +1,7 @@
 //! `forward_to`: data for several receivers.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use metrics::Error;
@@ -18,6 +19,8 @@ pub struct Fanout<S: Signal = Samples> {
     receivers: Vec<Receiver<S>>,
     latency: Histogram,
     forwarded: IntCounter,
+    /// The same for each way, for pages; none without receivers.
+    by_way: Arc<[Arc<AtomicU64>]>,
     refused: IntCounterVec,
     watch: Watch,
 }
@@ -41,8 +44,10 @@ impl<S: Signal> Fanout<S> {
     pub fn new(receivers: Vec<Receiver<S>>, setup: &Setup) -> Result<Self, Error> {
         let [latency, forwarded, refused] = S::FANOUT;
         let metrics = setup.metrics();
+        let ways = if receivers.is_empty() { &[] } else { S::ITEMS_BY_WAY };
         let fanout = Self {
             receivers,
+            by_way: ways.iter().map(|items| setup.tap().counter(items)).collect(),
             latency: metrics
                 .histogram(latency, "Write latency for sending to direct and indirect components")?,
             forwarded: metrics.counter(
@@ -56,11 +61,7 @@ impl<S: Signal> Fanout<S> {
             )?,
             watch: Watch::Tap(setup.tap().clone()),
         };
-        if fanout.receivers.is_empty() {
-            setup.tap().takes();
-        } else {
-            setup.tap().count(S::ITEMS, fanout.forwarded.clone());
-        }
+        setup.tap().takes();
         Ok(fanout)
     }
 
@@ -92,9 +93,16 @@ impl<S: Signal> Fanout<S> {
     }
 
     fn with(&self, watch: Watch) -> Self {
-        let Self { receivers, latency, forwarded, refused, .. } = self;
+        let Self { receivers, latency, forwarded, by_way, refused, .. } = self;
         let (receivers, latency) = (receivers.clone(), latency.clone());
-        Self { receivers, latency, forwarded: forwarded.clone(), refused: refused.clone(), watch }
+        Self {
+            receivers,
+            latency,
+            forwarded: forwarded.clone(),
+            by_way: by_way.clone(),
+            refused: refused.clone(),
+            watch,
+        }
     }
 
     /// For sources that can wait or be told to come again: all of it or nothing.
@@ -141,6 +149,7 @@ impl<S: Signal> Consume<S> for Fanout<S> {
         last.consume(data);
         self.latency.observe(start.elapsed().as_secs_f64());
         self.forwarded.inc_by(count);
+        self.by_way[S::way(kind)].fetch_add(count, Ordering::Relaxed);
     }
 
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {

@@ -3,13 +3,12 @@
 
 use std::ops::BitOr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use model::flow::Signal;
 use model::{Item, ItemRef};
 use parking_lot::Mutex;
-use prometheus::IntCounter;
 use tokio::sync::mpsc;
 
 /// Items that one viewer sees in a second; nobody reads more.
@@ -100,7 +99,7 @@ struct Inner {
     /// Where the next look at a batch begins.
     turn: AtomicUsize,
     /// What was handed on so far, by kind of item.
-    sent: Mutex<Vec<(&'static str, IntCounter)>>,
+    sent: Mutex<Vec<(&'static str, Arc<AtomicU64>)>>,
 }
 
 struct Viewer {
@@ -158,18 +157,24 @@ impl Tap {
         self.0.open.load(Ordering::Relaxed) > 0
     }
 
-    /// What was handed on since the component was built: the kind of item, and how many.
+    /// What was handed on since the component was built: the kind of item, and how many. Of several kinds
+    /// only those that there were.
     #[must_use]
     pub fn sent(&self) -> Vec<(&'static str, u64)> {
-        self.0.sent.lock().iter().map(|(kind, counter)| (*kind, counter.get())).collect()
+        let sent = self.0.sent.lock();
+        let counts = sent.iter().map(|(kind, counter)| (*kind, counter.load(Ordering::Relaxed)));
+        counts.filter(|(_, count)| *count > 0 || sent.len() == 1).collect()
     }
 
-    /// Takes the counter of what is handed on. After new arguments it is the same one again.
-    pub(crate) fn count(&self, kind: &'static str, counter: IntCounter) {
-        self.takes();
+    /// The counter of what is handed on. After new arguments it is the same one again.
+    pub(crate) fn counter(&self, kind: &'static str) -> Arc<AtomicU64> {
         let mut sent = self.0.sent.lock();
-        sent.retain(|(known, _)| *known != kind);
-        sent.push((kind, counter));
+        if let Some((_, counter)) = sent.iter().find(|(known, _)| *known == kind) {
+            return counter.clone();
+        }
+        let counter = Arc::<AtomicU64>::default();
+        sent.push((kind, counter.clone()));
+        counter
     }
 
     /// Shows what a component hands on that it has made itself.

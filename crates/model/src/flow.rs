@@ -12,6 +12,8 @@ pub trait Signal: Sized + 'static {
     const RECEIVER: &'static str;
     /// What it consists of, in messages: `samples`.
     const ITEMS: &'static str;
+    /// The same for each of its ways, where they differ: pages count them apart.
+    const ITEMS_BY_WAY: &'static [&'static str] = &[Self::ITEMS];
     /// The metrics of its fan-outs: latency, items that went on, items for receivers that had ended. Alloy's
     /// names where it has them.
     const FANOUT: [&'static str; 3];
@@ -22,6 +24,11 @@ pub trait Signal: Sized + 'static {
 
     /// Which way this goes.
     fn kind(data: &Self::Data<'_>) -> Self::Kind;
+
+    /// The place of a way in [`Signal::ITEMS_BY_WAY`].
+    fn way(_kind: Self::Kind) -> usize {
+        0
+    }
 
     /// How many samples, lines or items these are.
     fn count(data: &Self::Data<'_>) -> usize;

@@ -184,6 +184,7 @@ pub enum Otlp {}
 impl Signal for Otlp {
     const RECEIVER: &'static str = "otelcol.Consumer";
     const ITEMS: &'static str = "OpenTelemetry items";
+    const ITEMS_BY_WAY: &'static [&'static str] = &["spans", "data points", "log records"];
     const FANOUT: [&'static str; 3] = [
         "collector_otelcol_fanout_latency",
         "collector_forwarded_otelcol_items_total",
@@ -194,6 +195,10 @@ impl Signal for Otlp {
 
     fn kind(telemetry: &Telemetry) -> Kind {
         telemetry.kind
+    }
+
+    fn way(kind: Kind) -> usize {
+        kind as usize
     }
 
     fn count(telemetry: &Telemetry) -> usize {
