@@ -17,6 +17,9 @@ const PATIENCE_FOR_ONE: Duration = Duration::from_secs(2);
 /// For all of them: whoever asks this node waits for 5 s (`cli::cluster::ask`).
 pub const PATIENCE: Duration = Duration::from_secs(4);
 
+/// With this begins the warning about a node.
+pub(super) const PARTIAL: &str = "partial answer: ";
+
 /// The answers by node, and a warning for each that is missing.
 type Answers<T> = (Vec<(String, T)>, Vec<String>);
 
@@ -45,7 +48,7 @@ fn read<T: DeserializeOwned>(raw: Vec<(String, Result<Bytes, String>)>, what: &s
     for (node, answer) in raw {
         match answer.and_then(|answer| serde_json::from_slice(&answer).map_err(|error| error.to_string())) {
             Ok(answer) => answers.push((node, answer)),
-            Err(error) => warnings.push(format!("partial answer: {node} did not tell {what}: {error}")),
+            Err(error) => warnings.push(format!("{PARTIAL}{node} did not tell {what}: {error}")),
         }
     }
     (answers, warnings)

@@ -2,7 +2,7 @@
 //! get on. Read from the metrics and the health of its writers, so that a new kind of writer shows up as soon
 //! as it has Alloy's metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use axum::Json;
 use axum::body::Bytes;
@@ -100,8 +100,9 @@ fn on(node: &str, endpoints: Vec<Value>) -> Vec<Value> {
 pub(super) fn own(controller: &Controller, flows: &Flows) -> Vec<Value> {
     let mut endpoints = endpoints(&controller.gather_receivers());
     let components = controller.components();
+    let components: HashMap<&str, _> = components.iter().map(|one| (&*one.id, one)).collect();
     for endpoint in &mut endpoints {
-        let of = components.iter().find(|component| endpoint["component"] == component.id.as_str());
+        let of = endpoint["component"].as_str().and_then(|id| components.get(id));
         endpoint["healthy"] =
             of.is_none_or(|component| component.health.state == HealthState::Healthy).into();
         let message = of.map_or("", |component| component.health.message.as_str());

@@ -25,8 +25,8 @@ const STEP: u64 = 30;
 const STEPS: u64 = 60;
 /// A node whose clock is a bit behind would be missing from the last step until then.
 const LATE: Duration = Duration::from_secs(2);
-/// Components count these together, so that nobody knows which of them go where.
-const OPEN_TELEMETRY: &str = "OpenTelemetry items";
+/// A component may give each of these to other receivers, so that nobody knows how many of them one has got.
+pub(super) const OPEN_TELEMETRY: [&str; 3] = ["spans", "data points", "log records"];
 /// When a disk is full after this many seconds, somebody has to think of it: a week.
 const SOON: u64 = 7 * 24 * 3600;
 /// So many steps say how fast a disk fills.
@@ -160,7 +160,7 @@ impl Noted {
             let flow = flows.entry(kind.to_owned()).or_default();
             if ways.get(id).is_none_or(|way| !way.takes_data) {
                 flow.came += count;
-            } else if let Some(got) = got.get(&(id, kind)).filter(|_| kind != OPEN_TELEMETRY) {
+            } else if let Some(got) = got.get(&(id, kind)).filter(|_| !OPEN_TELEMETRY.contains(&kind)) {
                 flow.left_out += *got as i64 - count as i64;
             }
         }
@@ -169,7 +169,7 @@ impl Noted {
             let word = |name: &str| endpoint[name].as_str().unwrap_or_default();
             let figure = |name: &str| endpoint[name].as_u64().unwrap_or_default();
             let of = format!("{} {}", word("component"), word("name"));
-            let flow = flows.entry(kind_of(word("items")).to_owned()).or_default();
+            let flow = flows.entry(word("items").to_owned()).or_default();
             // What is under way counts as sent until it fails.
             flow.sent += grown(&of, "sent", figure("sentSamples"), |before| before / 2);
             flow.lost += grown(&of, "lost", figure("lostSamples"), |before| before);
@@ -186,10 +186,6 @@ impl Noted {
             steps.values().any(|flow| *flow != Flow::default())
         });
     }
-}
-
-fn kind_of(items: &str) -> &str {
-    if ["spans", "data points", "log records"].contains(&items) { OPEN_TELEMETRY } else { items }
 }
 
 /// Lets other nodes ask what flowed through this one.

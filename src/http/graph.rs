@@ -17,9 +17,14 @@ use super::{Api, bad_request};
 /// Seconds between two answers, unless `window` says otherwise.
 const WINDOW: u64 = 5;
 const MAX_WINDOW: u64 = 60;
-/// Kinds of items, and what Alloy calls them. It tells OpenTelemetry's signals apart.
-const TYPES: [(&str, &str); 3] =
-    [("samples", "prometheus_metric"), ("log entries", "loki_log"), ("OpenTelemetry items", "otel")];
+/// Kinds of items, and what Alloy calls them (`internal/service/livedebugging/data.go`).
+const TYPES: [(&str, &str); 5] = [
+    ("samples", "prometheus_metric"),
+    ("log entries", "loki_log"),
+    ("spans", "otel_trace"),
+    ("data points", "otel_metric"),
+    ("log records", "otel_log"),
+];
 
 /// What may be asked.
 #[derive(Deserialize)]

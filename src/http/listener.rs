@@ -9,7 +9,8 @@ use anyhow::{Context as _, Result};
 use axum::Router;
 use axum::body::Body;
 use hyper::body::Incoming;
-use hyper::{Request, Response};
+use hyper::header::{HeaderValue, REFRESH};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use net::server::canonical;
@@ -260,7 +261,7 @@ impl Listener {
         let is_own = || from.is_some_and(|from| self.door.own.has(*from));
         let is_fit = request.extensions().get().is_some_and(|Fit(is_fit)| *is_fit);
         if let Some(refusal) = self.door.gate.refusal(&request, is_fit).filter(|_| !is_own()) {
-            return refusal;
+            return explained(refusal);
         }
         let answering = place.answering(Purpose::Answer);
         match self.router.clone().oneshot(request.map(Body::new)).await {
@@ -268,6 +269,16 @@ impl Listener {
             Err(never) => match never {},
         }
     }
+}
+
+/// Nobody knows who may see pages before the configuration runs. A browser is told so, and asks again.
+fn explained(mut refusal: Response<Body>) -> Response<Body> {
+    if refusal.status() == StatusCode::SERVICE_UNAVAILABLE {
+        refusal.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
+        *refusal.body_mut() =
+            "Not open yet: the configuration is being loaded, or its block http does not work. See /-/ready.\n".into();
+    }
+    refusal
 }
 
 /// Whether a connection is one over TLS as the block `http` wants it. One that was answered as a node answers

@@ -185,35 +185,30 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
 /// 200 while work is admitted: the configuration runs, what it refers to is there, and in a cluster this node
 /// is a participant.
 async fn ready(State(api): State<Api>) -> Response {
-    match api.phase.0.load(Ordering::Relaxed) {
-        phase @ (Phase::READY | Phase::SEEN)
-            if api.cluster.as_ref().is_none_or(crate::app::clustering::is_admitting) =>
-        {
-            // Later on, what a reload adds and can't have yet is a matter of health: all nodes of a cluster
-            // get the same file, and whoever pushes to them needs some that are ready.
-            let awaited = if phase == Phase::SEEN { None } else { api.controller.awaited() };
-            let Some((id, health)) = awaited else {
-                let _ =
-                    api.phase.0.compare_exchange(phase, Phase::SEEN, Ordering::Relaxed, Ordering::Relaxed);
-                return "Collector is ready.\n".into_response();
-            };
-            let why = format!("Collector is not ready: {id} does not run yet: {}.\n", health.message);
-            (StatusCode::SERVICE_UNAVAILABLE, why).into_response()
+    if let Some(why) = why_not_ready(&api) {
+        return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {why}.\n"))
+            .into_response();
+    }
+    let _ = api.phase.0.compare_exchange(Phase::READY, Phase::SEEN, Ordering::Relaxed, Ordering::Relaxed);
+    "Collector is ready.\n".into_response()
+}
+
+/// What this node waits for, if it admits no work.
+fn why_not_ready(api: &Api) -> Option<String> {
+    let outside = api.cluster.as_ref().filter(|cluster| !crate::app::clustering::is_admitting(cluster));
+    match (api.phase.0.load(Ordering::Relaxed), outside) {
+        (Phase::READY | Phase::SEEN, Some(cluster)) => Some(
+            cluster.trouble().map_or("it has not joined its cluster yet".to_owned(), |why| (*why).clone()),
+        ),
+        (Phase::READY, None) => {
+            let (id, health) = api.controller.awaited()?;
+            Some(format!("{id} does not run yet: {}", health.message))
         }
-        Phase::READY | Phase::SEEN => {
-            let trouble = api.cluster.as_ref().and_then(cluster::Cluster::trouble);
-            let why = trouble
-                .map_or_else(|| "it has not joined its cluster yet".to_owned(), |trouble| (*trouble).clone());
-            (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {why}.\n")).into_response()
-        }
-        Phase::LEAVING => {
-            (StatusCode::SERVICE_UNAVAILABLE, "Collector is not ready: it is leaving.\n").into_response()
-        }
-        _ => (
-            StatusCode::SERVICE_UNAVAILABLE,
-            "Collector is not ready: the configuration is not loaded yet.\n",
-        )
-            .into_response(),
+        // Later on, what a reload adds and can't have yet is a matter of health: all nodes of a cluster get
+        // the same file, and whoever pushes to them needs some that are ready.
+        (Phase::SEEN, None) => None,
+        (Phase::LEAVING, _) => Some("it is leaving".to_owned()),
+        _ => Some("the configuration is not loaded yet".to_owned()),
     }
 }
 
@@ -230,7 +225,7 @@ async fn healthy(State(api): State<Api>) -> Response {
 /// Reads the configuration again: 200, or 400 with what is wrong with it; the old one runs on then. Pages of
 /// other sites can't have a browser do that.
 async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
-    if headers.get("sec-fetch-site").is_some_and(|site| site == "cross-site") {
+    if is_from_elsewhere(&headers, &uri) {
         return (StatusCode::FORBIDDEN, "another site's page may not reload the configuration\n")
             .into_response();
     }
@@ -250,6 +245,20 @@ async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Respons
         }
         Some(Err(error)) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+/// Whether a page of another origin has made a browser ask. Browsers send `Sec-Fetch-Site` only to localhost
+/// and over TLS (<https://w3c.github.io/webappsec-fetch-metadata/#sec-fetch-site-header>); `Origin` comes
+/// with every POST.
+fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
+    let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    match (header("sec-fetch-site"), header("origin")) {
+        (Some(site), _) => !["same-origin", "none"].contains(&site),
+        (None, Some(origin)) => {
+            origin.split_once("://").is_none_or(|(_, host)| host != watch::host_of(headers, uri))
+        }
+        (None, None) => false,
     }
 }
 
@@ -297,4 +306,28 @@ async fn on_data<T: Send + 'static>(
 ) -> Option<T> {
     let handle = data.clone();
     data.spawn_blocking(move || handle.block_on(work)).await.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_own_pages_and_programs_may_act() {
+        for (name, value, is_refused) in [
+            ("user-agent", "curl", false),
+            ("sec-fetch-site", "same-origin", false),
+            ("sec-fetch-site", "none", false),
+            ("sec-fetch-site", "same-site", true),
+            ("sec-fetch-site", "cross-site", true),
+            ("origin", "http://node:12345", false),
+            ("origin", "http://node:3000", true),
+            ("origin", "null", true),
+        ] {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::HOST, "node:12345".parse().unwrap());
+            headers.insert(name, value.parse().unwrap());
+            assert_eq!(is_from_elsewhere(&headers, &Uri::from_static("/-/reload")), is_refused, "{value}");
+        }
+    }
 }

@@ -22,6 +22,8 @@ const KIND: &str = "node figures";
 pub(super) struct Figures {
     /// Targets that it scrapes.
     pub targets: u64,
+    /// Those of them that the nodes share; of the others each scrapes all.
+    pub shared: u64,
     /// Those of them that are down.
     pub down: u64,
     /// Those whose labels name another zone than its own, if it has one.
@@ -64,6 +66,7 @@ fn own(api: &Api, zone: &str) -> Figures {
         let targets = pool.targets.iter().map(|target| (target, target.status()));
         for (target, status) in targets.filter(|(_, status)| status.owned) {
             figures.targets += 1;
+            figures.shared += u64::from(pool.is_shared);
             figures.down += u64::from(status.health == Health::Down);
             figures.in_other_zones +=
                 u64::from(!zone.is_empty() && target.zone().is_some_and(|its| its != zone));

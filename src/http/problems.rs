@@ -1,6 +1,6 @@
 //! `/api/v1/problems`: what does not work, worst first; with `?scope=cluster` on all nodes, answered by any.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, SystemTime};
 
 use axum::Json;
@@ -9,10 +9,12 @@ use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
 use component::HealthState;
-use scrape::Health;
+use runtime::ComponentInfo;
+use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::ui::number;
 use super::{Api, advice, answered, asking, bad_request, delivery, success};
 
 /// The question to other nodes.
@@ -71,11 +73,35 @@ impl Problem {
         Some(SystemTime::UNIX_EPOCH + Duration::from_millis(self.since_ms?))
     }
 
-    /// Whether another node has the same.
-    fn is(&self, other: &Self) -> bool {
-        self.component == other.component
-            && self.down.is_some() == other.down.is_some()
-            && (self.down.is_some() || self.what == other.what)
+    /// The same on all nodes that have it.
+    fn key(&self) -> (Option<String>, Option<String>) {
+        (self.component.clone(), self.down.is_none().then(|| self.what.clone()))
+    }
+
+    /// Says how many of how many targets are down: all of them is worse than some.
+    fn count(&mut self, (down, all): (u64, u64)) {
+        self.down = Some((down, all));
+        self.state = if down == all { Severity::Unhealthy } else { Severity::Degraded };
+        self.what = match (down, all) {
+            (1, 1) => "The only target is down".to_owned(),
+            _ if down == all => format!("All {} targets are down", number(all)),
+            (1, _) => format!("1 of {} targets is down", number(all)),
+            _ => format!("{} of {} targets are down", number(down), number(all)),
+        };
+    }
+
+    /// Takes up the same problem of another node.
+    fn add(&mut self, other: Self) {
+        if self.nodes.is_empty() {
+            (self.error, self.advice) = (other.error, other.advice);
+        }
+        self.nodes.extend(other.nodes);
+        if let (Some(ours), Some(theirs)) = (self.down, other.down) {
+            self.count((ours.0 + theirs.0, ours.1 + theirs.1));
+        }
+        (self.waiting, self.lost) = (sum(self.waiting, other.waiting), sum(self.lost, other.lost));
+        self.disk_full_in = self.disk_full_in.into_iter().chain(other.disk_full_in).min();
+        self.since_ms = self.since_ms.into_iter().chain(other.since_ms).min();
     }
 }
 
@@ -92,9 +118,8 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
         let api = api.clone();
         async move {
             let data = api.data.clone();
-            let encode = move || {
-                serde_json::to_vec(&own_with_data(&api)).map(Bytes::from).map_err(|error| error.to_string())
-            };
+            let encode =
+                move || serde_json::to_vec(&share(&api)).map(Bytes::from).map_err(|error| error.to_string());
             data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
         }
     });
@@ -119,9 +144,9 @@ pub(super) async fn list(State(api): State<Api>, Query(question): Query<Question
 
 /// The problems of all nodes, and who did not tell its own. What several have is one.
 pub(super) async fn everywhere(api: &Api) -> (Vec<Problem>, Vec<String>) {
-    let mut all = own_with_data(api);
+    let own = share(api);
     let (answers, warnings) = asking::others::<Vec<Problem>>(api, KIND, Bytes::new(), "its problems").await;
-    answers.into_iter().flat_map(|(_, theirs)| theirs).for_each(|problem| add(&mut all, problem));
+    let mut all = merged(own.into_iter().chain(answers.into_iter().flat_map(|(_, theirs)| theirs)));
     all.extend(different_configurations(api));
     sort(&mut all);
     (all, warnings)
@@ -146,25 +171,29 @@ fn different_configurations(api: &Api) -> Option<Problem> {
     (nodes.len() > 1).then_some(Problem { nodes: others, ..found })
 }
 
-fn add(all: &mut Vec<Problem>, problem: Problem) {
-    match all.iter_mut().find(|known| known.is(&problem)) {
-        Some(known) => {
-            known.nodes.extend(problem.nodes);
-            if let (Some(known_down), Some(down)) = (known.down, problem.down) {
-                let down = (known_down.0 + down.0, known_down.1 + down.1);
-                (known.down, known.what) = (Some(down), are_down(down));
-            }
-            (known.waiting, known.lost) =
-                (sum(known.waiting, problem.waiting), sum(known.lost, problem.lost));
-            known.disk_full_in = known.disk_full_in.into_iter().chain(problem.disk_full_in).min();
-            known.since_ms = known.since_ms.into_iter().chain(problem.since_ms).min();
-        }
-        None => all.push(problem),
+/// What this node adds to the cluster's problems: its own, and as a problem of no node its share of targets
+/// of which none is down. Others may have some that are, and all count.
+fn share(api: &Api) -> Vec<Problem> {
+    let mut problems = own_with_data(api);
+    for pool in api.targets.pools().iter().filter(|pool| pool.is_shared) {
+        let targets = of_targets(api, pool);
+        problems.extend(targets.nodes.is_empty().then_some(targets));
     }
+    problems
 }
 
-fn are_down((down, all): (u64, u64)) -> String {
-    format!("{down} of {all} targets {} down", if down == 1 { "is" } else { "are" })
+/// What several nodes have is one problem.
+fn merged(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
+    let mut all = BTreeMap::<_, Problem>::new();
+    for problem in problems {
+        match all.get_mut(&problem.key()) {
+            Some(known) => known.add(problem),
+            None => drop(all.insert(problem.key(), problem)),
+        }
+    }
+    let mut all: Vec<Problem> = all.into_values().filter(|problem| !problem.nodes.is_empty()).collect();
+    all.iter_mut().for_each(|problem| problem.nodes.sort_unstable());
+    all
 }
 
 /// Worst first, and of equals the newest.
@@ -174,48 +203,52 @@ fn sort(problems: &mut [Problem]) {
 
 /// What does not work on this node.
 pub(super) fn own(api: &Api) -> Vec<Problem> {
-    let mut problems = Vec::new();
-    for component in api.controller.components() {
-        let what = match component.health.state {
-            HealthState::Unhealthy => "A component does not work",
-            HealthState::Exited => "A component has ended",
-            HealthState::Healthy | HealthState::Unknown => continue,
+    let pools = api.targets.pools();
+    let mut problems: Vec<Problem> = pools.iter().map(|pool| of_targets(api, pool)).collect();
+    problems.retain(|problem| !problem.nodes.is_empty());
+    let down: HashSet<String> = problems.iter().filter_map(|problem| problem.component.clone()).collect();
+    let components = api.controller.components();
+    let ids: HashSet<&str> = components.iter().map(|component| &*component.id).collect();
+    for ComponentInfo { id, health, .. } in &components {
+        let message = &health.message;
+        // A module repeats what a component inside it says.
+        if message.split_once(": ").is_some_and(|(inner, _)| is_inside(inner, id) && ids.contains(inner)) {
+            continue;
+        }
+        let (state, what) = match health.state {
+            HealthState::Unhealthy if down.contains(id) && message.starts_with("none of ") => continue,
+            HealthState::Unhealthy if message.starts_with("endpoint ") => {
+                (Severity::Unhealthy, "Data does not reach its endpoint")
+            }
+            HealthState::Unhealthy => (Severity::Unhealthy, "A component does not work"),
+            HealthState::Exited => (Severity::Unhealthy, "A component has ended"),
+            _ if health.is_flawed && !down.contains(id) => {
+                (Severity::Degraded, "A component can't do all of its work")
+            }
+            _ => continue,
         };
-        let id = Some(component.id);
-        problems.push(problem(
-            api,
-            Severity::Unhealthy,
-            id,
-            what,
-            component.health.message,
-            Some(component.health.since),
-        ));
+        problems.push(problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since)));
     }
     problems.extend(of_configuration(api));
     problems.extend(of_cluster(api));
-    for pool in api.targets.pools() {
-        let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
-        let statuses: Vec<_> = statuses.collect();
-        let mut down = statuses.iter().filter(|status| status.health == Health::Down);
-        let since_ms = down.clone().filter_map(|status| u64::try_from(status.since).ok()).min();
-        let Some(first) = down.next() else { continue };
-        // If all are down, the component says so itself.
-        if problems.iter().all(|known| known.component.as_ref() != Some(&pool.pool)) {
-            let down = (1 + down.count() as u64, statuses.len() as u64);
-            let error = first.last_error.to_string();
-            let found = problem(api, Severity::Degraded, Some(pool.pool), &are_down(down), error, None);
-            problems.push(Problem { down: Some(down), since_ms, ..found });
-        }
-    }
-    for component in api.controller.components().into_iter().filter(|component| component.health.is_flawed) {
-        let id = Some(component.id);
-        if problems.iter().all(|known| known.component != id) {
-            let (what, health) = ("A component can't do all of its work", component.health);
-            problems.push(problem(api, Severity::Degraded, id, what, health.message, Some(health.since)));
-        }
-    }
     sort(&mut problems);
     problems
+}
+
+fn is_inside(id: &str, module: &str) -> bool {
+    id.strip_prefix(module).is_some_and(|rest| rest.starts_with('/'))
+}
+
+/// How many of the targets that this node scrapes are down; a problem of no node if none is.
+fn of_targets(api: &Api, pool: &PoolTargets) -> Problem {
+    let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
+    let (down, others): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
+    let error = down.first().map(|status| status.last_error.to_string()).unwrap_or_default();
+    let mut found = problem(api, Severity::Degraded, Some(pool.pool.clone()), "", error, None);
+    found.count((down.len() as u64, (down.len() + others.len()) as u64));
+    found.since_ms = down.iter().filter_map(|status| u64::try_from(status.since).ok()).min();
+    found.nodes.retain(|_| !down.is_empty());
+    found
 }
 
 /// The same with what happens to data meanwhile, which takes longer to find out.
@@ -224,11 +257,11 @@ fn own_with_data(api: &Api) -> Vec<Problem> {
     if problems.is_empty() {
         return problems;
     }
+    let places: HashMap<String, usize> =
+        problems.iter().enumerate().filter_map(|(at, one)| Some((one.component.clone()?, at))).collect();
     for endpoint in delivery::own(&api.controller, &api.flows) {
-        let of = problems
-            .iter_mut()
-            .find(|problem| problem.component.as_deref() == endpoint["component"].as_str());
-        if let Some(problem) = of {
+        if let Some(at) = endpoint["component"].as_str().and_then(|id| places.get(id)) {
+            let problem = &mut problems[*at];
             problem.waiting = sum(problem.waiting, endpoint["waitingSamples"].as_u64());
             problem.lost = sum(problem.lost, endpoint["lostSamples"].as_u64());
             let full_in = endpoint["diskFullInSeconds"].as_u64();
@@ -286,38 +319,48 @@ fn of_configuration(api: &Api) -> Option<Problem> {
         Some(_) => (Severity::Degraded, "A change of the configuration was refused, the one before runs on"),
         None => (Severity::Unhealthy, "Nothing runs: the configuration was refused"),
     };
-    Some(problem(api, state, None, what, error, status.at))
+    let advice = Some("Correct this: the file is read again when it changes.".to_owned());
+    let found = problem(api, state, None, what, error, status.at);
+    Some(Problem { advice: found.advice.or(advice), ..found })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn what_several_nodes_have_is_one_problem() {
-        let of = |node: &str, what: &str, since_ms| Problem {
+    fn of(node: &str, what: &str, since_ms: Option<u64>) -> Problem {
+        Problem {
             state: Severity::Unhealthy,
             component: Some("loki.write.a".to_owned()),
             what: what.to_owned(),
             down: None,
-            error: String::new(),
+            error: node.to_owned(),
             waiting: None,
             lost: None,
             disk_full_in: None,
             advice: None,
             since_ms,
-            nodes: vec![node.to_owned()],
-        };
-        let mut all = vec![of("a", "x", Some(5))];
-        add(&mut all, of("b", "x", Some(3)));
-        add(&mut all, of("c", "x", None));
-        add(&mut all, of("b", "y", Some(9)));
+            nodes: node.split_terminator(',').map(str::to_owned).collect(),
+        }
+    }
+
+    #[test]
+    fn what_several_nodes_have_is_one_problem() {
+        let mut all =
+            merged([of("a", "x", Some(5)), of("b", "x", Some(3)), of("c", "x", None), of("b", "y", Some(9))]);
         sort(&mut all);
-        let down = |down| Problem { down: Some(down), ..of("a", "", None) };
-        add(&mut all, down((1, 3)));
-        add(&mut all, down((2, 4)));
-        assert_eq!(all.pop().map(|one| one.what), Some("3 of 7 targets are down".to_owned()));
         let seen: Vec<_> = all.iter().map(|one| (&*one.what, one.since_ms, one.nodes.len())).collect();
         assert_eq!(seen, [("y", Some(9), 1), ("x", Some(3), 3)]);
+    }
+
+    #[test]
+    fn targets_that_are_down_are_counted_among_those_of_all_nodes() {
+        let down = |node, down| Problem { down: Some(down), ..of(node, "", None) };
+        let [some] = &merged([down("", (0, 5)), down("b", (1, 1)), down("c", (2, 4))])[..] else { panic!() };
+        assert_eq!((&*some.what, some.state), ("3 of 10 targets are down", Severity::Degraded));
+        assert_eq!((&*some.error, some.nodes.len()), ("b", 2));
+        let all = merged([down("a", (2, 2)), down("b", (1, 1))]);
+        assert_eq!((&*all[0].what, all[0].state), ("All 3 targets are down", Severity::Unhealthy));
+        assert!(merged([down("", (0, 5)), down("", (0, 4))]).is_empty());
     }
 }

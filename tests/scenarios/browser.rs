@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
-use loadtest::process::Process;
+use loadtest::process::{Process, Signal};
 use serde_json::json;
 
 use crate::support::browser::Browser;
 use crate::support::node::node_of_folder;
-use crate::support::{get, until};
+use crate::support::{PATIENCE, get, until};
 
 /// A target that is up and one that is down, a way through a rule, and labels that nobody would write who has
 /// to look at them.
@@ -51,6 +51,7 @@ prometheus.scrape "dead" {
 		long        = "WWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWWW",
 		hostile     = "<img src=x onerror=alert(1)>",
 		arabic      = "قياس عن بعد",
+		instance    = "שרת \u202e one",
 	}]
 	forward_to      = []
 	scrape_interval = "500ms"
@@ -65,7 +66,7 @@ async fn collector(folder: &Path) -> (Process, String) {
     let url = format!("http://{address}");
     until("one target is up and one down", Duration::from_secs(30), || async {
         let (_, targets) = get(&format!("{url}/targets")).await;
-        targets.starts_with("1 of 2 targets down") && targets.contains("exporter")
+        targets.starts_with("1 of 2 targets is down") && targets.contains("exporter")
     })
     .await;
     (process, url)
@@ -97,24 +98,17 @@ async fn every_page_fits_every_window_and_has_nothing_to_complain_of() {
         "/clustering",
         "/graph",
         "/graph?open=none",
+        "/graph?module=tidy.up",
         "/component/tidy.up",
         "/graph?focus=prometheus.relabel.some&only=1",
         "/debug",
         "/debug/prometheus.relabel.some",
         "/reference",
         "/reference/prometheus.scrape",
+        "/reference/prometheus.remote_write?block=endpoint/queue_config",
     ];
-    for (width, scheme) in [(360, "light"), (1440, "dark"), (2560, "light")] {
-        browser.look(width, scheme).await;
-        for page in pages {
-            browser.open(&format!("{url}{page}")).await;
-            browser.picture(&format!("{width}{}", page.replace(['/', '?'], "-"))).await;
-            let wide = browser.run("[...document.querySelectorAll('body *')].filter(one => !one.closest('.graph, .code, .hidden') \
-                && one.getBoundingClientRect().right > innerWidth + 1).map(one => one.outerHTML.slice(0, 200))").await;
-            let is_wide = browser.run("document.documentElement.scrollWidth > innerWidth").await == true;
-            assert!(!is_wide, "{page} is wider than {width} pixels: {wide}");
-            assert_eq!(browser.complaints, [""; 0], "{page}");
-        }
+    for page in pages {
+        browser.fits(&url, page).await;
     }
 }
 
@@ -135,10 +129,36 @@ async fn a_page_tells_by_itself_what_changes_and_that_nobody_answers() {
     std::fs::write(folder.path().join("config.alloy"), config).unwrap();
     assert_eq!(get(&format!("{url}/-/reload")).await.0, 200);
     browser
-        .until("another target is down", "document.querySelector('h1').innerText === '2 of 3 targets down'")
+        .until(
+            "another target is down",
+            "document.querySelector('h1').innerText === '2 of 3 targets are down'",
+        )
         .await;
+    // To a page that is the same as a connection which has died while the browser slept.
+    let is_lost = "document.querySelector('main > .note[role=alert]') !== null";
+    process.signal(Signal::Pause);
+    browser.until("it is noticed that nothing comes", is_lost).await;
+    process.signal(Signal::Resume);
+    browser.until("the page goes on", &format!("!({is_lost})")).await;
     process.stop(Duration::from_secs(20)).await.unwrap();
-    browser.until("nobody answers", "!!document.querySelector('main > .note[role=alert]')").await;
+    browser.until("nobody answers", is_lost).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_of_more_problems_than_anybody_reads_is_short_and_counts_the_rest() {
+    let folder = tempfile::tempdir().unwrap();
+    let dead = |number| {
+        format!(
+            "prometheus.scrape \"s{number}\" {{\ntargets = [{{ __address__ = \"127.0.0.1:1\" }}]\n\
+             forward_to = []\nscrape_interval = \"3s\"\nscrape_timeout = \"3s\"\n}}\n"
+        )
+    };
+    let (_process, address) =
+        crate::logs::start(folder.path(), "many", &(0..120).map(dead).collect::<String>());
+    let page = async || get(&format!("http://{address}")).await.1;
+    until("all fail", PATIENCE, async || page().await.starts_with("120 of 120 components do not work")).await;
+    let page = page().await;
+    assert!(page.contains("And 100 more problems") && page.contains("1 to 100 of 120"), "{page}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,6 +186,11 @@ async fn the_keyboard_is_enough_and_so_is_a_browser_without_scripts() {
     browser
         .until("the component's page is open", "location.pathname === '/component/prometheus.relabel.some'")
         .await;
+
+    browser.open(&format!("{url}/targets")).await;
+    browser.run("document.querySelector('[name=sort]').focus()").await;
+    browser.press("ArrowRight").await;
+    browser.until("the slowest come first", "location.search === '?sort=duration'").await;
 
     browser.ask("Emulation.setScriptExecutionDisabled", json!({ "value": true })).await;
     browser.open(&format!("{url}/targets")).await;

@@ -4,6 +4,7 @@
 
 mod beside;
 mod browser;
+mod browser_cluster;
 mod bundle;
 mod chain;
 mod cli;

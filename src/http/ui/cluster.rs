@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use cluster::ownership::Name;
 use cluster::{Cluster, Peer};
 
-use super::Asked;
 use super::page::{
-    Bit, Control, Field, Form, Line, Page, Part, State, Table, at, component, count, link, number, since,
-    span, text,
+    Bit, Control, Field, Form, Line, Page, Part, State, Table, UNEVEN, at, component, count, link, number,
+    since, span, text,
 };
 use super::query;
+use super::{Asked, without};
 use crate::http::moves::{self, Move};
 use crate::http::nodes::{self as figures, Figures};
 use crate::http::{Api, simulate};
 
-/// A node with so many times the mean load has too much.
-const UNEVEN: f64 = 1.3;
+/// More nodes than this are not seen at a glance in a table.
+const FEW: usize = 12;
 /// Moves that are listed; the JSON has more.
 const MOVES: usize = 20;
 
@@ -32,9 +32,9 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     };
     let peers = cluster.peers();
     let mean = peers.iter().map(|peer| peer.load).sum::<u64>() as f64 / peers.len().max(1) as f64;
-    let mut parts = vec![answer(&peers, mean)];
     let ((figures, silent), (moves, _)) = tokio::join!(figures::everywhere(api), moves::everywhere(api));
-    parts.push(Part::Notes(lost(api).into_iter().chain(silent).collect()));
+    let notes = Part::Notes(lost(api).into_iter().chain(without(silent)).collect());
+    let mut parts = vec![answer(&peers, &figures, mean), notes];
     let find = Field {
         name: "q",
         label: "Who scrapes …",
@@ -45,8 +45,9 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     let work = "Work is what nodes share: samples, and a hundred more for each scrape.";
     let work = Part::Text(vec![Bit::Soft(work.to_owned())]);
     parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &figures, mean)), work]));
-    parts.push(Part::Section("What moved last", vec![Part::Table(moved(&moves))]));
-    parts.push(Part::Section("What if", plan(cluster, &peers, asked).await));
+    let moved = Part::Section("What moved last", vec![Part::Table(moved(&moves))]);
+    parts
+        .push(Part::Split([vec![moved], vec![Part::Section("What if", plan(cluster, &peers, asked).await)]]));
     Page { title: count(peers.len(), "node"), parts }
 }
 
@@ -59,13 +60,16 @@ pub(super) fn lost(api: &Api) -> Vec<String> {
     .collect()
 }
 
-fn answer(peers: &[Peer], mean: f64) -> Part {
+fn answer(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Part {
     let busiest = peers.iter().max_by_key(|peer| peer.load);
     let most = busiest.map_or(0.0, |peer| peer.load as f64 / mean.max(1.0));
     let how = if most > UNEVEN { "unevenly" } else { "evenly" };
+    let targets = figures.values().map(|of| of.shared as usize).sum();
     let title = match peers.len() {
         1 => "This node is alone in its cluster".to_owned(),
-        nodes => format!("{nodes} nodes share the work {how}"),
+        nodes if figures.len() < nodes => format!("Only {} of {nodes} nodes answered", figures.len()),
+        nodes if targets == 0 => format!("{nodes} nodes, and no target to share"),
+        nodes => format!("{nodes} nodes share {} {how}", count(targets, "target")),
     };
     let mut more = Vec::new();
     if let Some(busiest) = busiest.filter(|_| mean > 0.0 && peers.len() > 1) {
@@ -75,6 +79,9 @@ fn answer(peers: &[Peer], mean: f64) -> Part {
         peers.iter().map(|peer| &*peer.config_hash).filter(|hash| !hash.is_empty()).collect();
     if hashes.len() > 1 {
         more.push(vec![Bit::Bad(format!("They run {} different configurations.", hashes.len()))]);
+    }
+    if peers.len() > FEW {
+        more.push(vec![Bit::Loads(peers.iter().map(|peer| peer.load as f64 / mean.max(1.0)).collect())]);
     }
     Part::Answer { title, more }
 }
@@ -86,21 +93,27 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
             name.push(Bit::Soft(" this one".to_owned()));
         }
         let figures = figures.get(&peer.name);
-        let state = peer.state.to_string();
-        let mark = if state == "participant" { State::Healthy } else { State::Unknown };
+        let (mark, state) = match (figures, peer.state.to_string()) {
+            (None, _) => (State::Unknown, "no answer".to_owned()),
+            (_, state) if state == "participant" => (State::Healthy, state),
+            (_, state) => (State::Unknown, state),
+        };
+        let load = peer.load as f64 / mean.max(1.0);
         let clock = peer.clock_ahead_ms.map(|ahead| format!("{ahead:+} ms")).unwrap_or_default();
         vec![
             name,
             vec![Bit::Mark(mark), Bit::Text(state)],
             text(figures.map(|of| number(of.targets)).unwrap_or_default()),
-            match figures.map_or(0, |of| of.down) {
-                0 => Line::new(),
-                down => {
+            match figures.map(|of| of.down) {
+                None => Line::new(),
+                Some(0) => text("0"),
+                Some(down) => {
                     vec![link(query("/targets", [("node", &*peer.name), ("health", "down")]), number(down))]
                 }
             },
             text(number(peer.load / 60)),
-            text(format!("{:.2} ×", peer.load as f64 / mean.max(1.0))),
+            text(format!("{load:.2} ×")),
+            vec![Bit::Loads(vec![load])],
             text(figures.map(|of| format!("{} s", of.behind_seconds)).unwrap_or_default()),
             text(figures.map(|of| format!("{} MiB", number(of.memory_bytes >> 20))).unwrap_or_default()),
             text(clock),
@@ -121,14 +134,15 @@ fn nodes(peers: &[Peer], figures: &BTreeMap<String, Figures>, mean: f64) -> Tabl
             "Targets#",
             "Down#",
             "Work/s#",
-            "× mean#",
+            "To the mean#",
+            "~",
             "Behind#",
             "Memory#",
-            "Clock#",
+            "~Clock#",
             "Zone",
-            "Configuration",
-            "Version",
-            "Since#",
+            "~Configuration",
+            "~Version",
+            "~Since#",
         ],
         rows: peers.iter().map(row).collect(),
         ..Table::default()
@@ -223,7 +237,7 @@ async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     };
     parts.push(Part::Table(Table {
         id: "plan",
-        columns: &["Node", "Targets now#", "Then#", "Work/s now#", "Then#"],
+        columns: &["Node", "Targets now#", "Targets then#", "Work/s now#", "Work/s then#"],
         rows: names.into_iter().map(row).collect(),
         ..Table::default()
     }));

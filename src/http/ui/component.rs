@@ -1,12 +1,15 @@
 //! `/component/{id}`: one component with everything that can be said about it.
 
+use std::collections::HashSet;
+
 use ::cluster::domain_without_rank;
 use ::component::is_part;
-use runtime::ComponentInfo;
+use runtime::{ComponentDetail, ComponentInfo};
 use syntax::Statement;
 
 use super::page::{self, Bit, Line, Page, Part, State, Table, link};
-use super::{Asked, overview, query, value, written};
+use super::{Asked, graph, overview, query, targets, value, without, written};
+use crate::http::listing::{self, Wanted};
 use crate::http::{Api, problems};
 use crate::logging::Said;
 
@@ -29,56 +32,85 @@ pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
     let id = &*whole;
     let component = api.controller.component(id).await?;
     let info = &component.info;
-    let (mut problems, silent) = problems::everywhere(api).await;
+    let ((mut problems, silent), scraped) = tokio::join!(problems::everywhere(api), scraped(api, id));
     problems.retain(|one| one.component.as_deref().is_some_and(|of| is_part(domain_without_rank(of), id)));
     let is_here = problems.iter().flat_map(|problem| &problem.nodes).any(|node| **node == *api.name);
-    let state = match info.health.state.into() {
-        State::Healthy if is_here => State::Degraded,
-        state => state,
-    };
-    let on = if api.cluster.is_some() { format!(" on {}", api.name) } else { String::new() };
-    let mut more: Vec<Line> = vec![page::state(state)];
-    more[0].extend([Bit::Text(format!("{on}: {}, since ", info.health.message))]);
-    more[0].extend(page::since(info.health.since));
-    more.push(vec![Bit::Code(info.place.clone())]);
-    more.extend(component.definition.as_ref().map(defined));
-    more.push(links(info));
-    let answer = Part::Answer { title: id.to_owned(), more };
-    let mut parts = vec![answer, Part::Notes(silent), overview::listed(api, &problems)];
-    if api.targets.pools().iter().any(|pool| is_part(&pool.pool, id)) {
-        parts.push(Part::Text(vec![link(query("/targets", [("pool", id)]), "Its targets")]));
+    let said = api.logging.of_component(id);
+    let mut left = Vec::new();
+    if !component.original.is_empty() {
+        left.push(Part::Section("As written", vec![Part::Code("original", written::lines(&component))]));
     }
-    parts.push(Part::Columns(vec![
-        neighbours("Gives data to", &info.data_flow_edges_to, "It gives its data to no other component."),
-        neighbours("Refers to", &info.references_to, "It refers to no other component."),
-        neighbours("Is referred to by", &info.referenced_by, "No other component refers to it."),
-    ]));
+    left.extend(scraped);
     let endpoints = overview::endpoints(api, Some(id));
     if !endpoints.rows.is_empty() {
-        parts.push(Part::Section("Where data goes", vec![Part::Table(endpoints)]));
+        left.push(Part::Section("Where data goes", vec![Part::Table(endpoints)]));
     }
-    parts.extend(inside(api, &info.modules));
-    let said = api.logging.of_component(id);
-    if !said.is_empty() {
-        let mut log = vec![Part::Table(lines_of(&said, SHOWN))];
-        if said.len() > SHOWN {
-            log.push(Part::Text(vec![link(format!("/component/{id}/log"), "More lines")]));
-        }
-        parts.push(Part::Section("Log", log));
-    }
-    if !component.original.is_empty() {
-        parts.push(Part::Section("As written", vec![Part::Code("original", written::lines(&component))]));
-    }
+    let all = api.controller.components();
+    left.extend(inside(&all, &info.modules));
+    left.extend(neighbours(&all, info));
+    let mut right = Vec::new();
     for (title, place, body) in [
         ("Arguments", "arguments", &component.arguments),
         ("Exports", "exports", &component.exports),
         ("Debug info", "debug", &component.debug_info),
     ] {
         if !body.is_empty() {
-            parts.push(Part::Section(title, body_of(id, place, body)));
+            right.push(Part::Section(title, body_of(id, place, body)));
         }
     }
+    let mut log = vec![Part::Table(lines_of(&said, SHOWN))];
+    if said.len() > SHOWN {
+        log.push(Part::Text(vec![link(format!("/component/{id}/log"), "More lines")]));
+    }
+    left.push(Part::Section("Log", log));
+    let parts = vec![
+        answer(api, &component, is_here, &said),
+        Part::Notes(without(silent)),
+        overview::listed(api, &problems),
+        Part::Split([left, right]),
+    ];
     Some(Page { title: id.to_owned(), parts })
+}
+
+fn answer(api: &Api, component: &ComponentDetail, has_problems: bool, said: &[Said]) -> Part {
+    let info = &component.info;
+    let state = match State::from(&info.health) {
+        State::Healthy if has_problems => State::Degraded,
+        state => state,
+    };
+    let on = if api.cluster.is_some() { format!(" on {}", api.name) } else { String::new() };
+    let mut health = page::state(state);
+    health.push(Bit::Text(format!("{on} since ")));
+    health.extend(page::since(info.health.since));
+    health.push(Bit::Text(format!(": {}", info.health.message)));
+    let mut more = vec![health];
+    if let Some(last) = said.iter().find(|said| is_bad(said)).filter(|_| state == State::Healthy) {
+        let (before, error) = ("Last error at ".to_owned(), format!(": {}", last.text));
+        more.push(vec![Bit::Text(before), Bit::Time(last.at), Bit::Text(error)]);
+    }
+    let mut place = vec![Bit::Text("Written in ".to_owned()), Bit::Code(info.place.clone())];
+    if !info.module_id.is_empty() {
+        place.extend([Bit::Text(", inside of ".to_owned()), page::component(graph::owner(&info.module_id))]);
+    }
+    more.push(place);
+    more.extend(component.definition.as_ref().map(defined));
+    more.push(links(info));
+    Part::Answer { title: info.id.clone(), more }
+}
+
+/// The targets of a component that scrapes, on all nodes.
+async fn scraped(api: &Api, id: &str) -> Option<Part> {
+    api.targets.pools().iter().find(|pool| is_part(domain_without_rank(&pool.pool), id))?;
+    let (listing, _) = listing::everywhere(api, &Wanted { pool: id.to_owned(), ..Wanted::default() }).await;
+    let counted = |name: &str, count: usize, health| {
+        let to = query("/targets", [("pool", id), ("health", health)]);
+        (name.to_owned(), vec![link(to, page::count(count, "target"))])
+    };
+    let counts = vec![counted("Scraped", listing.found, ""), counted("Down", listing.down, "down")];
+    Some(Part::Section(
+        "Targets",
+        vec![Part::List("scraped", counts), Part::Table(targets::causes(&listing))],
+    ))
 }
 
 fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo) -> Line {
@@ -89,10 +121,11 @@ fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo
         modules.is_empty().then(|| link(format!("/reference/{name}"), format!("Reference of {name}"))),
         Some(link(format!("/api/v0/web/components/{id}"), "As JSON")),
     ];
-    links.into_iter().flatten().flat_map(|link| [Bit::Text(" · ".to_owned()), link]).skip(1).collect()
+    page::joined(links.into_iter().flatten(), " · ")
 }
 
-fn defined(runtime::Definition { place, import, version }: &runtime::Definition) -> Line {
+/// Where the definition of a custom component comes from, and which version of it runs.
+pub(super) fn defined(runtime::Definition { place, import, version }: &runtime::Definition) -> Line {
     let mut line = vec![Bit::Text("Defined in ".to_owned()), Bit::Code(place.clone())];
     line.extend(import.iter().flat_map(|import| [Bit::Text(", from ".to_owned()), page::component(import)]));
     line.extend([Bit::Text(", ".to_owned()), Bit::Code(version.clone())]);
@@ -100,27 +133,28 @@ fn defined(runtime::Definition { place, import, version }: &runtime::Definition)
 }
 
 /// What is inside of a custom component or `foreach`, and a graph of each module.
-fn inside(api: &Api, modules: &[String]) -> Vec<Part> {
+fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
     if modules.is_empty() {
-        return Vec::new();
+        return None;
     }
-    let all = api.controller.components();
-    let inside = all.iter().filter(|component| modules.contains(&component.module_id));
+    let made: HashSet<&String> = modules.iter().collect();
+    let mut inside: Vec<_> = all.iter().filter(|component| made.contains(&component.module_id)).collect();
+    inside.sort_by_key(|component| State::from(&component.health));
     let row = |component: &ComponentInfo| {
-        let state = page::state(component.health.state.into());
+        let state = page::state(State::from(&component.health));
         vec![vec![page::component(&component.id)], state, page::text(&component.health.message)]
     };
     let table = Table {
         id: "inside",
         columns: &["Component", "State", "What it says"],
-        rows: inside.map(row).collect(),
+        rows: inside.into_iter().map(row).collect(),
         empty: page::text("Nothing is inside."),
     };
     let graphs = modules.iter().take(MAX_GRAPHS).map(|module| {
         let text = format!("Graph of {module}");
         Part::Text(vec![link(query("/graph", [("module", module.as_str())]), text)])
     });
-    vec![Part::Section("Inside", std::iter::once(Part::Table(table)).chain(graphs).collect())]
+    Some(Part::Section("Inside", std::iter::once(Part::Table(table)).chain(graphs).collect()))
 }
 
 /// The component that an ID belongs to.
@@ -137,14 +171,17 @@ fn log(api: &Api, id: &str) -> Option<Page> {
     Some(Page { title: id.to_owned(), parts: vec![answer, Part::Table(lines_of(&said, said.len()))] })
 }
 
+fn is_bad(said: &Said) -> bool {
+    ["warn", "error"].contains(&said.level)
+}
+
 /// The last lines of the log.
 fn lines_of(said: &[Said], most: usize) -> Table {
     let row = |said: &Said| {
-        let is_bad = ["warn", "error"].contains(&said.level);
         let level = said.level.to_owned();
         vec![
             vec![Bit::Time(said.at)],
-            vec![if is_bad { Bit::Bad(level) } else { Bit::Soft(level) }],
+            vec![if is_bad(said) { Bit::Bad(level) } else { Bit::Soft(level) }],
             vec![Bit::Code(said.text.clone())],
         ]
     };
@@ -156,12 +193,21 @@ fn lines_of(said: &[Said], most: usize) -> Table {
     }
 }
 
-fn neighbours(title: &'static str, ids: &[String], none: &str) -> Part {
-    let parts = match ids {
-        [] => vec![Part::Text(vec![Bit::Soft(none.to_owned())])],
-        ids => ids.iter().map(|id| Part::Text(vec![page::component(id)])).collect(),
+/// Who else has to do with a component, if anybody has.
+fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
+    let from = all.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
+    let from: Vec<String> = from.map(|other| other.id.clone()).collect();
+    let lists = [
+        ("Gets data from", &from),
+        ("Gives data to", &info.data_flow_edges_to),
+        ("Refers to", &info.references_to),
+        ("Is referred to by", &info.referenced_by),
+    ];
+    let line = |(name, ids): (&str, &Vec<String>)| {
+        (name.to_owned(), page::joined(ids.iter().map(|id| page::component(id)), ", "))
     };
-    Part::Section(title, parts)
+    let list: Vec<_> = lists.into_iter().filter(|(_, ids)| !ids.is_empty()).map(line).collect();
+    (!list.is_empty()).then(|| Part::Section("Neighbours", vec![Part::List("neighbours", list)]))
 }
 
 /// Statements, and links to lists that are too long to stand among them.

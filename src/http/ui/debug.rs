@@ -2,14 +2,14 @@
 
 use std::fmt::Write as _;
 
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
 use std::convert::Infallible;
 
-use super::Asked;
 use super::html::{Escaped, timestamp};
 use super::page::{self, Bit, Control, Field, Form, Page, Part, Table, link, text};
+use super::{Asked, bounds, live};
 use crate::http::watch::{self, Question, Seen};
 use crate::http::{Api, origin};
 
@@ -26,7 +26,12 @@ pub(super) fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
         (says("No data passes through this component."), vec![])
     } else if watch::is_on(api, &asked.host) {
         let stream = Part::Stream { rows: ROWS };
-        (says("At most 20 a second are shown, the newest first."), vec![Part::Form(filter(asked)), stream])
+        let mut form = filter(asked);
+        if component.name.starts_with("otelcol.") {
+            // Their data is shown as it is received and as it is sent, not what has become of each item.
+            form.fields.retain(|field| field.name != "show");
+        }
+        (says("At most 20 a second are shown, the newest first."), vec![Part::Form(form), stream])
     } else {
         let switch = watch::SWITCH.lines().map(text).collect();
         let why = "Live debugging shows data, and others than this machine can reach this page. \
@@ -92,7 +97,17 @@ pub(super) fn stream(api: &Api, id: &str, asked: &Asked, is_page: bool) -> Respo
         return watch::flowing("text/plain; charset=utf-8", lines);
     }
     let rows = seen.map(|seen| Ok::<_, Infallible>(Event::default().event("row").data(row(&seen))));
-    Sse::new(rows).keep_alive(KeepAlive::default()).into_response()
+    Sse::new(rows).keep_alive(live::beat()).into_response()
+}
+
+/// A row shows only the beginning, so a line or the name of a span stands before its many labels.
+fn written(item: &model::Item) -> String {
+    let mut text = watch::written(item);
+    if let Some(labels) = text.strip_suffix(&item.text).filter(|labels| labels.starts_with('{')) {
+        text = format!("{} {}", item.text, labels.trim_end());
+    }
+    bounds::text(&mut text, bounds::MAX_TEXT);
+    text
 }
 
 /// One row, which opens.
@@ -105,7 +120,7 @@ fn row(seen: &Seen) -> String {
     };
     let came = seen.passed.came.as_ref();
     let went = seen.passed.went.iter().flatten();
-    let shown = came.or(went.clone().next()).map(watch::written).unwrap_or_default();
+    let shown = came.or(went.clone().next()).map(written).unwrap_or_default();
     let mut out = format!(
         "<details><summary><span class=\"soft\"><time datetime=\"{at}\">{}</time></span><span class=\"{class}\">{word}</span>\
          <span>{}</span></summary><ol class=\"steps\">",
@@ -120,10 +135,10 @@ fn row(seen: &Seen) -> String {
         let _ = write!(
             out,
             "<li><span></span><div>handed on as <span class=\"id wrap\">{}</span></div></li>",
-            Escaped(&watch::written(went))
+            Escaped(&written(went))
         );
     }
-    if out.ends_with("<ol class=\"steps\">") {
+    if word == "passed" && seen.steps.is_empty() {
         out.push_str("<li><span></span><div class=\"soft\">Nothing is changed here.</div></li>");
     }
     out + "</ol></details>"

@@ -1,9 +1,12 @@
 //! A page as HTML. Whatever comes from outside passes [`Escaped`].
 
 use std::fmt::{Display, Write as _};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use super::page::{Bit, Control, Field, Form, Line, Page, Part, Problem, State, Table};
+use super::drawings::{course, loads};
+use super::page::{
+    ALL_PROBLEMS, Bit, Column, Control, Field, Form, Line, Page, Part, Problem, State, Table, count,
+};
 
 /// What is the same around all pages.
 pub struct Frame<'a> {
@@ -34,6 +37,8 @@ const PAGES: [(&str, &str); 6] = [
 
 /// Characters of a cell that is not broken into lines.
 const SHORT: usize = 30;
+/// Of what is longer ago the date says more than the time.
+const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The whole page.
 pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
@@ -84,6 +89,7 @@ fn tables(parts: &[Part]) -> Vec<&'static str> {
         Part::Code(id, _) => vec![*id],
         Part::Stream { .. } => vec!["stream"],
         Part::Section(_, parts) | Part::Columns(parts) => tables(parts),
+        Part::Split(halves) => halves.iter().flat_map(|half| tables(half)).collect(),
         _ => Vec::new(),
     };
     parts.iter().flat_map(of).collect()
@@ -94,7 +100,7 @@ pub fn regions(page: &Page, frame: &Frame<'_>) -> Vec<(&'static str, String)> {
     fn of(part: &Part, writer: &Writer<'_>, found: &mut Vec<(&'static str, String)>) {
         let id = match part {
             Part::Answer { .. } => "answer",
-            Part::Problems(_) => "problems",
+            Part::Problems(..) => "problems",
             Part::Notes(_) => "notes",
             Part::Pages(_) => "pages",
             Part::Table(table) => table.id,
@@ -102,6 +108,7 @@ pub fn regions(page: &Page, frame: &Frame<'_>) -> Vec<(&'static str, String)> {
             Part::Section(_, parts) | Part::Columns(parts) => {
                 return parts.iter().for_each(|part| of(part, writer, found));
             }
+            Part::Split(halves) => return halves.iter().flatten().for_each(|part| of(part, writer, found)),
             _ => return,
         };
         let mut html = String::new();
@@ -176,21 +183,12 @@ fn width(cell: &[Bit]) -> &'static str {
     }
 }
 
-/// A line of what was, from 0 up to the highest value.
-fn course(values: &[u64]) -> String {
-    let most = values.iter().copied().max().unwrap_or_default().max(1) as f64;
-    let mut path = String::new();
-    for (at, value) in values.iter().enumerate() {
-        let step = if at == 0 { 'M' } else { ' ' };
-        let _ = write!(path, "{step}{at},{:.1}", 19.0 - *value as f64 / most * 18.0);
-    }
-    let (first, last) =
-        (values.first().copied().unwrap_or_default(), values.last().copied().unwrap_or_default());
-    format!(
-        "<svg class=\"spark\" viewBox=\"0 0 {} 20\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"from {first} to {last}\">\
-         <path d=\"{path}\"/></svg>",
-        values.len().saturating_sub(1).max(1)
-    )
+/// Whether a cell needs the name of its column where a row is a paragraph: a number or a word alone says
+/// nothing.
+fn needs_name(cell: &[Bit], column: &Column) -> bool {
+    let is_word = matches!(cell, [Bit::Text(text) | Bit::Code(text)] if text.len() <= SHORT);
+    column.is_number
+        || (is_word && column.at > 0 && (1..=2).contains(&column.head.split_whitespace().count()))
 }
 
 struct Writer<'a> {
@@ -216,10 +214,12 @@ impl Writer<'_> {
                 }
                 Bit::Mark(state) => write!(out, "{}", mark(*state)),
                 Bit::Time(at) => {
+                    let part = if at.elapsed().is_ok_and(|ago| ago > DAY) { 0..10 } else { 11..16 };
                     let at = timestamp(*at);
-                    write!(out, "<time datetime=\"{at}\">{}</time>", at.get(11..16).unwrap_or_default())
+                    write!(out, "<time datetime=\"{at}\">{}</time>", at.get(part).unwrap_or_default())
                 }
                 Bit::Course(values) => write!(out, "{}", course(values)),
+                Bit::Loads(values) => write!(out, "{}", loads(values)),
             };
         }
         out
@@ -248,9 +248,14 @@ impl Writer<'_> {
             Part::Pages(line) => {
                 write!(out, "<p class=\"pages\" id=\"pages\" data-live>{}</p>", self.line(line))
             }
-            Part::Problems(problems) => {
+            Part::Problems(problems, rest) => {
                 out.push_str("<ol class=\"problems\" id=\"problems\" data-live>");
                 problems.iter().for_each(|problem| self.problem(problem, out));
+                if *rest > 0 {
+                    let (all, rest) = (self.href(ALL_PROBLEMS), count(*rest, "more problem"));
+                    let _ =
+                        write!(out, "<li class=\"warning\"><p>And <a href=\"{all}\">{rest}</a>.</p></li>");
+                }
                 write!(out, "</ol>")
             }
             Part::Section(title, parts) => {
@@ -261,6 +266,15 @@ impl Writer<'_> {
             Part::Columns(parts) => {
                 out.push_str("<div class=\"cols\">");
                 parts.iter().for_each(|part| self.part(part, out));
+                write!(out, "</div>")
+            }
+            Part::Split(halves) => {
+                out.push_str("<div class=\"split\">");
+                for half in halves {
+                    out.push_str("<div>");
+                    half.iter().for_each(|part| self.part(part, out));
+                    out.push_str("</div>");
+                }
                 write!(out, "</div>")
             }
             Part::Text(line) => write!(out, "<p>{}</p>", self.line(line)),
@@ -311,7 +325,7 @@ impl Writer<'_> {
         let class = if *state == State::Degraded { "warning" } else { "unhealthy" };
         let _ = write!(
             out,
-            "<li class=\"{class}\"><div class=\"what\"><h3>{}{}</h3><p>{}</p><p class=\"wrap\">{}</p></div><p>{}</p><div>{}{}</div></li>",
+            "<li class=\"{class}\"><div class=\"what\"><h3>{}{}</h3><p>{}</p><p class=\"wrap why\">{}</p></div><p>{}</p><div>{}{}</div></li>",
             mark(*state),
             Escaped(what),
             self.line(on),
@@ -337,29 +351,27 @@ impl Writer<'_> {
             table.id,
             if is_hidden { " hidden" } else { "" }
         );
-        let heads: Vec<(&str, bool)> = table
-            .columns
-            .iter()
-            .map(|head| head.strip_suffix('#').map_or((*head, false), |head| (head, true)))
-            .collect();
-        for (head, is_number) in &heads {
-            let _ = write!(out, "<th{}>{head}", if *is_number { " class=\"n\"" } else { "" });
+        let columns = table.shown();
+        let extra = |column: &Column| if column.is_extra { " extra" } else { "" };
+        for column in &columns {
+            let class = if column.is_number { "n" } else { "" };
+            let _ = write!(out, "<th class=\"{class}{}\">{}", extra(column), column.head);
         }
         out.push_str("</thead><tbody>");
         for row in &table.rows {
             out.push_str("<tr>");
-            for (cell, (head, is_number)) in row.iter().zip(&heads) {
-                let _ = match is_number {
-                    true => {
-                        write!(out, "<td class=\"n\" data-l=\"{}\">{}", head.to_lowercase(), self.line(cell))
-                    }
-                    false => write!(out, "<td class=\"{}\">{}", width(cell), self.line(cell)),
-                };
+            for (column, cell) in columns.iter().filter_map(|column| Some((column, row.get(column.at)?))) {
+                let class = if column.is_number { "n" } else { width(cell) };
+                let _ = write!(out, "<td class=\"{class}{}\"", extra(column));
+                if needs_name(cell, column) {
+                    let _ = write!(out, " data-l=\"{}\"", column.head.to_lowercase());
+                }
+                let _ = write!(out, ">{}", self.line(cell));
             }
             out.push_str("</tr>");
         }
         if table.rows.is_empty() && !table.empty.is_empty() {
-            let _ = write!(out, "<tr><td colspan=\"{}\">{}</tr>", heads.len(), self.line(&table.empty));
+            let _ = write!(out, "<tr><td class=\"soft\">{}</tr>", self.line(&table.empty));
         }
         out.push_str("</tbody></table>");
     }
@@ -380,6 +392,7 @@ impl Writer<'_> {
                         "<label>{label}<input type=\"number\" name=\"{name}\" min=\"0\" max=\"1000\" value=\"{value}\"></label>"
                     )
                 }
+                Control::Hidden => write!(out, "<input type=\"hidden\" name=\"{name}\" value=\"{value}\">"),
                 Control::Check => {
                     let checked = if value.0.is_empty() { "" } else { " checked" };
                     write!(

@@ -11,21 +11,27 @@ use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use super::page::{Page, Part, text};
-use super::{Asked, frame, graph, html, page};
+use super::{Asked, frame, graph, html, missing, page};
 use crate::http::{Api, on_data};
 
 /// Pages that are looked at; browsers try again by themselves.
 const MAX_VIEWERS: usize = 50;
 static VIEWERS: Semaphore = Semaphore::const_new(MAX_VIEWERS);
-/// How often a page is renewed. One that takes long to make is renewed less often: it may cost this part of
-/// the time.
-const PAUSE: Duration = Duration::from_secs(2);
+/// How often a page is renewed. One that takes long to make is renewed less often: all viewers together may
+/// cost this part of the time.
+const PAUSE: Duration = Duration::from_secs(1);
 const SHARE: u32 = 20;
 /// But at least so often, however long other nodes take.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 /// How long these may take here.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// A stream is never silent for longer: the script takes three times that for a lost connection.
+const BEAT: Duration = Duration::from_secs(4);
+
+/// Tells a page that all is as it shows it. Scripts don't see the comments that usually keep a stream alive.
+pub(super) fn beat() -> KeepAlive {
+    KeepAlive::new().interval(BEAT).event(Event::default().event("beat").data("."))
+}
 
 struct Viewer {
     api: Api,
@@ -50,7 +56,8 @@ pub(super) fn stream(api: Api, base: Arc<str>, asked: Asked) -> Response {
         asked,
         seen: HashMap::new(),
         rates: String::new(),
-        pause: PAUSE,
+        // The page may be from before a sleep, or lack late answers.
+        pause: Duration::ZERO,
         _permit: permit,
     };
     let events = futures_util::stream::unfold(viewer, async |mut viewer| {
@@ -59,14 +66,7 @@ pub(super) fn stream(api: Api, base: Arc<str>, asked: Asked) -> Response {
     });
     let events =
         events.flat_map(|events| futures_util::stream::iter(events.into_iter().map(Ok::<_, Infallible>)));
-    Sse::new(events).keep_alive(KeepAlive::default()).into_response()
-}
-
-/// What was shown is no more.
-fn gone() -> Page {
-    let more = vec![text("The configuration has changed, or the target has gone.")];
-    let answer = Part::Answer { title: "This is not there any more".to_owned(), more };
-    Page { title: String::new(), parts: vec![answer] }
+    Sse::new(events).keep_alive(beat()).into_response()
 }
 
 impl Viewer {
@@ -78,11 +78,13 @@ impl Viewer {
         let begun = Instant::now();
         let (api, base, asked) = (self.api.clone(), self.base.clone(), self.asked.clone());
         let regions = async move {
-            let page = page(&api, &asked, PATIENCE).await.unwrap_or_else(gone);
-            html::regions(&page, &frame(&api, &base, &asked.path, String::new()))
+            let page = page(&api, &asked, PATIENCE).await.unwrap_or_else(missing);
+            let rates = (asked.path == "/graph").then(|| graph::figures(&api));
+            (html::regions(&page, &frame(&api, &base, &asked.path, String::new())), rates)
         };
-        let regions = on_data(&self.api.data, regions).await?;
-        self.pause = (begun.elapsed() * SHARE).clamp(PAUSE, MAX_PAUSE);
+        let (regions, rates) = on_data(&self.api.data, regions).await?;
+        let viewers = (MAX_VIEWERS - VIEWERS.available_permits()) as u32;
+        self.pause = (begun.elapsed() * SHARE * viewers).clamp(PAUSE, MAX_PAUSE);
         let mut events = Vec::new();
         for (id, html) in regions {
             if self.seen.get(id) != Some(&html) {
@@ -90,12 +92,9 @@ impl Viewer {
                 self.seen.insert(id, html);
             }
         }
-        if self.asked.path == "/graph" {
-            let rates = graph::rates(&self.api);
-            if rates != self.rates {
-                events.push(Event::default().event("rate").data(&rates));
-                self.rates = rates;
-            }
+        if let Some(rates) = rates.filter(|rates| *rates != self.rates) {
+            events.push(Event::default().event("rate").data(&rates));
+            self.rates = rates;
         }
         Some(events)
     }

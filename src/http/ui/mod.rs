@@ -1,9 +1,11 @@
 //! The pages for people. Each URL has three forms: a browser gets HTML, `curl` the same as text, and an
 //! `EventSource` what changes (`docs/adr/0019-pages-are-data.md`).
 
+mod bounds;
 mod cluster;
 mod component;
 mod debug;
+mod drawings;
 mod graph;
 mod html;
 mod live;
@@ -32,10 +34,11 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 
-use super::{Api, answered, watch};
+use super::{Api, answered, asking, watch};
 use crate::cli::VERSION;
 use html::Frame;
-use page::{Bit, Line, Page, link};
+pub(super) use page::number;
+use page::{Bit, Line, Page, Part, link};
 pub(super) use value::as_json as value_as_json;
 
 /// Nothing is loaded from elsewhere, and no text of a page can run.
@@ -187,8 +190,9 @@ async fn show(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> Respons
     let answer = async move {
         let patience =
             if accept.contains("text/html") || asked.path == "/" { PATIENCE } else { api.patience };
-        let Some(page) = page(&api, &asked, patience).await else {
-            return (StatusCode::NOT_FOUND, "There is no such page.\n").into_response();
+        let (status, page) = match page(&api, &asked, patience).await {
+            Some(page) => (StatusCode::OK, page),
+            None => (StatusCode::NOT_FOUND, missing()),
         };
         let (kind, body) = if accept.contains("text/html") {
             let command = command(&uri, &asked.host);
@@ -204,7 +208,7 @@ async fn show(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> Respons
             (VARY, "Accept, Accept-Encoding"),
         ];
         let (encoding, body) = packed::packed(body, &asked_with);
-        (headers, encoding, body).into_response()
+        (status, headers, encoding, body).into_response()
     };
     answered(&data, answer).await
 }
@@ -223,17 +227,38 @@ fn command(uri: &Uri, host: &str) -> String {
 async fn page(api: &Api, asked: &Asked, patience: Duration) -> Option<Page> {
     let api = &Api { patience, ..api.clone() };
     let (first, rest) = asked.path[1..].split_once('/').unwrap_or((&asked.path[1..], ""));
-    match (first, rest) {
+    let mut page = match (first, rest) {
         ("", _) => Some(overview::page(api, asked).await),
         ("component", id) => component::page(api, id, asked).await,
         ("targets", "") => Some(targets::page(api, asked).await),
         ("target", place) => target::page(api, place, asked).await,
         ("clustering", "") => Some(cluster::page(api, asked).await),
-        ("graph", "") => Some(graph::page(api, asked)),
+        ("graph", "") => Some(graph::page(api, asked).await),
         ("debug", id) => debug::page(api, id, asked),
-        ("reference", name) => reference::page(api, name),
+        ("reference", name) => reference::page(api, name, asked),
         _ => None,
-    }
+    }?;
+    bounds::keep(&mut page.parts);
+    Some(page)
+}
+
+/// Stands in for what is not there, or not any more.
+fn missing() -> Page {
+    let why = "The configuration may have changed, or the target has gone. ";
+    let more = vec![vec![Bit::Text(why.to_owned()), link("/", "To the overview")]];
+    let answer = Part::Answer { title: "There is no such page".to_owned(), more };
+    Page { title: "Not found".to_owned(), parts: vec![answer] }
+}
+
+/// What a page says of nodes that did not answer.
+fn without(warnings: Vec<String>) -> Vec<String> {
+    let note = |warning: String| {
+        format!(
+            "{}. Lists and sums on this page are without it.",
+            warning.trim_start_matches(asking::PARTIAL)
+        )
+    };
+    warnings.into_iter().map(note).collect()
 }
 
 fn frame<'a>(api: &'a Api, base: &'a str, path: &'a str, command: String) -> Frame<'a> {
@@ -292,8 +317,8 @@ mod tests {
             rows: vec![vec![vec![Bit::Code(hostile.to_owned())], page::text("7")]],
             ..page::Table::default()
         };
-        let answer = page::Part::Answer { title: hostile.to_owned(), more: Vec::new() };
-        let page = Page { title: hostile.to_owned(), parts: vec![answer, page::Part::Table(table)] };
+        let answer = Part::Answer { title: hostile.to_owned(), more: Vec::new() };
+        let page = Page { title: hostile.to_owned(), parts: vec![answer, Part::Table(table)] };
         let frame = Frame {
             base: "/x",
             path: "/",

@@ -1,16 +1,24 @@
 //! `/`: does everything work, and if not, what, why and since when.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, SystemTime};
 
 use runtime::ComponentInfo;
 
 use super::page::{self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, text};
-use super::{Asked, query};
+use super::targets::pages;
+use super::{Asked, query, without};
 use crate::http::flows::{self, Flow, Summary};
 use crate::http::problems::{self, Problem, Severity};
 use crate::http::rates::Rate;
-use crate::http::{Api, delivery};
+use crate::http::{Api, delivery, why_not_ready};
+
+/// Problems that are told in full; nobody reads more.
+const PROBLEMS: usize = 20;
+/// Nodes that a problem names.
+const NODES: usize = 5;
+/// Components on a page.
+const ROWS: usize = 100;
 
 /// How many components don't work, and how many other things need a look.
 pub(super) fn trouble(api: &Api) -> (usize, usize) {
@@ -29,38 +37,57 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     }
     let lost = super::cluster::lost(api);
     let is_partial = !warnings.is_empty() || !lost.is_empty();
-    let mut parts =
-        vec![Part::Answer { title: answer(&components, &problems, is_partial), more: vec![text(load(api))] }];
-    parts.push(Part::Notes(warnings.into_iter().chain(lost).collect()));
+    let answer = match why_not_ready(api) {
+        Some(why) => {
+            let more = vec![text(capital(&why) + ".")];
+            Part::Answer { title: "This node is not ready".to_owned(), more }
+        }
+        None => {
+            let title = answer(components.len(), &problems, is_partial);
+            Part::Answer { title, more: vec![text(load(api))] }
+        }
+    };
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
-    parts.push(listed(api, &problems));
     let titles = match nodes {
         1 => ["What flows", "Where data goes", "Components"],
-        _ => ["What flows through all nodes", "Where data goes from this node", "Components of this node"],
+        _ => ["What flows through the cluster", "Where data goes from this node", "Components of this node"],
     };
-    parts.push(Part::Section(titles[0], vec![Part::Table(flowing(&flows))]));
-    parts.push(Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]));
-    let table = table(api, &components, &problems, asked);
-    parts.push(Part::Section(titles[2], vec![Part::Form(filter(asked)), Part::Table(table)]));
-    Page { title: "Overview".to_owned(), parts }
+    let left = vec![
+        answer,
+        Part::Notes(without(warnings).into_iter().chain(lost).collect()),
+        listed(api, &problems),
+        Part::Section(titles[0], vec![Part::Table(flowing(&flows))]),
+        Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
+    ];
+    let (table, pages) = table(api, &components, &problems, asked);
+    let right =
+        Part::Section(titles[2], vec![Part::Form(filter(asked)), Part::Table(table), Part::Pages(pages)]);
+    Page { title: "Overview".to_owned(), parts: vec![Part::Split([left, vec![right]])] }
 }
 
-fn answer(components: &[ComponentInfo], problems: &[Problem], is_partial: bool) -> String {
-    let is_broken = |component: &&ComponentInfo| {
-        let id = Some(&component.id);
-        problems
-            .iter()
-            .any(|problem| problem.state == Severity::Unhealthy && problem.component.as_ref() == id)
-    };
-    match (components.len(), components.iter().filter(is_broken).count()) {
-        (0, _) => "Nothing runs: there are no components".to_owned(),
-        (all, 1) => format!("1 of {} does not work", count(all, "component")),
-        (all, broken @ 2..) => format!("{broken} of {} do not work", count(all, "component")),
-        _ if problems.is_empty() && is_partial => {
-            "What has answered works, but not every node has".to_owned()
+fn answer(components: usize, problems: &[Problem], is_partial: bool) -> String {
+    let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy);
+    let broken: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
+    // Other nodes may have components that this one has not.
+    let all = count(components.max(broken.len()), "component");
+    match (broken.len(), problems) {
+        (0, []) if components == 0 => "Nothing runs: there are no components".to_owned(),
+        (0, []) if is_partial => "What has answered works, but not every node has".to_owned(),
+        (0, []) => "Everything works".to_owned(),
+        (0, [only]) => only.what.clone(),
+        (0, _) => format!("All components run, with {}", count(problems.len(), "problem")),
+        (1, _) => format!("1 of {all} does not work"),
+        (broken, _) => format!("{} of {all} do not work", page::number(broken as u64)),
+    }
+}
+
+fn capital(text: &str) -> String {
+    match text.split_once(' ') {
+        // IDs stay as they are.
+        Some((first, _)) if !first.bytes().all(|byte| byte.is_ascii_lowercase()) => text.to_owned(),
+        _ => {
+            text.chars().take(1).map(|first| first.to_ascii_uppercase()).chain(text.chars().skip(1)).collect()
         }
-        _ if problems.is_empty() => "Everything works".to_owned(),
-        _ => "All components work, but not everything is well".to_owned(),
     }
 }
 
@@ -84,7 +111,8 @@ fn load(api: &Api) -> String {
 /// Problems with the nodes that have them.
 pub(super) fn listed(api: &Api, problems: &[Problem]) -> Part {
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
-    Part::Problems(problems.iter().map(|problem| shown(problem, nodes)).collect())
+    let first = problems.iter().take(PROBLEMS).map(|problem| shown(problem, nodes));
+    Part::Problems(first.collect(), problems.len().saturating_sub(PROBLEMS))
 }
 
 fn shown(problem: &Problem, nodes: usize) -> page::Problem {
@@ -93,9 +121,12 @@ fn shown(problem: &Problem, nodes: usize) -> page::Problem {
     on.push(Bit::Text(match problem.nodes.len() {
         _ if nodes == 1 => String::new(),
         all if all == nodes => format!(" on all {nodes} nodes"),
+        some if some > NODES => {
+            format!(" on {} and {} more", problem.nodes[..NODES].join(", "), some - NODES)
+        }
         _ => format!(" on {}", problem.nodes.join(", ")),
     }));
-    let down = problem.component.as_ref().filter(|_| state == State::Degraded);
+    let down = problem.component.as_ref().filter(|_| problem.down.is_some());
     page::Problem {
         state,
         what: problem.what.clone(),
@@ -128,13 +159,18 @@ fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     let row = |(kind, steps): (&String, &BTreeMap<u64, Flow>)| {
         let flow = Summary::of(steps)?;
         let rate = |per_second| text(Rate { items: "", per_second }.short());
+        let is_otlp = flows::OPEN_TELEMETRY.contains(&&**kind);
+        let of = is_otlp.then(|| Bit::Soft(" of OpenTelemetry".to_owned()));
         Some(vec![
-            text(kind[..1].to_uppercase() + &kind[1..]), // names of items begin with plain letters
+            text(capital(kind)).into_iter().chain(of).collect(),
             rate(flow.came),
             rate(flow.sent),
             vec![Bit::Course(flow.history)],
             text(page::number(flow.waiting)),
-            text(page::number(flow.left_out)),
+            match is_otlp {
+                true => vec![Bit::Soft("not counted".to_owned())],
+                false => text(page::number(flow.left_out)),
+            },
             if flow.lost > 0 { vec![Bit::Bad(page::number(flow.lost))] } else { text("0") },
         ])
     };
@@ -144,7 +180,7 @@ fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
             "Signal",
             "Comes in#",
             "Goes out#",
-            "Out, last 30 min",
+            "~Out, last 30 min",
             "Waiting#",
             "Dropped on the way#",
             "Lost#",
@@ -154,11 +190,18 @@ fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     }
 }
 
+fn size(bytes: u64) -> String {
+    match bytes >> 20 {
+        0..10 => format!("{} KiB", page::number(bytes.div_ceil(1 << 10))),
+        mebibytes => format!("{} MiB", page::number(mebibytes)),
+    }
+}
+
 /// Exporters of telemetry have an endpoint for each kind.
 fn endpoint_of(url: &str, items: &str) -> Line {
-    let is_one_of_several = ["spans", "data points", "log records"].contains(&items);
+    let is_one_of_several = flows::OPEN_TELEMETRY.contains(&items);
     let items = if is_one_of_several { format!(" {items}") } else { String::new() };
-    vec![Bit::Code(url.to_owned()), Bit::Text(items)]
+    vec![Bit::Code(url.to_owned()), Bit::Soft(items)]
 }
 
 /// Where data goes: that of all components, or of one.
@@ -168,21 +211,25 @@ pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
     };
     let row = |endpoint: serde_json::Value| {
         let word = |name: &str| endpoint[name].as_str().unwrap_or_default().to_owned();
-        let behind =
-            endpoint["behindSeconds"].as_u64().map(|seconds| format!("{seconds} s")).unwrap_or_else(|| {
-                if endpoint["sentSamples"] == 0 { "nothing sent yet" } else { "–" }.to_owned()
-            });
+        let behind = endpoint["behindSeconds"]
+            .as_u64()
+            .map(|seconds| format!("{seconds} s"))
+            .unwrap_or_else(|| if endpoint["sentSamples"] == 0 { "nothing sent yet" } else { "" }.to_owned());
         vec![
             endpoint_of(&word("url"), &word("items")),
             vec![page::component(&word("component"))],
             figure(&endpoint, "waitingSamples"),
+            match endpoint["diskBytes"].as_u64() {
+                Some(bytes @ 1..) => text(size(bytes)),
+                _ => Line::new(),
+            },
             text(behind),
             figure(&endpoint, "lostSamples"),
         ]
     };
     Table {
         id: "endpoints",
-        columns: &["Endpoint", "Component", "Waiting#", "Behind#", "Lost#"],
+        columns: &["Endpoint", "Component", "Waiting#", "On disk#", "Behind#", "Lost#"],
         rows: delivery::own(&api.controller, &api.flows)
             .into_iter()
             .filter(|endpoint| component.is_none_or(|id| endpoint["component"] == id))
@@ -216,17 +263,14 @@ fn filter(asked: &Asked) -> Form {
     }
 }
 
-fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &Asked) -> Table {
+fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &Asked) -> (Table, Line) {
     let rates = api.rates.now();
+    let here = problems.iter().filter(|problem| problem.nodes.iter().any(|node| **node == *api.name));
+    let troubled: HashSet<&String> = here.filter_map(|problem| problem.component.as_ref()).collect();
     // A component that has problems and works all the same is healthy for Alloy's API.
-    let state = |component: &ComponentInfo| {
-        let own = State::from(component.health.state);
-        let is_here = |problem: &&Problem| {
-            problem.component.as_ref() == Some(&component.id)
-                && problem.nodes.iter().any(|node| **node == *api.name)
-        };
-        let has_problems = problems.iter().any(|problem| is_here(&problem));
-        if own == State::Healthy && has_problems { State::Degraded } else { own }
+    let state = |component: &ComponentInfo| match State::from(&component.health) {
+        State::Healthy if troubled.contains(&component.id) => State::Degraded,
+        state => state,
     };
     let wanted = asked.get("q").to_lowercase();
     let is_wanted = |component: &&ComponentInfo| {
@@ -235,7 +279,9 @@ fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &
         words.contains(&wanted) && (asked.get("health").is_empty() || !is_well)
     };
     let mut shown: Vec<&ComponentInfo> = components.iter().filter(is_wanted).collect();
-    shown.sort_by(|a, b| (state(a), &a.id).cmp(&(state(b), &b.id)));
+    shown.sort_by_cached_key(|component| (state(component), component.id.clone()));
+    let at = asked.get("page").parse().unwrap_or(1).clamp(1, shown.len().div_ceil(ROWS).max(1));
+    let pages = if shown.len() > ROWS { pages(at, shown.len(), ROWS, asked) } else { Line::new() };
     let row = |component: &ComponentInfo| {
         vec![
             vec![page::component(&component.id)],
@@ -245,10 +291,14 @@ fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &
             page::since(component.health.since.min(SystemTime::now())),
         ]
     };
-    Table {
+    let table = Table {
         id: "components",
         columns: &["Component", "State", "What it says", "Output#", "Since#"],
-        rows: shown.into_iter().map(row).collect(),
-        empty: vec![Bit::Text("No component is like this. ".to_owned()), link("/", "Show all")],
-    }
+        rows: shown.into_iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
+        empty: match components {
+            [] => text("None."),
+            _ => vec![Bit::Text("No component is like this. ".to_owned()), link("/", "Show all")],
+        },
+    };
+    (table, pages)
 }

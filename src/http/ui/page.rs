@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use component::HealthState;
+use component::{Health, HealthState};
 
 use crate::http::rates::Rate;
 
@@ -25,6 +25,8 @@ pub enum Bit {
     Time(SystemTime),
     /// How a number has gone up and down.
     Course(Vec<u64>),
+    /// Loads beside each other, each as so many times the mean.
+    Loads(Vec<f64>),
 }
 
 /// Pieces beside each other.
@@ -58,9 +60,10 @@ impl State {
     }
 }
 
-impl From<HealthState> for State {
-    fn from(state: HealthState) -> Self {
-        match state {
+impl From<&Health> for State {
+    fn from(health: &Health) -> Self {
+        match health.state {
+            HealthState::Healthy if health.is_flawed => Self::Degraded,
             HealthState::Healthy => Self::Healthy,
             HealthState::Unknown => Self::Unknown,
             HealthState::Unhealthy => Self::Unhealthy,
@@ -87,12 +90,14 @@ pub enum Part {
     Notes(Vec<String>),
     /// Links to what comes before and after.
     Pages(Line),
-    /// What does not work, worst first.
-    Problems(Vec<Problem>),
+    /// What does not work, worst first, and how much more there is.
+    Problems(Vec<Problem>, usize),
     /// A heading and what belongs to it.
     Section(&'static str, Vec<Part>),
     /// Sections that stand side by side where there is room.
     Columns(Vec<Part>),
+    /// Two runs of parts: one after the other, and side by side in very wide windows.
+    Split([Vec<Part>; 2]),
     /// A paragraph.
     Text(Line),
     /// Rows of cells.
@@ -135,12 +140,36 @@ pub struct Problem {
 pub struct Table {
     /// Unique on its page.
     pub id: &'static str,
-    /// The heads; those that end in `#` are numbers.
+    /// The heads; those that end in `#` are numbers, those that begin with `~` go where there is no room.
     pub columns: &'static [&'static str],
     /// As many cells each as there are columns.
     pub rows: Vec<Vec<Line>>,
     /// What it says without rows.
     pub empty: Line,
+}
+
+/// A column of a table.
+pub struct Column {
+    /// Its place in a row.
+    pub at: usize,
+    pub head: &'static str,
+    pub is_number: bool,
+    pub is_extra: bool,
+}
+
+impl Table {
+    /// The columns in which a row says something.
+    pub fn shown(&self) -> Vec<Column> {
+        let is_said = |bit: &Bit| !matches!(bit, Bit::Text(text) | Bit::Code(text) if text.is_empty());
+        let is_used = |at: usize| self.rows.iter().filter_map(|row| row.get(at)).flatten().any(is_said);
+        let column = |(at, head): (usize, &&'static str)| Column {
+            at,
+            head: head.trim_matches(['~', '#']),
+            is_number: head.ends_with('#'),
+            is_extra: head.starts_with('~'),
+        };
+        self.columns.iter().enumerate().filter(|(at, _)| is_used(*at)).map(column).collect()
+    }
 }
 
 /// Asks for a page.
@@ -178,7 +207,14 @@ pub enum Control {
     Choice(Vec<(String, String)>),
     /// Yes or no.
     Check,
+    /// Not at all: it stays as it is.
+    Hidden,
 }
+
+/// Where the problems are that a page has no room for.
+pub const ALL_PROBLEMS: &str = "/api/v1/problems?scope=cluster";
+/// Nodes with so many times the mean load have too much.
+pub const UNEVEN: f64 = 1.3;
 
 /// Plain text as a line.
 pub fn text(text: impl Into<String>) -> Line {
@@ -193,6 +229,11 @@ pub fn link(to: impl Into<String>, text: impl Into<String>) -> Bit {
 /// A link to a component, under its ID.
 pub fn component(id: &str) -> Bit {
     Bit::Link { to: format!("/component/{id}"), text: id.to_owned(), is_code: true }
+}
+
+/// Pieces with something between them.
+pub fn joined(bits: impl IntoIterator<Item = Bit>, between: &str) -> Line {
+    bits.into_iter().flat_map(|bit| [Bit::Text(between.to_owned()), bit]).skip(1).collect()
 }
 
 /// A state as shape and word.
@@ -233,7 +274,10 @@ pub fn count(count: usize, one: &str) -> String {
 
 /// What a component hands on: `1,200 samples/s`. Nothing if it hands nothing on.
 pub fn rate(rates: Option<&Vec<Rate>>) -> String {
-    let one = |rate: &Rate| format!("{} {}/s", number(rate.per_second.round() as u64), rate.items);
+    let one = |rate: &Rate| match rate.per_second {
+        few @ 0.05..9.95 => format!("{few:.1} {}/s", rate.items),
+        many => format!("{} {}/s", number(many.round() as u64), rate.items),
+    };
     rates.into_iter().flatten().map(one).collect::<Vec<_>>().join(", ")
 }
 

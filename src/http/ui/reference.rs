@@ -2,11 +2,12 @@
 
 use syntax::{FieldKind, Schema};
 
+use super::Asked;
 use super::page::{self, Bit, Line, Page, Part, Table, link, text};
 use crate::http::Api;
 use crate::registry;
 
-pub(super) fn page(api: &Api, name: &str) -> Option<Page> {
+pub(super) fn page(api: &Api, name: &str, asked: &Asked) -> Option<Page> {
     let all = registry::all();
     if name.is_empty() {
         let row = |component: &&component::Registration| {
@@ -27,6 +28,9 @@ pub(super) fn page(api: &Api, name: &str) -> Option<Page> {
     }
     let component = all.into_iter().find(|component| component.name == name)?;
     let arguments = (component.arguments)();
+    if !asked.get("block").is_empty() {
+        return block(name, arguments, asked);
+    }
     let mut more: Vec<Line> = vec![text(arguments.doc.split("\n\n").next().unwrap_or_default())];
     let used = api.controller.components();
     let mut used: Vec<Bit> =
@@ -37,27 +41,7 @@ pub(super) fn page(api: &Api, name: &str) -> Option<Page> {
         more.push(used);
     }
     let mut parts = vec![Part::Answer { title: name.to_owned(), more }];
-    if let Some(table) = attributes(arguments, "arguments") {
-        parts.push(Part::Section("Arguments", vec![table]));
-    }
-    let blocks = arguments.fields.iter().filter(|field| field.kind != FieldKind::Attribute);
-    let blocks: Vec<Vec<Line>> = blocks
-        .map(|field| {
-            let nested = field
-                .nested
-                .map(|nested| nested().fields.iter().map(|field| field.name.clone()).collect::<Vec<_>>());
-            vec![
-                vec![Bit::Code(field.name.clone())],
-                text(field.doc),
-                vec![Bit::Code(nested.unwrap_or_default().join(", "))],
-            ]
-        })
-        .collect();
-    if !blocks.is_empty() {
-        let table =
-            Table { id: "blocks", columns: &["Block", "", "Holds"], rows: blocks, ..Table::default() };
-        parts.push(Part::Section("Blocks", vec![Part::Table(table)]));
-    }
+    parts.extend(holds(arguments, asked));
     if let Some(table) = attributes((component.exports)(), "exports") {
         parts.push(Part::Section("Exports", vec![table]));
     }
@@ -67,6 +51,39 @@ pub(super) fn page(api: &Api, name: &str) -> Option<Page> {
     );
     parts.push(Part::Text(vec![Bit::Soft("Alloy's page: ".to_owned()), Bit::Code(page)]));
     Some(Page { title: name.to_owned(), parts: parts.into_iter().chain([back()]).collect() })
+}
+
+/// A block of a component; `block` in the query is the way to it: `endpoint/queue_config`.
+fn block(name: &str, mut schema: &Schema, asked: &Asked) -> Option<Page> {
+    let mut doc = "";
+    for step in asked.get("block").split('/') {
+        let field = schema.fields.iter().find(|field| field.name == step)?;
+        (schema, doc) = (field.nested?(), field.doc);
+    }
+    let title = asked.get("block").replace('/', " › ");
+    let of = vec![Bit::Text("A block of ".to_owned()), link(&*asked.path, name)];
+    let answer = Part::Answer { title, more: vec![text(doc), of] };
+    Some(Page {
+        title: name.to_owned(),
+        parts: std::iter::once(answer).chain(holds(schema, asked)).collect(),
+    })
+}
+
+/// The arguments and blocks of a component or block.
+fn holds(schema: &Schema, asked: &Asked) -> Vec<Part> {
+    let mut parts = Vec::new();
+    parts.extend(attributes(schema, "arguments").map(|table| Part::Section("Arguments", vec![table])));
+    let row = |field: &syntax::Field| {
+        let way = format!("{}/{}", asked.get("block"), field.name);
+        let to = asked.with("block", way.trim_start_matches('/'));
+        vec![vec![Bit::Link { to, text: field.name.clone(), is_code: true }], text(field.doc)]
+    };
+    let rows: Vec<Vec<Line>> = schema.fields.iter().filter(|field| field.nested.is_some()).map(row).collect();
+    if !rows.is_empty() {
+        let table = Table { id: "blocks", columns: &["Block", ""], rows, ..Table::default() };
+        parts.push(Part::Section("Blocks", vec![Part::Table(table)]));
+    }
+    parts
 }
 
 fn back() -> Part {

@@ -136,11 +136,12 @@ async fn pages_of_a_large_cluster_are_small() {
     }
     api.controller.load(Source::text("config.alloy", config())).await.unwrap();
     for (path, part) in [
-        ("/", "prometheus.relabel.r7"),
-        ("/targets", "334 of 10,000 targets down"),
+        ("/", "334 of 10,000 targets are down"),
+        ("/targets", "334 of 10,000 targets are down"),
         ("/targets?q=10.1.7.&page=2", "targets"),
-        ("/clustering", "150 nodes"),
+        ("/clustering", "class=\"strip\""),
         ("/clustering?add=10", "would move"),
+        ("/component/prometheus.relabel.r7", "prometheus.relabel.r6"),
         ("/graph", "300 components"),
         ("/debug", "prometheus.relabel.r299"),
     ] {

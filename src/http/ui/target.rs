@@ -1,9 +1,11 @@
 //! `/target/{component}/{key}`: who scrapes a target and why, how that went, and where it comes from.
 
+use std::time::SystemTime;
+
 use serde_json::Value;
 
 use super::page::{self, Bit, Line, Page, Part, Table, link, text};
-use super::{Asked, query};
+use super::{Asked, query, without};
 use crate::http::listing::{self, Row, Wanted};
 use crate::http::{Api, explain, zones_in_words};
 
@@ -49,7 +51,8 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
         health.extend(page::since(since));
     }
     let title = if url.is_empty() { key } else { url };
-    let mut parts = vec![Part::Answer { title: title.to_owned(), more: vec![health] }, Part::Notes(silent)];
+    let mut parts =
+        vec![Part::Answer { title: title.to_owned(), more: vec![health] }, Part::Notes(without(silent))];
     parts.push(Part::Columns(vec![
         Part::Section("Who scrapes it", vec![Part::List("owner", owner(&target, &row, pool))]),
         Part::Section("Last scrape", vec![Part::List("last", last(&row, url))]),
@@ -72,6 +75,10 @@ fn said(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
         .collect()
 }
 
+fn time(value: &Value) -> Option<SystemTime> {
+    Some(value.as_str()?.parse::<jiff::Timestamp>().ok()?.into())
+}
+
 fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
     let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let node = row.node.clone();
@@ -86,7 +93,8 @@ fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
         list.push(("Why there".to_owned(), text(why)));
     }
     if let Some(holder) = holder {
-        list.extend(said(vec![("Since", word(&holder["since"])), ("Why there", word(&holder["reason"]))]));
+        list.extend(time(&holder["since"]).map(|at| ("Since".to_owned(), page::since(at))));
+        list.extend(said(vec![("Why there", word(&holder["reason"]))]));
     }
     if node.is_empty() {
         list.push(("Node".to_owned(), text("nobody at this moment")));
@@ -99,20 +107,21 @@ fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
         let interval = word(&target["scrapeInterval"]);
         format!("every {interval}, {phase} ms after each full interval, on whichever node")
     });
+    let wait = time(&target["slots"]["next"]).and_then(|at| at.duration_since(SystemTime::now()).ok());
     list.extend(said(vec![
         ("Zone", zones_in_words(target).unwrap_or_default()),
         ("Next in line", next.join(", then ")),
         ("When", when.unwrap_or_default()),
-        ("Next scrape", word(&target["slots"]["next"])),
+        ("Next scrape", wait.map(|wait| format!("in {}", page::span(wait))).unwrap_or_default()),
     ]));
     list.push(("Component".to_owned(), vec![page::component(pool)]));
     list
 }
 
 fn last(row: &Row, url: &str) -> Vec<(String, Line)> {
-    let at = jiff::Timestamp::from_millisecond(row.last_ms).unwrap_or_default();
+    let ago = page::at(row.last_ms).map(|at| at.elapsed().unwrap_or_default());
     said(vec![
-        ("When", if row.last_ms == 0 { "not yet".to_owned() } else { at.to_string() }),
+        ("When", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::span(ago)))),
         ("Took", format!("{} ms", row.took_ms)),
         ("Gave", page::count(row.samples, "sample")),
         ("Try it", format!("curl '{}'", url.replace('\'', "%27"))),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::page::{
     self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, number, span, text,
 };
-use super::{Asked, query};
+use super::{Asked, query, without};
 use crate::http::Api;
 use crate::http::dropped::{self, Dropped, Question};
 use crate::http::listing::{self, Listing, Order, Row, Wanted};
@@ -16,8 +16,10 @@ const ROWS: usize = 100;
 const DROPPED: &str = "dropped";
 /// Causes that are listed.
 const MAX_CAUSES: usize = 20;
-/// More are not offered to choose from, but typed.
-const MAX_CHOICES: usize = 200;
+/// Components that are named where there are no targets.
+const MAX_SOURCES: usize = 10;
+/// A link holds no longer URL or cause.
+const MAX_LINKED: usize = 500;
 /// Pages that can be reached; who looks further has to filter.
 const MAX_PAGE: usize = 1_000;
 
@@ -39,13 +41,20 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     };
     let (listing, warnings) = listing::everywhere(api, &wanted).await;
     let title = match (listing.found, listing.down) {
-        (0, _) if listing.all == 0 => "There are no targets".to_owned(),
+        (0, _) if listing.all == 0 && asked.query.is_empty() => "There are no targets".to_owned(),
         (0, _) => "No target is like this".to_owned(),
         (found, 0) => format!("{}, and none is down", count(found, "target")),
-        (found, down) => format!("{} of {} down", number(down as u64), count(found, "target")),
+        (found, 1) => format!("1 of {} is down", count(found, "target")),
+        (found, down) => format!("{} of {} are down", number(down as u64), count(found, "target")),
     };
     let title = if warnings.is_empty() { title } else { format!("{title}, on the nodes that have answered") };
-    let more = if asked.query.is_empty() { Vec::new() } else { vec![vec![link("/targets", "Show all")]] };
+    let more = match (asked.query.is_empty(), listing.all) {
+        (true, 0) => sources(api),
+        (true, _) => {
+            vec![vec![link(query("/targets", [("health", DROPPED)]), "Those that a rule leaves out")]]
+        }
+        (false, _) => vec![vec![link("/targets", "Show all")]],
+    };
     let more = if listing.found == 0 && !asked.get("q").is_empty() {
         let among = query("/targets", [("health", DROPPED), ("q", asked.get("q"))]);
         more.into_iter().chain([vec![link(among, "Look among those that a rule leaves out")]]).collect()
@@ -55,13 +64,13 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     let at = at.min(listing.shown.div_ceil(ROWS).max(1));
     let table = Table {
         id: "targets",
-        columns: &["Target", "Error, or labels", "Job", "Scraped by", "Last scrape#", "Took#", "Samples#"],
+        columns: &["Target", "Error, or labels", "Job", "Scraped by", "Last scrape#", "~Took#", "Samples#"],
         rows: listing.rows.iter().skip((at - 1) * ROWS).take(ROWS).map(row).collect(),
         empty: text("None."),
     };
     let parts = vec![
         Part::Answer { title, more },
-        Part::Notes(warnings),
+        Part::Notes(without(warnings)),
         Part::Form(filter(api, &listing, asked)),
         Part::Table(causes(&listing)),
         Part::Section(
@@ -70,6 +79,17 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
         ),
     ];
     Page { title: count(listing.shown, "target"), parts }
+}
+
+/// Why there are no targets: what those say who find and keep them.
+fn sources(api: &Api) -> Vec<Line> {
+    if api.targets.pools().is_empty() {
+        return vec![text("No component scrapes.")];
+    }
+    let all = api.controller.components().into_iter().filter(|one| one.name.starts_with("discovery."));
+    let says = all.map(|one| vec![page::component(&one.id), Bit::Text(format!(": {}", one.health.message))]);
+    let dropped = vec![link(query("/targets", [("health", DROPPED)]), "What the rules leave out")];
+    says.take(MAX_SOURCES).chain([dropped]).collect()
 }
 
 /// What was discovered and is not scraped.
@@ -113,7 +133,8 @@ fn row(target: &Row) -> Vec<Line> {
     let ago = page::at(target.last_ms).map(|at| at.elapsed().unwrap_or_default());
     // Pools of replicas end in `#1` and so on.
     let place = format!("/target/{}/{}", target.pool.replace('#', "%23"), target.key);
-    let to = query(&place, [("node", &*target.node), ("url", &*target.url)]);
+    let url = if target.url.len() <= MAX_LINKED { &*target.url } else { "" };
+    let to = query(&place, [("node", &*target.node), ("url", url)]);
     vec![
         vec![Bit::Mark(state(&target.health)), Bit::Link { to, text: target.url.clone(), is_code: true }],
         vec![match target.error.is_empty() {
@@ -139,7 +160,7 @@ fn name(target: &Row) -> Option<String> {
 }
 
 /// Failures by job and cause, the commonest first.
-fn causes(listing: &Listing) -> Table {
+pub(super) fn causes(listing: &Listing) -> Table {
     let mut causes: Vec<(usize, &String, &String)> = Vec::new();
     for (job, of_job) in &listing.causes {
         causes.extend(of_job.iter().map(|(cause, count)| (*count, job, cause)));
@@ -159,16 +180,15 @@ fn causes(listing: &Listing) -> Table {
 /// Leads to the targets of a job that have a cause: to those with the longest part of it that they share.
 fn like(job: &str, cause: &str) -> String {
     let shared = cause.split('…').max_by_key(|part| part.len()).unwrap_or_default();
+    let shared = &shared[..shared.floor_char_boundary(MAX_LINKED)];
+    let job = if job.len() <= MAX_LINKED { job } else { "" };
     query("/targets", [("job", job), ("health", "down"), ("q", shared.trim_matches([':', ' ']))])
 }
 
 fn filter(api: &Api, listing: &Listing, asked: &Asked) -> Form {
     let choice = |name, label, choices: Vec<(String, String)>| {
         let all = (String::new(), "all".to_owned());
-        let control = match choices.len() {
-            ..=MAX_CHOICES => Control::Choice(std::iter::once(all).chain(choices).collect()),
-            _ => Control::Search("all"),
-        };
+        let control = Control::Choice(std::iter::once(all).chain(choices).collect());
         Field { name, label, value: asked.get(name).to_owned(), control }
     };
     let same = |text: &String| (text.clone(), text.clone());

@@ -3,7 +3,10 @@
 use std::fmt::Write as _;
 
 use super::html::timestamp;
-use super::page::{Bit, Line, Page, Part, Problem, Table};
+use super::page::{ALL_PROBLEMS, Bit, Column, Line, Page, Part, Problem, Table, count};
+
+/// A cell with more characters does not make the others of its column as wide.
+const WIDE: usize = 120;
 
 /// The whole page.
 pub fn whole(page: &Page) -> String {
@@ -23,7 +26,7 @@ fn joined(line: &Line) -> String {
             Bit::Text(text) | Bit::Soft(text) | Bit::Bad(text) | Bit::Code(text) | Bit::Link { text, .. } => {
                 out.push_str(text);
             }
-            Bit::Mark(_) => {}
+            Bit::Mark(_) | Bit::Loads(_) => {}
             Bit::Time(at) => out.push_str(&timestamp(*at)),
             Bit::Course(values) => out.extend(course(values)),
         }
@@ -63,7 +66,13 @@ fn write_part(part: &Part, out: &mut String) {
         Part::Text(text) | Part::Pages(text) => {
             let _ = writeln!(out, "\n{}", line(text));
         }
-        Part::Problems(problems) => problems.iter().for_each(|problem| write_problem(problem, out)),
+        Part::Problems(problems, rest) => {
+            problems.iter().for_each(|problem| write_problem(problem, out));
+            if *rest > 0 {
+                let _ = writeln!(out, "\nAnd {}: {ALL_PROBLEMS}", count(*rest, "more problem"));
+            }
+        }
+        Part::Split(halves) => halves.iter().flatten().for_each(|part| write_part(part, out)),
         Part::Section(title, parts) => {
             let _ = writeln!(out, "\n{title}");
             parts.iter().for_each(|part| write_part(part, out));
@@ -103,21 +112,20 @@ fn write_table(table: &Table, out: &mut String) {
         }
         return;
     }
-    let heads = table.columns.iter().map(|head| head.trim_end_matches('#').to_owned()).collect();
-    let rows: Vec<Vec<String>> =
-        std::iter::once(heads).chain(table.rows.iter().map(|row| row.iter().map(line).collect())).collect();
-    let width = |column: usize| {
-        rows.iter()
-            .filter_map(|row: &Vec<String>| row.get(column))
-            .map(|cell| cell.chars().count())
-            .max()
-            .unwrap_or(0)
+    let mut columns = table.shown();
+    columns.retain(|column| !column.head.is_empty() || !column.is_extra); // those are drawings
+    let heads: Vec<String> = columns.iter().map(|column| column.head.to_owned()).collect();
+    let cells = |row: &Vec<Line>| columns.iter().filter_map(|column| row.get(column.at)).map(line).collect();
+    let rows: Vec<Vec<String>> = std::iter::once(heads).chain(table.rows.iter().map(cells)).collect();
+    let width = |at: usize| {
+        let widths = rows.iter().filter_map(|row| row.get(at)).map(|cell| cell.chars().count());
+        widths.filter(|width| *width <= WIDE).max().unwrap_or(0)
     };
-    let widths: Vec<usize> = (0..table.columns.len()).map(width).collect();
+    let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     for row in &rows {
         let mut text = String::new();
-        for ((cell, width), head) in row.iter().zip(&widths).zip(table.columns) {
-            let _ = match head.ends_with('#') {
+        for ((cell, width), Column { is_number, .. }) in row.iter().zip(&widths).zip(&columns) {
+            let _ = match is_number {
                 true => write!(text, "{cell:>width$}  "),
                 false => write!(text, "{cell:<width$}  "),
             };

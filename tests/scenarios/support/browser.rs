@@ -14,6 +14,13 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::PATIENCE;
 
+/// A telephone, a laptop at 200 %, the narrowest window with tables, a laptop, the narrowest with two
+/// columns, and a large screen.
+const WIDTHS: [u32; 6] = [360, 720, 800, 1440, 1920, 2560];
+/// What sticks out of the window or of its column; null if nothing does.
+const TOO_WIDE: &str = "(document.documentElement.scrollWidth > innerWidth ? document.body : \
+    [...document.querySelectorAll('.split > div')].find(half => half.scrollWidth > half.clientWidth + 1))?.innerText ?? null";
+
 /// A window of a browser that nobody sees. Ends with the value.
 pub struct Browser {
     process: Child,
@@ -40,6 +47,7 @@ impl Browser {
             "--disable-dev-shm-usage",
             "--no-first-run",
             "--disable-component-update",
+            "--hide-scrollbars",
         ]);
         command.arg(format!("--user-data-dir={}", folder.path().display())).env("HOME", folder.path());
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
@@ -147,13 +155,30 @@ impl Browser {
         self.ask("Emulation.setEmulatedMedia", json!({ "features": features })).await;
     }
 
-    /// Takes a picture of the page, if the variable `UI_PICTURES` names a folder for them.
-    pub async fn picture(&mut self, name: &str) {
-        let Some(folder) = std::env::var_os("UI_PICTURES") else { return };
-        tokio::time::sleep(Duration::from_secs(1)).await; // for what comes by itself
-        let picture = self.ask("Page.captureScreenshot", json!({ "captureBeyondViewport": true })).await;
-        let picture = BASE64_STANDARD.decode(picture["data"].as_str().unwrap()).unwrap();
-        std::fs::write(Path::new(&folder).join(format!("{name}.png")), picture).unwrap();
+    /// Opens a page, and sees that it fits every window and complains of nothing. Leaves pictures of it, if
+    /// the variable `UI_PICTURES` names a folder for them.
+    pub async fn fits(&mut self, url: &str, page: &str) {
+        self.open(&format!("{url}{page}")).await;
+        for width in WIDTHS {
+            for scheme in ["light", "dark"] {
+                self.look(width, scheme).await;
+                let wide = self.run(TOO_WIDE).await;
+                assert!(wide.is_null(), "{page} is wider than {width} pixels: {wide}");
+                if let Some(folder) = std::env::var_os("UI_PICTURES") {
+                    let name = format!("{width}-{scheme}{}.png", page.replace(['/', '?'], "-"));
+                    self.picture(&Path::new(&folder).join(name)).await;
+                }
+            }
+        }
+        assert_eq!(self.complaints, [""; 0], "{page}");
+    }
+
+    /// Takes a picture of the whole page.
+    pub async fn picture(&mut self, file: &Path) {
+        let whole = "({ x: 0, y: 0, width: innerWidth, height: document.body.offsetHeight, scale: 1 })";
+        let asked = json!({ "captureBeyondViewport": true, "clip": self.run(whole).await });
+        let picture = self.ask("Page.captureScreenshot", asked).await;
+        std::fs::write(file, BASE64_STANDARD.decode(picture["data"].as_str().unwrap()).unwrap()).unwrap();
     }
 
     /// Presses a key, and lets it go.

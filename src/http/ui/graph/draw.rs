@@ -11,20 +11,25 @@ use crate::http::ui::html::Escaped;
 use crate::http::ui::page::State;
 
 /// Characters that fit into a box.
-const LABEL: usize = 20;
+const LABEL: usize = 18;
 const KIND: usize = 25;
 /// Around the graph, and inside a frame.
 const MARGIN: f64 = 12.0;
+/// Nobody finds anything among more boxes.
+pub(super) const MAX_DRAWN: usize = 500;
 
 /// What a graph is drawn from, and what is in it afterwards.
 pub(super) struct Drawing<'a> {
     pub asked: &'a Asked,
     pub rates: &'a HashMap<String, Vec<Rate>>,
+    pub states: &'a HashMap<&'a str, State>,
     /// The components of each module.
     pub modules: &'a HashMap<&'a str, Vec<&'a ComponentInfo>>,
     pub is_open: &'a dyn Fn(&str) -> bool,
     pub drawn: Vec<&'a ComponentInfo>,
     pub edges: Vec<(&'a str, &'a str)>,
+    /// For how many there was no room.
+    pub left_out: usize,
 }
 
 /// Elements, and their width and height.
@@ -40,6 +45,8 @@ impl<'a> Drawing<'a> {
     }
 
     fn graph(&mut self, components: &[&'a ComponentInfo]) -> Shape {
+        let (components, rest) = components.split_at(components.len().min(MAX_DRAWN - self.drawn.len()));
+        self.left_out += rest.len();
         let numbers: HashMap<&str, usize> =
             components.iter().enumerate().map(|(at, one)| (&*one.id, at)).collect();
         let mut edges = Vec::new();
@@ -70,7 +77,7 @@ impl<'a> Drawing<'a> {
         if inside.is_empty() {
             return (self.node(component, "node", &page), BOX);
         }
-        if !(self.is_open)(&component.id) {
+        if !(self.is_open)(&component.id) || self.drawn.len() == MAX_DRAWN {
             return (self.node(component, "node module", &self.asked.with("open", &component.id)), BOX);
         }
         let (graph, (width, height)) = self.graph(&inside);
@@ -81,13 +88,15 @@ impl<'a> Drawing<'a> {
     }
 
     fn node(&self, component: &ComponentInfo, class: &str, link: &str) -> String {
-        let state = State::from(component.health.state).word();
-        // Not everybody tells colours apart.
-        let sign = if State::from(component.health.state) < State::Degraded { "✕ " } else { "" };
-        let label = format!("{sign}{}", component.label.as_deref().unwrap_or(&component.name));
+        let state = self.states[&*component.id];
+        let (sign, state) = (sign(state), state.word());
+        let label = component.label.as_deref().unwrap_or(&component.name);
+        // What `foreach` makes has one label.
+        let item = component.module_id.rsplit_once("/foreach_").filter(|(_, item)| !item.contains('/'));
+        let label = item.map_or(label.to_owned(), |(_, item)| format!("{label} {item}"));
         format!(
-            "<a href=\"{}{}\" data-id=\"{id}\" class=\"{class} {state}\"><title>{id}: {state}</title><rect width=\"{}\" height=\"{}\" rx=\"4\"/>\
-             <text class=\"label\" x=\"10\" y=\"16\">{}</text><text x=\"10\" y=\"31\">{}</text></a>",
+            "<a href=\"{}{}\" data-id=\"{id}\" class=\"{class} {state}\"><title>{id}</title><rect width=\"{}\" height=\"{}\" rx=\"4\"/>\
+             <text class=\"label\" x=\"10\" y=\"16\"><tspan class=\"sign\">{sign}</tspan>{}</text><text x=\"10\" y=\"31\">{}</text></a>",
             Escaped(&self.asked.base),
             Escaped(link),
             BOX.0,
@@ -129,8 +138,19 @@ fn at(x: f64, y: f64, elements: &str) -> String {
     format!("<g transform=\"translate({x:.0},{y:.0})\">{elements}</g>")
 }
 
+/// Not everybody tells colours apart.
+pub(super) fn sign(state: State) -> &'static str {
+    match state {
+        State::Unhealthy | State::Exited => "✕ ",
+        State::Degraded => "▲ ",
+        State::Unknown | State::Healthy => "",
+    }
+}
+
+/// All kinds of items in one figure: an edge has no room for more.
 pub(super) fn short_rate(rates: Option<&Vec<Rate>>) -> String {
-    rates.into_iter().flatten().map(Rate::short).collect::<Vec<_>>().join(", ")
+    let sum = rates.into_iter().flatten().map(|rate| rate.per_second).reduce(|a, b| a + b);
+    sum.map(|per_second| Rate { items: "", per_second }.short()).unwrap_or_default()
 }
 
 pub(super) fn short(text: &str, most: usize) -> String {

@@ -7,16 +7,17 @@ use std::collections::{BTreeSet, HashMap};
 
 use runtime::ComponentInfo;
 
-use super::Asked;
-use super::page::{self, Bit, Control, Field, Form, Line, Page, Part, Table, count, link, text};
+use super::page::{self, Bit, Control, Field, Form, Line, Page, Part, State, Table, count, link, text};
+use super::{Asked, component};
 use crate::http::Api;
-use crate::http::rates::Rate;
-use draw::{Drawing, short_rate};
+use draw::{Drawing, MAX_DRAWN, short_rate};
 
 /// With more components than this, modules are folded until somebody opens them.
 const MOST_OPEN: usize = 60;
 
-pub(super) fn page(api: &Api, asked: &Asked) -> Page {
+pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
+    let made = api.controller.component(asked.get("module")).await;
+    let defined = made.and_then(|made| made.definition).as_ref().map(component::defined);
     let (focus, module) = (asked.get("focus"), asked.get("module"));
     let mut all = api.controller.components();
     all.retain(|one| module.is_empty() || is_within(&one.module_id, module));
@@ -35,6 +36,8 @@ pub(super) fn page(api: &Api, asked: &Asked) -> Page {
     let mut drawing = Drawing {
         asked,
         rates: &rates,
+        states: &states(&all),
+        left_out: 0,
         modules: &modules,
         is_open: &is_open,
         drawn: Vec::new(),
@@ -51,6 +54,13 @@ pub(super) fn page(api: &Api, asked: &Asked) -> Page {
         empty: text("No component gives data to another one."),
     };
     let mut more = vec![subject(module)];
+    more.extend(defined);
+    if drawing.left_out > 0 {
+        let rest = page::number(drawing.left_out as u64);
+        let why =
+            format!("{rest} more are not drawn, {MAX_DRAWN} at most are: choose one and hide the others.");
+        more.push(vec![Bit::Bad(why)]);
+    }
     more.extend((!modules.is_empty()).then(|| folding(asked, open)));
     let answer = Part::Answer { title: count(drawing.drawn.len(), "component"), more };
     let choices = all.iter().filter(|one| one.module_id == module).chain(drawing.drawn);
@@ -95,7 +105,7 @@ fn folding(asked: &Asked, open: &str) -> Line {
 }
 
 /// Who has made a module: an item of `foreach` belongs to that.
-fn owner(module: &str) -> &str {
+pub(super) fn owner(module: &str) -> &str {
     match module.rsplit_once('/') {
         Some((owner, item)) if item.starts_with("foreach_") => owner,
         _ => module,
@@ -121,6 +131,12 @@ fn form(ids: BTreeSet<&str>, asked: &Asked) -> Form {
                 value: asked.get("only").to_owned(),
                 control: Control::Check,
             },
+            Field {
+                name: "module",
+                label: "",
+                value: asked.get("module").to_owned(),
+                control: Control::Hidden,
+            },
         ],
     }
 }
@@ -142,13 +158,26 @@ fn way<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
     if id.is_empty() { BTreeSet::new() } else { &follow(true) | &follow(false) }
 }
 
-/// What components hand on, in lines of ID and figure: for a graph that is looked at.
-pub(super) fn rates(api: &Api) -> String {
-    let line = |(id, rates): (String, Vec<Rate>)| format!("{id}\t{}", short_rate(Some(&rates)));
-    let rates = api.rates.now().into_iter().filter(|(_, rates)| !rates.is_empty());
-    let mut lines: Vec<String> = rates.map(line).collect();
-    lines.sort_unstable();
-    lines.join("\n")
+/// How components are doing. A module is degraded with whatever is inside: it may be folded.
+fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
+    let mut states: HashMap<_, _> = all.iter().map(|one| (&*one.id, State::from(&one.health))).collect();
+    for id in all.iter().filter(|one| one.health.is_flawed).map(|one| &one.id) {
+        for (end, _) in id.match_indices('/') {
+            states.entry(&id[..end]).and_modify(|state| *state = State::Degraded.min(*state));
+        }
+    }
+    states
+}
+
+/// Lines of ID, what it hands on, its state and the sign for that: for a graph that is looked at.
+pub(super) fn figures(api: &Api) -> String {
+    let (all, rates) = (api.controller.components(), api.rates.now());
+    let states = states(&all);
+    let line = |ComponentInfo { id, .. }: &ComponentInfo| {
+        let state = states[&**id];
+        format!("{id}\t{}\t{}\t{}", short_rate(rates.get(id)), state.word(), draw::sign(state))
+    };
+    all.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

@@ -1,0 +1,51 @@
+//! Small drawings in a line. They are SVG with attributes, as the pages' policy allows no `style`.
+
+use std::fmt::Write as _;
+
+use super::page::UNEVEN;
+
+/// A line of what was, from 0 up to the highest value.
+pub(super) fn course(values: &[u64]) -> String {
+    let most = values.iter().copied().max().unwrap_or_default().max(1) as f64;
+    let mut path = String::new();
+    for (at, value) in values.iter().enumerate() {
+        let step = if at == 0 { 'M' } else { ' ' };
+        let _ = write!(path, "{step}{at},{:.1}", 19.0 - *value as f64 / most * 18.0);
+    }
+    let (first, last) =
+        (values.first().copied().unwrap_or_default(), values.last().copied().unwrap_or_default());
+    format!(
+        "<svg class=\"spark\" viewBox=\"0 0 {} 20\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"from {first} to {last}\">\
+         <path d=\"{path}\"/></svg>",
+        values.len().saturating_sub(1).max(1)
+    )
+}
+
+/// Loads as bars up to twice the mean, which is a line: one lies, several stand.
+pub(super) fn loads(loads: &[f64]) -> String {
+    let length = |load: f64| load.min(2.0) * 50.0;
+    let class = |load: f64| if load > UNEVEN { " class=\"over\"" } else { "" };
+    if let [load] = *loads {
+        return format!(
+            "<svg class=\"bar\" viewBox=\"0 0 100 8\" preserveAspectRatio=\"none\" aria-hidden=\"true\">\
+             <rect y=\"1\" width=\"{:.0}\" height=\"6\"{}/><line x1=\"50\" x2=\"50\" y2=\"8\"/></svg>",
+            length(load),
+            class(load)
+        );
+    }
+    let bar = |(at, load): (usize, &f64)| {
+        let height = length(*load).round();
+        format!(
+            "<rect x=\"{}\" y=\"{}\" width=\"3\" height=\"{height}\"{}/>",
+            at * 4,
+            100.0 - height,
+            class(*load)
+        )
+    };
+    format!(
+        "<svg class=\"strip\" viewBox=\"0 0 {width} 100\" preserveAspectRatio=\"none\" role=\"img\" aria-label=\"Load of each node\">\
+         {}<line x2=\"{width}\" y1=\"50\" y2=\"50\"/></svg>",
+        loads.iter().enumerate().map(bar).collect::<String>(),
+        width = loads.len() * 4,
+    )
+}

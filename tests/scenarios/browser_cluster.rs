@@ -1,0 +1,143 @@
+//! The UI of a cluster of three that has metrics, logs, traces and a module. `cargo xtask pictures` makes the
+//! pictures of the documentation of it.
+
+use std::io::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use loadtest::process::{Process, Signal};
+use loadtest::targets::{TargetOptions, Targets};
+use serde_json::json;
+use testkit::server::{Server, answer};
+
+use crate::support::browser::Browser;
+use crate::support::node::node_of_folder;
+use crate::support::{PATIENCE, free_port, get, pause, until};
+
+const CONFIG: &str = r#"
+discovery.http "shop" { url = sys.env("TARGETS") }
+prometheus.scrape "shop" {
+	targets         = discovery.http.shop.targets
+	forward_to      = [tidy.shop.receiver]
+	scrape_interval = "2s"
+	scrape_timeout  = "2s"
+	clustering { enabled = true }
+}
+declare "tidy" {
+	argument "to" { }
+	prometheus.relabel "noise" {
+		forward_to = argument.to.value
+		rule {
+			source_labels = ["__name__"]
+			regex         = "probe_.*"
+			action        = "drop"
+		}
+	}
+	export "receiver" { value = prometheus.relabel.noise.receiver }
+}
+tidy "shop" { to = [prometheus.remote_write.metrics.receiver] }
+prometheus.remote_write "metrics" {
+	endpoint { url = sys.env("BACKEND") + "/api/v1/write" }
+}
+loki.source.file "shop" {
+	targets    = [{ __path__ = sys.env("LOG") }]
+	forward_to = [loki.write.logs.receiver]
+}
+loki.write "logs" {
+	endpoint { url = sys.env("BACKEND") + "/loki/api/v1/push" }
+}
+otelcol.receiver.otlp "shop" {
+	http { endpoint = sys.env("OTLP") }
+	output { traces = [otelcol.exporter.otlphttp.traces.input] }
+}
+otelcol.exporter.otlphttp "traces" {
+	client { endpoint = sys.env("BACKEND") }
+}
+"#;
+
+/// Writes log lines and sends spans, for ever.
+async fn application(log: std::path::PathBuf, otlp: String) {
+    let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+    let span = json!({ "name": "GET /cart", "traceId": "1".repeat(32), "spanId": "2".repeat(16) });
+    let spans = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": vec![span; 20] }] }] }).to_string();
+    let mut log = std::fs::File::create(log).unwrap();
+    loop {
+        log.write_all("level=info msg=paid\n".repeat(10).as_bytes()).unwrap();
+        let request = http::Request::post(format!("http://{otlp}/v1/traces"));
+        let request =
+            request.header("content-type", "application/json").body(Bytes::from(spans.clone()).into());
+        let _ = client.send(request.unwrap()).await; // the node may not listen yet
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+}
+
+/// Three nodes, and the URL of the first, which the application talks to.
+fn cluster(folder: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, String) {
+    std::fs::write(folder.join("config.alloy"), CONFIG).unwrap();
+    let (mut nodes, mut first) = (Vec::new(), None::<String>);
+    for name in ["node-1", "node-2", "node-3"] {
+        let (otlp, log) = (format!("127.0.0.1:{}", free_port()), folder.join(format!("shop-{name}.log")));
+        std::fs::write(&log, "").unwrap();
+        let environment = [
+            ("TARGETS", targets.sd_url()),
+            ("BACKEND", backend.url("")),
+            ("LOG", log.display().to_string()),
+            ("OTLP", otlp.clone()),
+        ];
+        let (node, address) = node_of_folder(folder, name, first.as_deref(), &[], &environment);
+        if first.is_none() {
+            tokio::spawn(application(log, otlp));
+            first = Some(address);
+        }
+        nodes.push(node);
+    }
+    (nodes, format!("http://{}", first.unwrap()))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
+    let folder = tempfile::tempdir().unwrap();
+    let Some(mut browser) = Browser::start().await else { return };
+    let options = TargetOptions { targets: 24, series: 100, ..TargetOptions::default() };
+    let targets = Targets::start(options).await.unwrap();
+    let backend = Server::start(|_| answer(200, "")).await;
+    let (nodes, url) = cluster(folder.path(), &targets, &backend);
+    let page = async |path: &str| get(&format!("{url}{path}")).await.1;
+    until("all take part", PATIENCE, async || page("/clustering").await.starts_with("3 nodes share 24"))
+        .await;
+
+    browser.open(&url).await;
+    let says = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
+    for text in ["Everything works", "samples/s", "log entries/s", "spans/s"] {
+        browser.until(text, &says(text)).await;
+    }
+    targets.set_down(7, true);
+    browser.until("the targets of all nodes count", &says("1 of 24 targets is down")).await;
+    if let Some(folder) = std::env::var_os("DOCS_PICTURES") {
+        pause(150).await; // what flows is counted every 30 s
+        browser.look(1200, "light").await;
+        for (page, name) in [("/", "ui-overview.png"), ("/clustering?add=1", "ui-clustering.png")] {
+            browser.open(&format!("{url}{page}")).await;
+            browser.picture(&Path::new(&folder).join(name)).await;
+        }
+    }
+    for page in ["/", "/clustering?add=1", "/targets", "/component/prometheus.scrape.shop"] {
+        browser.fits(&url, page).await;
+    }
+
+    browser.open(&format!("{url}/debug/otelcol.receiver.otlp.shop")).await;
+    browser.until("spans are shown", &says("GET /cart")).await;
+    browser.open(&format!("{url}/graph")).await;
+    browser
+        .until("the module is a frame", "!!document.querySelector('.frame + [data-id=\"tidy.shop\"]')")
+        .await;
+    (0..24).for_each(|target| targets.set_down(target, true));
+    browser.until("the graph shows a failure", "!!document.querySelector('.node.unhealthy')").await;
+
+    browser.open(&format!("{url}/clustering")).await;
+    nodes[2].signal(Signal::Pause);
+    let is_named = format!("{} || {}", says("node-3 did not tell"), says("node-3 was lost"));
+    browser.until("who is silent is named", &is_named).await;
+    assert!(!page("/clustering").await.starts_with("3 nodes share"));
+}

@@ -1,0 +1,20 @@
+//! `cargo xtask pictures`: the pictures of the UI in `docs/`, made of the cluster that a scenario starts.
+
+use std::process::Command;
+
+use anyhow::{Context as _, Result};
+
+use crate::run;
+
+/// Writes `docs/ui-overview.png` and `docs/ui-clustering.png`, which takes three minutes.
+///
+/// # Errors
+/// There is no Chromium, or the scenario fails.
+pub fn write() -> Result<()> {
+    // Without it the scenario would be skipped, and pass.
+    run::output(Command::new("chromium").arg("--version"))
+        .context("pictures need a browser: install Debian's packages chromium and fonts-dejavu-core")?;
+    let mut scenario = run::cargo();
+    scenario.args(["test", "--test", "scenarios", "--", "browser_cluster"]);
+    run::succeed(scenario.env("DOCS_PICTURES", run::root().join("docs")))
+}
