@@ -167,6 +167,7 @@ impl Files {
 
     /// Looks at the files whose time has come, and hands on what is new in them. Says when to come again.
     pub fn round(&mut self, now: Instant, next: &dyn Consume<Logs>, observer: &mut dyn Observer) -> Duration {
+        self.look(now);
         let Self { known, options, followers, leaving, buffer, bundle, .. } = self;
         let time = nanoseconds(SystemTime::now());
         let path_label = options.path_label;
@@ -205,6 +206,20 @@ impl Files {
         self.unsaved = round.unsaved;
         self.end_round(now, observer);
         pause
+    }
+
+    /// Looks at the paths whose time has come, the shorter first if one is new: `app.log` knows `app.log.1`
+    /// as its copy, which by itself would seem to be a new file.
+    fn look(&mut self, now: Instant) {
+        let mut due: Vec<_> =
+            self.followers.iter_mut().filter(|follower| follower.next_look <= now).collect();
+        if due.iter().any(|follower| follower.readers.is_empty()) {
+            due.sort_unstable_by_key(|follower| follower.path.len());
+        }
+        for follower in due {
+            follower.look(&mut self.known, &self.options, now);
+            follower.has_more = !follower.readers.is_empty();
+        }
     }
 
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {

@@ -39,11 +39,13 @@ struct Refused {
     inode: u64,
     size: u64,
     trouble: Option<Trouble>,
+    /// It is packed, and was read as far as that can be done.
+    is_read: bool,
 }
 
 impl Refused {
     fn of(reader: &Reader, trouble: Option<Trouble>) -> Box<Self> {
-        Box::new(Self { inode: reader.mark.inode, size: reader.seen.0, trouble })
+        Box::new(Self { inode: reader.mark.inode, size: reader.seen.0, trouble, is_read: true })
     }
 }
 
@@ -101,7 +103,7 @@ impl Follower {
 
     /// Looks again at a file that somebody else may have read until now.
     pub fn reconsider(&mut self) {
-        self.refused = None;
+        self.refused.take_if(|refused| !refused.is_read);
     }
 
     /// Sees what the path leads to now.
@@ -252,11 +254,20 @@ impl Follower {
                 self.read_new(content, Id::of(found), &head, safe, known, options);
             }
         }
+        // A packed file is not unpacked again while it has this size.
+        if let Some(reader) = self
+            .readers
+            .back_mut()
+            .filter(|reader| reader.mark.inode == found.ino() && options.format.is_some())
+        {
+            reader.seen.0 = found.size();
+        }
         Ok(())
     }
 
     fn refuse(&mut self, found: &Metadata, trouble: Option<Trouble>) {
-        self.refused = Some(Box::new(Refused { inode: found.ino(), size: found.size(), trouble }));
+        self.refused =
+            Some(Box::new(Refused { inode: found.ino(), size: found.size(), trouble, is_read: false }));
     }
 
     fn take_up(&mut self, content: Content, mut hold: Hold, mark: Mark, options: &Options) {
@@ -393,13 +404,13 @@ impl Follower {
             let is_over = is_over(reader, at < last);
             if let Err(error) = reader.read(&self.kind.labels, &mut known.positions, is_over, round) {
                 let trouble = Trouble::fault(error);
-                if is_packed {
-                    // What is broken stays so until the file changes.
-                    self.refused = Some(Refused::of(reader, Some(trouble.clone())));
-                    self.readers.clear();
+                self.trouble = Some(Box::new(trouble.clone()));
+                if !is_packed {
+                    return;
                 }
-                self.trouble = Some(Box::new(trouble));
-                return;
+                // What is broken stays so until the file changes. It ends here, once its lines are safe.
+                self.refused = Some(Refused::of(reader, Some(trouble)));
+                reader.at_end = true;
             }
             if reader.offset > before {
                 self.active = now;
@@ -418,7 +429,7 @@ impl Follower {
             first.mark.is_done = true;
             first.note(&mut known.positions);
             if is_packed {
-                self.refused = Some(Refused::of(first, None));
+                self.refused.get_or_insert_with(|| Refused::of(first, None));
             }
             self.readers.pop_front();
             self.readers.shrink_to(1);

@@ -72,6 +72,7 @@ impl Positions {
         for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
             if positions.take(line).is_none() {
                 positions.damaged += 1;
+                positions.written = u64::MAX; // so that it is written anew, and told once
             }
         }
         Ok(positions)
@@ -260,7 +261,8 @@ mod tests {
         assert_eq!(shown(&positions), [("a".into(), "1".into()), ("b".into(), "1".into())]);
         positions.set(a, "3");
         positions.save().unwrap();
-        assert_eq!(shown(&Positions::open(folder.path()).unwrap())[0].1, "3");
+        let positions = Positions::open(folder.path()).unwrap();
+        assert_eq!((&*shown(&positions)[0].1, positions.damaged()), ("3", 0));
     }
 
     #[test]

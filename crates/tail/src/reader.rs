@@ -23,6 +23,8 @@ const PIECE: usize = 128 << 10;
 /// A longer line comes as several. Loki takes lines of up to 256 KB, unless it is told otherwise
 /// (`max_line_size`).
 const MAX_LINE: usize = 1 << 20;
+/// The longest end of a line: CR and LF in UTF-16.
+const LINE_END: usize = 4;
 /// Bytes that are read of a file before it is another one's turn.
 const TURN: usize = 1 << 20;
 
@@ -177,7 +179,7 @@ impl Reader {
     fn piece(&mut self, writing: Writing, finish: bool, round: &mut Round<'_>) -> io::Result<usize> {
         // What was handed on before is so again in the same parts, as its lines have their times.
         let limit = self.mark.limit(self.offset).map(|to| (to - self.offset) as usize);
-        for want in [PIECE, MAX_LINE] {
+        for want in [PIECE, MAX_LINE + LINE_END] {
             let want = limit.map_or(want, |limit| limit.min(want));
             self.content.read(self.offset, want, round.buffer)?;
             self.at_end = round.buffer.len() < want;
@@ -190,7 +192,7 @@ impl Reader {
             }
         }
         round.cut += 1;
-        Ok(writing.cut(round.buffer))
+        Ok(writing.cut(&round.buffer[..MAX_LINE]))
     }
 
     fn hand_on(

@@ -179,6 +179,33 @@ fn a_long_line_comes_in_parts() {
 }
 
 #[test]
+fn a_line_of_the_longest_length_comes_whole_and_alone() {
+    let mut scene = Scene::new();
+    scene.append(&format!("{}\r\nb\n", "x".repeat(1 << 20)));
+    scene.round();
+    assert_eq!(scene.sink.lines().iter().map(String::len).collect::<Vec<_>>(), [1 << 20, 1]);
+}
+
+#[test]
+fn a_copy_that_was_made_while_nobody_read_is_no_new_file_though_the_pattern_takes_it() {
+    let mut scene = Scene::new();
+    scene.with_older = true;
+    // Often, as it depended on which path was looked at first.
+    for _ in 0..12 {
+        scene.write(50);
+        scene.round();
+        scene.sink.settle();
+        scene.round();
+        scene.kill();
+        scene.write(5);
+        scene.copy_and_truncate();
+    }
+    scene.round();
+    scene.check();
+    assert_eq!(scene.sink.lines().len(), 12 * 55);
+}
+
+#[test]
 fn what_is_no_log_file_is_named() {
     let mut scene = Scene::new();
     std::fs::create_dir(scene.log()).unwrap();
@@ -217,6 +244,44 @@ fn packed_files_are_read_once() {
     std::fs::write(scene.log(), &whole[..whole.len() - 9]).unwrap();
     scene.round();
     assert!(scene.trouble().is_some());
+}
+
+#[test]
+fn the_good_beginning_of_a_broken_packed_file_comes_once() {
+    let mut scene = Scene::new();
+    scene.write(20_000);
+    scene.rename();
+    scene.compress(1);
+    let whole = std::fs::read(scene.log().with_extension("log.1.gz")).unwrap();
+    std::fs::write(scene.log(), &whole[..whole.len() / 2]).unwrap();
+    scene.options.format = Some(tail::Format::Gzip);
+    for is_restarted in [false, false, false, true, false] {
+        scene.round();
+        scene.sink.settle();
+        scene.find();
+        scene.round();
+        assert!(scene.trouble().is_some());
+        if is_restarted {
+            scene.kill();
+        }
+    }
+    let lines = scene.sink.lines().len();
+    assert!(lines > 1000 && lines == scene.sink.unique().len(), "{lines}");
+}
+
+#[test]
+fn a_copy_of_a_short_file_is_no_new_file_though_the_pattern_takes_it() {
+    let mut scene = Scene::new();
+    scene.with_older = true;
+    for _ in 0..12 {
+        scene.write(5);
+        scene.round();
+        scene.copy_and_truncate();
+        scene.find();
+        scene.round();
+    }
+    scene.check();
+    assert_eq!(scene.sink.lines().len(), 12 * 5);
 }
 
 #[test]

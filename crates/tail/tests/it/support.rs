@@ -106,6 +106,8 @@ pub struct Scene {
     pub folder: tempfile::TempDir,
     pub sink: Sink,
     pub options: Options,
+    /// The pattern takes older parts of the log too.
+    pub with_older: bool,
     files: Option<Files>,
     writer: Option<File>,
     now: Instant,
@@ -118,7 +120,7 @@ impl Scene {
         fs::create_dir(folder.path().join("logs")).unwrap();
         let options = Options::default();
         let (sink, now) = (Sink::default(), Instant::now());
-        Self { folder, sink, options, files: None, writer: None, now, written: 0 }
+        Self { folder, sink, options, with_older: false, files: None, writer: None, now, written: 0 }
     }
 
     pub fn log(&self) -> PathBuf {
@@ -198,14 +200,16 @@ impl Scene {
         fs::remove_file(path).unwrap();
     }
 
-    fn target(&self) -> Target {
+    fn targets(&self) -> Vec<Target> {
         let labels = [("app", "a")].into_iter().collect::<Labels>();
-        Target { path: self.log().to_str().unwrap().into(), labels }
+        let older = (1..20).filter(|_| self.with_older).map(|number| self.older(number));
+        let paths = older.chain([self.log()]).filter(|path| path.exists());
+        paths.map(|path| Target { path: path.to_str().unwrap().into(), labels: labels.clone() }).collect()
     }
 
     /// Files are looked for anew, as by a pattern: one that is not there now is not wanted.
     pub fn find(&mut self) {
-        let found = self.log().exists().then(|| self.target());
+        let found = self.targets();
         if let Some(files) = &mut self.files {
             files.follow(found, self.now);
         }
@@ -213,7 +217,7 @@ impl Scene {
 
     /// Reads until there is no more.
     pub fn round(&mut self) {
-        let log = self.log().exists().then(|| self.target());
+        let log = self.targets();
         let now = self.now;
         let files = self.files.get_or_insert_with(|| {
             let mut files = Files::open(&self.folder.path().join("data"), self.options.clone()).unwrap();
