@@ -6,6 +6,7 @@ mod block;
 mod codec;
 mod metrics;
 mod open;
+mod part;
 mod protocol;
 
 use std::path::Path;

@@ -16,7 +16,8 @@ use prost::encoding::encode_varint;
 use tokio::time::{Instant, timeout};
 
 use super::block::Block;
-use super::metrics::Metrics;
+use super::metrics::{Metrics, OfTenant};
+use super::part::Part;
 
 /// Who the lines belong to, in Loki with several tenants.
 pub(super) const ORG_ID: HeaderName = HeaderName::from_static("x-scope-orgid");
@@ -75,10 +76,10 @@ pub(super) struct Options {
 /// A request as it goes out.
 pub(super) struct Request {
     tenant: Box<str>,
-    body: Bytes,
+    /// What is not done with, the next one last. It is one, unless a block alone was too large.
+    parts: Mutex<Vec<Part>>,
     /// Of each block: when it was taken, and its lines.
     blocks: Vec<(i64, u32)>,
-    entries: usize,
     /// Its bytes before packing, and how many it was made with.
     plain: usize,
     limit: usize,
@@ -115,45 +116,27 @@ impl Protocol for Loki {
         let tenant = blocks.first().map(|block| block.content.tenant.clone()).unwrap_or_default();
         let (whole, is_empty) = (blocks.len(), blocks.is_empty());
         let blocks = blocks.iter().map(|block| (block.content.taken, block.content.entries)).collect();
-        let request = Request { tenant, body: body.into(), blocks, entries, plain, limit };
+        let parts = Mutex::new(vec![Part { body: body.into(), entries }]);
+        let request = Request { tenant, parts, blocks, plain, limit };
         Built { request, is_empty, whole, part: 0, rows: entries, kept: entries }
     }
 
     async fn send(&self, request: &Request, (): &mut (), attempt: u32) -> Verdict {
-        let began = Instant::now();
         let metrics = self.metrics.tenant(self.tenant(request));
         metrics.show();
-        let answer = self.post(request).await;
-        metrics.duration(answer.as_ref().map_or(0, |answer| answer.status), began.elapsed());
-        let message = answer.as_ref().map_or_else(Clone::clone, |answer| answer.describe("lines", URL));
-        match self.outcome(request, answer.as_ref().ok(), attempt) {
-            Outcome::Delivered => {
-                metrics.propagated(&request.blocks);
-                metrics.sent(request.entries, request.body.len());
-                self.endpoint.delivered();
-                self.refused.lock().remove(&request.tenant);
-                self.has_tenants.fetch_or(!request.tenant.is_empty(), Ordering::Relaxed);
-                Verdict::Done
-            }
-            Outcome::TooLarge => {
-                self.largest.refused(request.plain, request.limit, Instant::now());
-                Verdict::Rebuild
-            }
-            Outcome::Dropped(reason) => {
-                metrics.propagated(&request.blocks);
-                metrics.dropped(reason, request.entries, request.body.len());
-                self.endpoint.rejected(format_args!("{} log entries", request.entries), &message);
-                Verdict::Done
-            }
-            Outcome::Later => {
-                metrics.retried();
-                let headers = answer.ok().map(|answer| answer.headers);
-                let asked =
-                    headers.as_ref().and_then(|headers| headers.get(header::RETRY_AFTER)?.to_str().ok());
-                let after = asked.and_then(|asked| retry_after(asked, SystemTime::now()));
-                Verdict::Again { after, message, rebuild: false }
+        let next = || request.parts.lock().last().cloned();
+        while let Some(part) = next() {
+            match self.send_part(request, &part, &metrics, attempt).await {
+                Ok(halves) => {
+                    let mut parts = request.parts.lock();
+                    parts.pop();
+                    parts.extend(halves.into_iter().flatten().rev());
+                }
+                Err(verdict) => return verdict,
             }
         }
+        metrics.propagated(&request.blocks);
+        Verdict::Done
     }
 }
 
@@ -165,16 +148,59 @@ impl Loki {
         Self { poster, endpoint, metrics, options, largest, refused, has_tenants }
     }
 
+    /// Sends a part once. If it is done with: what is to be sent in its place.
+    async fn send_part(
+        &self,
+        request: &Request,
+        part: &Part,
+        metrics: &OfTenant<'_>,
+        attempt: u32,
+    ) -> Result<Option<[Part; 2]>, Verdict> {
+        let began = Instant::now();
+        let answer = self.post(request, part.body.clone()).await;
+        metrics.duration(answer.as_ref().map_or(0, |answer| answer.status), began.elapsed());
+        let message = answer.as_ref().map_or_else(Clone::clone, |answer| answer.describe("lines", URL));
+        let drop = |reason| {
+            metrics.dropped(reason, part.entries, part.body.len());
+            self.endpoint.rejected(format_args!("{} log entries", part.entries), &message);
+        };
+        match self.outcome(request, answer.as_ref().ok(), attempt) {
+            Outcome::Delivered => {
+                metrics.sent(part.entries, part.body.len());
+                self.endpoint.delivered();
+                self.refused.lock().remove(&request.tenant);
+                self.has_tenants.fetch_or(!request.tenant.is_empty(), Ordering::Relaxed);
+            }
+            Outcome::TooLarge if request.blocks.len() > 1 => {
+                self.largest.refused(request.plain, request.limit, Instant::now());
+                return Err(Verdict::Rebuild);
+            }
+            Outcome::TooLarge => match part.halves() {
+                None => drop("ingester_error"),
+                halves => return Ok(halves),
+            },
+            Outcome::Dropped(reason) => drop(reason),
+            Outcome::Later => {
+                metrics.retried();
+                let headers = answer.ok().map(|answer| answer.headers);
+                let asked =
+                    headers.as_ref().and_then(|headers| headers.get(header::RETRY_AFTER)?.to_str().ok());
+                let after = asked.and_then(|asked| retry_after(asked, SystemTime::now()));
+                return Err(Verdict::Again { after, message, rebuild: false });
+            }
+        }
+        Ok(None)
+    }
+
     fn outcome(&self, request: &Request, answer: Option<&Answer>, attempt: u32) -> Outcome {
         let (status, text) = answer.map_or((0, ""), |answer| (answer.status, &*answer.excerpt));
         let is_too_large = status == 413 || status == 500 && TOO_LARGE.iter().any(|says| text.contains(says));
         let max_retries = self.options.max_retries;
         match status {
             200..=299 => Outcome::Delivered,
-            _ if is_too_large && request.blocks.len() > 1 => Outcome::TooLarge,
+            _ if is_too_large => Outcome::TooLarge,
             // Loki has stored the good lines, and names one that it will never take.
             400 | 422 => Outcome::Dropped("ingester_error"),
-            _ if is_too_large => Outcome::Dropped("ingester_error"),
             429 if text.contains(STREAM_LIMIT) => Outcome::Dropped("stream_limited"),
             429 if !self.options.retry_on_429 => Outcome::Dropped("rate_limited"),
             _ if max_retries > 0 && attempt >= max_retries
@@ -204,7 +230,7 @@ impl Loki {
         attempt + 1 >= TENANT_ATTEMPTS
     }
 
-    async fn post(&self, request: &Request) -> Result<Answer, String> {
+    async fn post(&self, request: &Request, body: Bytes) -> Result<Answer, String> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf"));
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("snappy"));
@@ -219,7 +245,7 @@ impl Loki {
         let tenant = Some(own).filter(|tenant| !tenant.is_empty()).or_else(|| self.options.tenant.clone());
         headers.extend(tenant.map(|tenant| (ORG_ID, tenant)));
         let within = self.options.remote_timeout;
-        let answer = timeout(within, self.poster.post(headers, request.body.clone())).await;
+        let answer = timeout(within, self.poster.post(headers, body)).await;
         answer.unwrap_or_else(|_| Err(format!("no answer within {} s", within.as_secs_f64())))
     }
 

@@ -173,6 +173,23 @@ async fn a_request_that_is_too_large_is_sent_in_parts() {
 }
 
 #[tokio::test]
+async fn a_line_that_is_too_large_costs_no_other_of_its_block() {
+    // Of a b c d: all, a b, a, b (later), b, c d.
+    let (_server, receiver, url) = receiver(&[413, 413, 204, 503, 413]);
+    let folder = tempfile::tempdir().unwrap();
+    let (component, to, setup) = write(folder.path(), &url, "");
+    send(&to, &[("app", "web")], &["a", &"b".repeat(9000), "c", "d"], &Receipt::default());
+    component.flush();
+    let counted = |name: &str, end: &str| {
+        setup.metrics().text().lines().any(|line| line.starts_with(name) && line.ends_with(end))
+    };
+    testkit::until("three lines are sent", || counted("loki_write_sent_entries_total", "} 3")).await;
+    assert!(counted("loki_write_dropped_entries_total", "} 1"));
+    let is_long: Vec<bool> = receiver.heads.lock().iter().map(|(_, length)| *length > 9000).collect();
+    assert_eq!(is_long, [true, true, false, true, true, false]);
+}
+
+#[tokio::test]
 async fn what_is_not_delivered_waits_on_disk_for_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     let (mut component, to, setup) = write(folder.path(), "http://127.0.0.1:1/push", "");

@@ -36,7 +36,7 @@ pub(crate) fn explain(error: &io::Error) -> String {
             "the server wants a client certificate: set cert_file and key_file".to_owned()
         }
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "the server does not speak TLS at this port: is it http, or `tls { insecure = true }` for gRPC?"
+            "the server does not speak TLS at this port: use http instead of https (`scheme` of a scrape), or `tls { insecure = true }` for gRPC"
                 .to_owned()
         }
         tls => return tls.to_string(),

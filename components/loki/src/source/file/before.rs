@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 use std::path::Path;
+use std::time::SystemTime;
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -24,12 +25,33 @@ fn tell_if_missing(folder: &Path, legacy: &str) {
 
 /// Positions by path and labels.
 #[derive(Debug, Default)]
-pub(super) struct Before(HashMap<(String, String), Option<u64>>);
+pub(super) struct Before {
+    positions: HashMap<(String, String), Option<u64>>,
+    /// What is wrong with the file, of which only a part could be read, or nothing.
+    pub damage: Option<Damage>,
+}
+
+/// What is wrong with a file of positions.
+#[derive(Debug)]
+pub(super) struct Damage {
+    pub text: String,
+    /// When it was written: it has lost nothing of younger files.
+    written: Option<SystemTime>,
+}
+
+impl Damage {
+    fn may_have_had(&self, path: &str) -> bool {
+        let created = std::fs::metadata(path).and_then(|found| found.created()).ok();
+        created.zip(self.written).is_none_or(|(created, written)| created <= written)
+    }
+}
 
 #[derive(Deserialize)]
 struct File<K: std::hash::Hash + Eq> {
     #[serde(default = "HashMap::new")]
     positions: HashMap<K, Value>,
+    #[serde(skip)]
+    damage: Option<Damage>,
 }
 
 #[derive(Deserialize, Hash, PartialEq, Eq)]
@@ -45,24 +67,26 @@ impl Before {
     /// A file is there and can't be read.
     pub fn read(folder: &Path, legacy: &str) -> Result<Self, String> {
         tell_if_missing(folder, legacy);
-        let mut before = HashMap::new();
-        if let Some(File::<Key> { positions }) = read(&folder.join(NAME))? {
-            let entries = positions.into_iter();
-            before.extend(entries.map(|(Key { path, labels }, value)| ((path, labels), number(&value))));
+        let mut before = Self::default();
+        if let Some(File::<Key> { positions, damage }) = read(&folder.join(NAME))? {
+            let entry = |(Key { path, labels }, value)| ((path, labels), number(&value));
+            before = Self { positions: positions.into_iter().map(entry).collect(), damage };
         } else if !legacy.is_empty()
-            && let Some(File::<String> { positions }) = read(Path::new(legacy))?
+            && let Some(File::<String> { positions, damage }) = read(Path::new(legacy))?
         {
-            let entries = positions.into_iter();
-            before.extend(entries.map(|(path, value)| ((path, "{}".to_owned()), number(&value))));
+            let entry = |(path, value)| ((path, "{}".to_owned()), number(&value));
+            before = Self { positions: positions.into_iter().map(entry).collect(), damage };
         }
-        Ok(Self(before))
+        Ok(before)
     }
 
     /// The position for a path and labels: none if there is none, and none within if it can't be read.
     /// Positions without labels are those of Promtail.
     pub fn get(&self, path: &str, labels: &str) -> Option<Option<u64>> {
-        let found = |labels: &str| self.0.get(&(path.to_owned(), labels.to_owned())).copied();
-        found(labels).or_else(|| found("{}"))
+        let found = |labels: &str| self.positions.get(&(path.to_owned(), labels.to_owned())).copied();
+        found(labels)
+            .or_else(|| found("{}"))
+            .or_else(|| self.damage.as_ref()?.may_have_had(path).then_some(None))
     }
 }
 
@@ -87,12 +111,18 @@ pub(in crate::source) fn cursors(folder: &Path, legacy: &str) -> Result<HashMap<
             cursors.insert(key.to_owned(), value);
         }
     };
-    if let Some(File::<Key> { positions }) = read(&folder.join(NAME))? {
-        positions.iter().for_each(|(key, value)| add(&key.path, &key.labels, value));
+    let mut damage = None;
+    if let Some(file) = read::<Key>(&folder.join(NAME))? {
+        file.positions.iter().for_each(|(key, value)| add(&key.path, &key.labels, value));
+        damage = file.damage;
     } else if !legacy.is_empty()
-        && let Some(File::<String> { positions }) = read(Path::new(legacy))?
+        && let Some(file) = read::<String>(Path::new(legacy))?
     {
-        positions.iter().for_each(|(key, value)| add(key, "", value));
+        file.positions.iter().for_each(|(key, value)| add(key, "", value));
+        damage = file.damage;
+    }
+    if let Some(Damage { text, .. }) = damage {
+        tracing::warn!("{text}; logs without a position are read as new ones");
     }
     Ok(cursors)
 }
@@ -102,12 +132,26 @@ fn number(value: &Value) -> Option<u64> {
 }
 
 fn read<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(path: &Path) -> Result<Option<File<K>>, String> {
-    let failed = |error: String| format!("positions file {}: {error}", path.display());
-    match std::fs::read(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(failed(error.to_string())),
-        Ok(text) => syntax::from_yaml(&String::from_utf8_lossy(&text)).map_err(failed),
-    }
+    let text = match std::fs::read(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => return Err(format!("positions file {}: {error}", path.display())),
+        Ok(text) => String::from_utf8_lossy(&text).into_owned(),
+    };
+    Ok(syntax::from_yaml(&text).unwrap_or_else(|_: String| {
+        let written = std::fs::metadata(path).and_then(|found| found.modified()).ok();
+        let damage = Damage {
+            text: format!("positions file {} is damaged: repair or remove it", path.display()),
+            written,
+        };
+        Some(File { positions: beginning(&text).unwrap_or_default(), damage: Some(damage) })
+    }))
+}
+
+/// The positions of a file that a crash has cut off, or filled up with NUL bytes. An entry has three lines.
+fn beginning<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(text: &str) -> Option<HashMap<K, Value>> {
+    let text = text.split('\0').next()?;
+    let mut shorter = text.rmatch_indices('\n').take(3).map(|(end, _)| &text[..end]);
+    shorter.find_map(|text| syntax::from_yaml::<File<K>>(text).ok()?).map(|file| file.positions)
 }
 
 #[cfg(test)]
@@ -142,9 +186,26 @@ mod tests {
             (several(["", "{}"], ["s=2", "s=1"]), several(["{}", ""], ["s=1", "s=2"])),
             ("s=2".into(), "s=2".into())
         );
-        std::fs::write(folder.path().join(NAME), "positions: [").unwrap();
-        assert!(Before::read(folder.path(), "").unwrap_err().contains("positions.yml"));
         std::fs::write(folder.path().join(NAME), "").unwrap();
-        assert!(Before::read(folder.path(), "").unwrap().0.is_empty());
+        assert_eq!(Before::read(folder.path(), "").unwrap().get("/x", "{}"), None);
+    }
+
+    #[test]
+    fn a_damaged_file_costs_only_the_positions_that_are_lost() {
+        let folder = tempfile::tempdir().unwrap();
+        let whole = "positions:\n  ? path: /a\n    labels: '{}'\n  : \"42\"\n";
+        for (text, of_a) in [
+            (format!("{whole}  ? path: /b\n    labels: '{{"), Some(42)),
+            (format!("{whole}\0\0\0"), Some(42)),
+            ("\0".repeat(100), None),
+            ("positions: [".to_owned(), None),
+        ] {
+            std::fs::write(folder.path().join(NAME), &text).unwrap();
+            let before = Before::read(folder.path(), "").unwrap();
+            assert_eq!(before.get("/a", "{}"), Some(of_a), "{text:?}");
+            assert_eq!(before.get("/b", "{}"), Some(None), "on_positions_file_error decides: {text:?}");
+            assert!(before.damage.unwrap().text.contains("positions.yml is damaged"));
+            assert!(cursors(folder.path(), "").unwrap().is_empty());
+        }
     }
 }

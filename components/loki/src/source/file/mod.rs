@@ -5,10 +5,10 @@ mod arguments;
 mod before;
 mod metrics;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use component::{
     BuildError, Component, Context, Event, Fanout, HealthCell, NoExports, RunError, Setup, Target, Told,
@@ -31,6 +31,9 @@ const REPORT: Duration = Duration::from_secs(1);
 /// At the end, lines that are under way have so long to become safe. The next start reads the others again.
 const SETTLE: Duration = Duration::from_secs(1);
 
+/// Damaged positions cost their lines once, at the start. Health says so for this long.
+const DAMAGE_SHOWN: Duration = Duration::from_secs(3600);
+
 /// The component.
 pub struct File(Reading);
 
@@ -47,7 +50,10 @@ struct Reading {
     /// Files that are not read, and why, so that each is logged once.
     troubles: HashMap<Arc<str>, Trouble>,
     /// What is wrong with targets or patterns.
-    wrong: Vec<String>,
+    wrong: BTreeSet<String>,
+    /// What was wrong with the positions at the start, and until when health says so.
+    damage: Option<(String, Instant)>,
+    has_cut: bool,
     matched: Instant,
     reported: Option<Instant>,
 }
@@ -111,18 +117,24 @@ impl Component for File {
 impl Reading {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let folder = setup.data_path();
-        let options = options(&arguments, folder, SystemTime::now()).map_err(BuildError::new)?;
+        let before = Before::read(folder, &arguments.legacy_positions_file).map_err(BuildError::new)?;
+        let of_others = before
+            .damage
+            .as_ref()
+            .map(|damage| format!("{}; on_positions_file_error says where files begin", damage.text));
+        let options = options(&arguments, before).map_err(BuildError::new)?;
         let files = Files::open(folder, options).map_err(|error| {
             BuildError::new(format!("positions in {} can't be read: {error}", folder.display()))
         })?;
         let damaged = files.positions().damaged();
-        if damaged > 0 {
-            tracing::warn!(
-                component_id = setup.id(),
-                damaged,
-                "some positions are damaged; older ones count"
-            );
-        }
+        let own = || {
+            format!(
+                "{damaged} positions in {} are damaged; older ones count, so that lines may come again",
+                folder.display()
+            )
+        };
+        let damage = (damaged > 0).then(own).or(of_others);
+        damage.iter().for_each(|damage| tracing::warn!(component_id = setup.id(), "{damage}"));
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let mut reading = Self {
             files,
@@ -134,7 +146,9 @@ impl Reading {
             told: Told::default(),
             health: setup.health().clone(),
             troubles: HashMap::new(),
-            wrong: Vec::new(),
+            wrong: BTreeSet::new(),
+            damage: damage.map(|damage| (damage, Instant::now() + DAMAGE_SHOWN)),
+            has_cut: false,
             matched: Instant::now(),
             reported: None,
         };
@@ -144,7 +158,8 @@ impl Reading {
 
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let next = Fanout::new(arguments.forward_to.clone(), setup);
-        let options = options(&arguments, setup.data_path(), SystemTime::now());
+        let before = Before::read(setup.data_path(), &arguments.legacy_positions_file);
+        let options = before.and_then(|before| options(&arguments, before));
         match (next.map_err(|error| error.to_string()), options) {
             (Ok(next), Ok(options)) => {
                 self.next = next;
@@ -162,12 +177,13 @@ impl Reading {
     fn find(&mut self) {
         self.matched = Instant::now();
         self.reported = None;
-        self.wrong.clear();
+        let told = std::mem::take(&mut self.wrong);
         self.files.follow_each(self.matched, |want| {
             for Target(labels) in &self.arguments.targets {
                 self.wrong.extend(paths(labels, &self.arguments, want));
             }
         });
+        self.wrong.difference(&told).for_each(|wrong| tracing::warn!(component_id = &*self.id, "{wrong}"));
     }
 
     fn round(&mut self) -> Duration {
@@ -185,7 +201,7 @@ impl Reading {
 
     /// Says how it is going, and what is new about that in the log.
     fn report(&mut self) {
-        let is_first = self.reported.replace(Instant::now()).is_none();
+        self.reported = Some(Instant::now());
         let (mut active, mut faults, mut missing) = (0, Vec::new(), Vec::new());
         let mut troubles = HashMap::new();
         for file in self.files.states() {
@@ -204,9 +220,6 @@ impl Reading {
             }
         }
         self.troubles = troubles;
-        if is_first {
-            self.wrong.iter().for_each(|wrong| tracing::warn!(component_id = &*self.id, "{wrong}"));
-        }
         faults.extend(self.wrong.iter().cloned());
         let unsaved = self.files.unsaved().map(|error| {
             format!(
@@ -217,14 +230,27 @@ impl Reading {
         self.told.tell(&self.id, unsaved.as_deref().unwrap_or_default());
         faults.extend(unsaved);
         self.metrics.active.set(active);
-        self.metrics.cut.inc_by(self.files.take_cut());
-        match &faults[..] {
-            [] => self.health.healthy(format!("reading {active} files{}", without(&missing))),
-            [first, others @ ..] => {
+        self.count_cut_lines();
+        self.damage.take_if(|(_, until)| *until < Instant::now());
+        match (&faults[..], &self.damage) {
+            ([], None) => self.health.healthy(format!("reading {active} files{}", without(&missing))),
+            ([], Some((damage, _))) => self.health.flawed(damage),
+            ([first, others @ ..], _) => {
                 let more =
                     if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };
                 self.health.unhealthy(format!("{first}{more}"));
             }
+        }
+    }
+
+    fn count_cut_lines(&mut self) {
+        let cut = self.files.take_cut();
+        self.metrics.cut.inc_by(cut);
+        if cut > 0 && !std::mem::replace(&mut self.has_cut, true) {
+            tracing::warn!(
+                component_id = &*self.id,
+                "lines of more than 1 MiB are sent in parts; collector_source_file_cut_lines_total counts them"
+            );
         }
     }
 
@@ -280,8 +306,7 @@ fn max_files() -> usize {
 }
 
 /// How files are read, with the positions of other programs if there are none of ours.
-fn options(arguments: &Arguments, folder: &Path, began: SystemTime) -> Result<Options, String> {
-    let before = Before::read(folder, &arguments.legacy_positions_file)?;
+fn options(arguments: &Arguments, before: Before) -> Result<Options, String> {
     let otherwise = match arguments.on_positions_file_error {
         PositionError::RestartFromBeginning => tail::Start::At(0),
         PositionError::RestartFromEnd => tail::Start::End,
@@ -294,7 +319,6 @@ fn options(arguments: &Arguments, folder: &Path, began: SystemTime) -> Result<Op
         format: arguments.format(),
         initial_delay: decompression.map(|decompression| decompression.initial_delay).unwrap_or_default(),
         from_end: arguments.tail_from_end,
-        began,
         min_pause: arguments.file_watch.min_poll_frequency.min(arguments.file_watch.max_poll_frequency),
         max_pause: arguments.file_watch.max_poll_frequency,
         max_files: max_files(),

@@ -1,5 +1,6 @@
 //! `loki.source.journal`: the journals of systemd.
 
+mod left_out;
 mod reader;
 
 use std::collections::{BTreeMap, HashMap};
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{BuildError, RelabelRules, Setup};
+use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use syntax::Block;
 use tokio::sync::mpsc;
@@ -68,6 +70,8 @@ impl Arguments {
 pub struct Journal {
     id: String,
     errors: IntCounterVec,
+    /// Files that were left out when the journal was last opened.
+    left_out: Arc<Mutex<Vec<String>>>,
 }
 
 impl Remote for Journal {
@@ -82,7 +86,11 @@ impl Remote for Journal {
             "Total number of parsing errors while reading journal messages",
             &["error"],
         );
-        Ok(Self { id: setup.id().to_owned(), errors: errors.map_err(BuildError::new)? })
+        Ok(Self {
+            id: setup.id().to_owned(),
+            errors: errors.map_err(BuildError::new)?,
+            left_out: Arc::default(),
+        })
     }
 
     fn is_same(before: &Arguments, now: &Arguments) -> bool {
@@ -98,9 +106,13 @@ impl Remote for Journal {
         arguments: &Arguments,
         _: &mut Vec<String>,
     ) -> Result<Vec<Wanted<JournalLog>>, String> {
-        let reader = Reader::new(arguments, &self.id, &self.errors)?;
+        let reader = Reader::new(arguments, self)?;
         let streams = vec![reader.labels().clone()];
         Ok(vec![Wanted { key: self.id.clone(), streams, log: JournalLog(Arc::new(reader)) }])
+    }
+
+    fn troubles(&self) -> Vec<String> {
+        self.left_out.lock().clone()
     }
 
     fn legacy(arguments: &Arguments) -> &str {

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use component::RelabelRules;
 use model::Labels;
+use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use sdjournal::{EntryRef, JournalConfig, SdJournalError};
 use tokio::sync::mpsc::Sender;
 
-use super::Arguments;
+use super::{Arguments, Journal, left_out};
 use crate::labels::ruled;
 use crate::source::remote::{Batch, Cursor, Line};
 
@@ -65,10 +67,11 @@ pub(super) struct Reader {
     labels: Labels,
     rules: Option<RelabelRules>,
     errors: IntCounterVec,
+    left_out: Arc<Mutex<Vec<String>>>,
 }
 
 impl Reader {
-    pub fn new(arguments: &Arguments, id: &str, errors: &IntCounterVec) -> Result<Self, String> {
+    pub fn new(arguments: &Arguments, of: &Journal) -> Result<Self, String> {
         let labels = arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let folders = match arguments.path.as_str() {
             "" => FOLDERS.map(PathBuf::from).into(),
@@ -79,9 +82,10 @@ impl Reader {
             matches: Matches::new(&arguments.matches)?,
             max_age: arguments.max_age,
             as_json: arguments.format_as_json,
-            labels: labels.chain([("job", id)]).collect(),
+            labels: labels.chain([("job", &*of.id)]).collect(),
             rules: arguments.relabel_rules.clone(),
-            errors: errors.clone(),
+            errors: of.errors.clone(),
+            left_out: of.left_out.clone(),
         })
     }
 
@@ -101,8 +105,10 @@ impl Reader {
             poll_interval: LOOK,
             ..JournalConfig::default()
         };
+        self.left_out.lock().clear();
         let journal = sdjournal::Journal::open_dirs_with_config(&self.folders, config)
             .map_err(|error| self.explained(&error))?;
+        *self.left_out.lock() = left_out::files(&self.folders);
         // It tells what comes from now on, while the query below reads what is there.
         let mut live = journal.live().map_err(|error| error.to_string())?;
         let entries = live.subscribe(live.filter()).map_err(|error| error.to_string())?;
@@ -153,10 +159,7 @@ impl Reader {
             SdJournalError::NotFound => {
                 format!("there is no journal in {folders}; in a container they have to be mounted")
             }
-            SdJournalError::PermissionDenied { path } => format!(
-                "{} may not be read: add the collector's user to the group systemd-journal",
-                path.display()
-            ),
+            SdJournalError::PermissionDenied { path } => format!("{} {}", path.display(), left_out::RIGHTS),
             error => format!("the journal in {folders} can't be read: {error}"),
         }
     }

@@ -18,12 +18,17 @@ fn write(folder: &Path, packed: &[u8]) {
 }
 
 fn log(folder: &Path, more: &str) -> JournalLog {
+    source(folder, more).1
+}
+
+fn source(folder: &Path, more: &str) -> (Journal, JournalLog) {
     let text =
         format!("forward_to = []\nmax_age = \"1000000h\"\npath = {:?}\n{more}", folder.to_str().unwrap());
     let arguments: Arguments = syntax::decode_str(&text, &syntax::Scope::new()).unwrap();
     let setup = Setup::detached("j", folder, Services::default());
     let mut journal = Journal::new(&arguments, &setup).unwrap();
-    journal.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log
+    let log = journal.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log;
+    (journal, log)
 }
 
 /// Reads so many lines, and where to go on.
@@ -65,6 +70,19 @@ async fn fields_choose_entries_and_are_part_of_json() {
     let text = lines[1].split_once("} ").unwrap().1;
     let entry: serde_json::Value = serde_json::from_str(text).unwrap();
     assert_eq!((&entry["MESSAGE"], &entry["SYSLOG_IDENTIFIER"]), (&"line 3.".into(), &"web".into()));
+}
+
+#[tokio::test]
+async fn a_file_of_a_newer_format_is_named_and_the_others_are_read() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), BEFORE);
+    let mut newer = std::fs::read(folder.path().join("system.journal")).unwrap();
+    newer[13] = 0x10;
+    std::fs::write(folder.path().join("user.journal"), newer).unwrap();
+    let (journal, mut all) = source(folder.path(), "");
+    assert_eq!(read(&mut all, &Cursor::default(), 40).await.0.len(), 40);
+    let [trouble] = &journal.troubles()[..] else { panic!("one file is left out") };
+    assert!(trouble.contains("user.journal is of a newer format"), "{trouble}");
 }
 
 #[tokio::test]

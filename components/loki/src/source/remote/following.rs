@@ -303,10 +303,13 @@ impl<R: Remote> Following<R> {
                 setup.data_path().display()
             ));
         }
-        let told = errors.iter().take(3).cloned().collect::<Vec<_>>().join("; ");
+        let troubles = self.remote.troubles();
+        let told = errors.iter().chain(&troubles).take(3).cloned().collect::<Vec<_>>().join("; ");
         self.told.tell(setup.id(), &told);
-        if errors.is_empty() {
+        if told.is_empty() {
             setup.health().healthy(format!("following {} logs", self.running.len()));
+        } else if errors.is_empty() {
+            setup.health().flawed(format!("{} files are left out: {told}", troubles.len()));
         } else {
             setup.health().unhealthy(format!(
                 "{} of {} logs can't be read: {told}",

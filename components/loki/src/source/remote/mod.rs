@@ -159,6 +159,11 @@ pub trait Remote: Sized + Send + 'static {
         pending()
     }
 
+    /// Parts of its logs that can't be read while the others are.
+    fn troubles(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The positions file of Promtail from which to go on, if Alloy left none.
     fn legacy(_arguments: &Self::Arguments) -> &str {
         ""
