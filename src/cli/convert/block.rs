@@ -8,7 +8,8 @@ use component::Registration;
 use syntax::{Field, FieldKind, Schema, Stability, Statement, StdlibOptions, quoted, stdlib};
 
 use super::Report;
-use super::expression::expression;
+use super::expression::{expression, label_of};
+use super::spelling::{self, Arguments, IF_SAID};
 use super::yaml::{Node, Section, Value};
 use crate::registry;
 
@@ -25,7 +26,10 @@ pub struct Dialect {
 
 /// A body that is being written.
 #[derive(Clone, Debug, Default)]
-pub struct Body(Vec<Part>);
+pub struct Body {
+    label: Option<String>,
+    parts: Vec<Part>,
+}
 
 #[derive(Clone, Debug)]
 struct Part {
@@ -54,11 +58,11 @@ impl Body {
 
     /// Lets blocks stay though they say nothing.
     pub fn keep(&mut self, names: &[&str]) {
-        self.0.iter_mut().for_each(|part| part.stays |= names.contains(&&*part.name));
+        self.parts.iter_mut().for_each(|part| part.stays |= names.contains(&&*part.name));
     }
 
     fn push(&mut self, name: &str, written: Written, stays: bool) -> &mut Self {
-        self.0.push(Part { name: name.to_owned(), written, stays });
+        self.parts.push(Part { name: name.to_owned(), written, stays });
         self
     }
 
@@ -72,7 +76,11 @@ impl Body {
         report: &mut Report,
     ) -> &mut Self {
         let mut deeper = HashMap::<&str, Section>::new();
-        for (key, node) in with_authorization(section, schema).0 {
+        let mut section = with_authorization(section, schema);
+        if schema.label().is_some() {
+            self.label = section.take_text("name").map(|name| label_of(&name));
+        }
+        for (key, node) in section.0 {
             let place = format!("{place} {key}");
             if let Some(field) = field(schema, &key, dialect) {
                 self.field(field, node, dialect, &place, report);
@@ -89,7 +97,7 @@ impl Body {
             }
         }
         for field in schema.fields.iter().filter(|field| is_needed(schema, field)) {
-            if self.0.iter().all(|part| part.name != field.name) {
+            if self.parts.iter().all(|part| part.name != field.name) {
                 let node = Node { line: 0, value: Value::Map(Section::default()) };
                 self.field(field, node, dialect, place, report);
             }
@@ -113,7 +121,7 @@ impl Body {
             true => named_items(node, nested()),
         };
         for item in items {
-            let section = item.section();
+            let section = report.section(place, item);
             let is_empty = section.0.is_empty();
             let mut inner = Self::default();
             inner.fill(nested(), section, dialect, place, report);
@@ -122,10 +130,37 @@ impl Body {
         }
     }
 
-    /// As text, in the order of the schema. `wanted` are the statements without defaults; none keeps all.
-    fn text(&self, schema: Option<&Schema>, wanted: Option<&[Statement]>) -> String {
-        let mut parts: Vec<&Part> = self.0.iter().collect();
-        parts.sort_by_key(|part| schema.and_then(|schema| place_of(schema, &part.name)));
+    /// Adds arguments that the file does not name: to the body itself, or to all blocks of a name.
+    fn complete(&mut self, block: &str, arguments: Arguments) {
+        if block.is_empty() {
+            for (name, text) in arguments {
+                let said = self.parts.iter_mut().find(|part| part.name == *name);
+                if let Some(Part { written: Written::Expression(own), stays, .. }) = said {
+                    *stays |= own == text || *text == IF_SAID;
+                } else if *text != IF_SAID {
+                    self.set(name, *text);
+                }
+            }
+            return;
+        }
+        let name = block.trim_start_matches('+');
+        if name != block && self.parts.iter().all(|part| part.name != name) {
+            self.add(name, Self::default());
+        }
+        for part in &mut self.parts {
+            if let Written::Block(inner) = &mut part.written {
+                part.stays |= part.name == name;
+                inner.complete(if part.name == name { "" } else { name }, arguments);
+            }
+        }
+    }
+
+    /// As text, in Alloy's order. `wanted` are the statements without defaults; without them, the schema says
+    /// what is one.
+    fn text(&self, path: &str, schema: Option<&Schema>, wanted: Option<&[Statement]>) -> String {
+        let mut parts: Vec<&Part> = self.parts.iter().collect();
+        let in_schema = |name| schema.and_then(|schema| place_of(schema, name));
+        parts.sort_by_key(|part| (spelling::rank(path, &part.name), in_schema(&part.name)));
         let mut seen = HashMap::<&str, usize>::new();
         let mut out = String::new();
         for part in parts {
@@ -137,6 +172,7 @@ impl Body {
             }
             let (name, written) = (&part.name, &part.written);
             match written {
+                Written::Expression(text) if !part.stays && is_default(schema, name, text) => {}
                 Written::Expression(text) => out += &format!("{name} = {text}\n"),
                 Written::Block(body) => {
                     let nested = schema.and_then(|schema| Some(schema.field(name)?.nested?()));
@@ -144,12 +180,18 @@ impl Body {
                         Some(Statement::Block { body, .. }) => Some(&**body),
                         _ => wanted.map(|_| &[][..]),
                     };
-                    out += &format!("\n{name} {{\n{}}}\n", body.text(nested, inner));
+                    let label = body.label.as_ref().map(|label| quoted(label)).unwrap_or_default();
+                    let text = body.text(&format!("{path} {name}"), nested, inner);
+                    out += &format!("\n{name} {label} {{\n{text}}}\n");
                 }
             }
         }
         out
     }
+}
+
+fn is_default(schema: Option<&Schema>, name: &str, text: &str) -> bool {
+    schema.and_then(|schema| schema.field(name)?.default.as_deref()) == Some(text)
 }
 
 /// Where a statement stands; blocks of one kind, as the stages of a pipeline, keep their own order.
@@ -199,7 +241,8 @@ fn with_authorization(mut section: Section, schema: &Schema) -> Section {
 /// The blocks of a list; they may have their names as keys: `{ requests: { description: … } }`.
 fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
     let Value::Map(section) = &node.value else { return node.items() };
-    if nested.field("name").is_none() || section.0.iter().any(|(key, _)| nested.field(key).is_some()) {
+    let has_name = nested.field("name").is_some() || nested.label().is_some();
+    if !has_name || section.0.iter().any(|(key, _)| nested.field(key).is_some()) {
         return vec![node];
     }
     let items = section.0.iter().map(|(name, node)| {
@@ -227,10 +270,12 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
         return None;
     };
     let schema = Some((registration.arguments)());
+    let mut body = body.clone();
+    spelling::unsaid(name).for_each(|(block, arguments)| body.complete(block, arguments));
     let whole = |body: &str| format!("{name} {} {{\n{body}}}\n", quoted(label));
-    let everything = whole(&body.text(schema, None));
+    let everything = whole(&body.text(name, schema, None));
     match decoded(registration, &everything) {
-        Ok(wanted) => Some(whole(&body.text(schema, Some(&wanted)))),
+        Ok(wanted) => Some(whole(&body.text(name, schema, Some(&wanted)))),
         // What variables hold is known where it runs.
         Err(_) if everything.contains("sys.env(") => Some(everything),
         Err(error) => {
@@ -238,6 +283,45 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
             Some(everything)
         }
     }
+}
+
+/// A component of what is set and what a section of the file has.
+pub fn filled(
+    name: &str,
+    label: &str,
+    mut body: Body,
+    config: Section,
+    dialect: &Dialect,
+    place: &str,
+    report: &mut Report,
+) -> Option<String> {
+    if let Some(schema) = schema(name) {
+        body.fill(schema, config, dialect, place, report);
+    }
+    component(name, label, &body, report)
+}
+
+/// A block without a label, as it is.
+pub fn setting(name: &str, body: &Body) -> String {
+    format!("{name} {{\n{}}}\n", body.text(name, None, None))
+}
+
+/// The block `logging`, unless it would say what is so without it.
+pub fn logging(level: Option<Node>, format: Option<Node>) -> Option<String> {
+    let mut body = Body::default();
+    for (name, node, usual) in [("level", level, "info"), ("format", format, "logfmt")] {
+        match node.map(|node| node.value) {
+            Some(Value::Expression(text)) => {
+                body.set(name, text);
+            }
+            // `console` is the OpenTelemetry Collector's word for lines that are no JSON.
+            Some(Value::Scalar(text, _)) if ![usual, "console"].contains(&&*text.to_lowercase()) => {
+                body.set(name, quoted(&text.to_lowercase()));
+            }
+            _ => {}
+        }
+    }
+    (!body.parts.is_empty()).then(|| setting("logging", &body))
 }
 
 fn decoded(registration: &Registration, text: &str) -> Result<Vec<Statement>, String> {

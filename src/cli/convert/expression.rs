@@ -16,6 +16,9 @@ pub fn expression(node: &Node, type_name: &str) -> String {
         (Value::Scalar(..), Some(item), _) => list([expression(node, item)]),
         // A key without a value, as in `labels: { level: }`.
         (Value::Scalar(..), None, _) if node.is_null() => "\"\"".to_owned(),
+        (Value::Scalar(..), None, _) if type_name == "bool" && node.truth().is_some() => {
+            node.truth().unwrap_or_default().to_string()
+        }
         (Value::Scalar(text, is_quoted), None, _) => scalar(text, *is_quoted, type_name),
         // `{ values: [a], secrets: [b] }`, as Prometheus has the values of a header.
         (Value::Map(section), Some(item), _) => {
@@ -37,18 +40,8 @@ fn inside<'a>(type_name: &'a str, outer: &str) -> Option<&'a str> {
 fn scalar(text: &str, is_quoted: bool, type_name: &str) -> String {
     match type_name {
         "duration" => quoted(&duration(text)),
-        "bool" if !is_quoted && truth(text).is_some() => truth(text).unwrap_or_default().to_string(),
         "number" | "any" if !is_quoted && is_plain(text) => text.to_owned(),
         _ => quoted(text),
-    }
-}
-
-/// What a word means where a truth value is wanted: <https://yaml.org/type/bool.html>
-fn truth(text: &str) -> Option<bool> {
-    match text.to_lowercase().as_str() {
-        "true" | "yes" | "on" | "y" => Some(true),
-        "false" | "no" | "off" | "n" => Some(false),
-        _ => None,
     }
 }
 
@@ -116,6 +109,11 @@ pub fn label_of(name: &str) -> String {
         label.insert(0, '_');
     }
     label
+}
+
+/// The label of the first, second, … of several.
+pub fn numbered(label: &str, at: usize) -> String {
+    if at == 0 { label.to_owned() } else { format!("{label}_{}", at + 1) }
 }
 
 /// A label that no other job has: two names may become one.

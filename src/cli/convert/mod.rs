@@ -3,11 +3,16 @@
 
 mod agent;
 mod block;
+mod discoveries;
 mod expression;
+mod extra;
 mod opentelemetry;
 mod prometheus;
 mod promtail;
+mod spelling;
 mod stages;
+#[cfg(test)]
+mod tests;
 mod variables;
 mod yaml;
 
@@ -17,7 +22,8 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result};
 use clap::{Args, ValueEnum};
-use yaml::{Node, Value};
+use extra::Extra;
+use yaml::{Node, Section, Value};
 
 #[derive(Args)]
 pub struct Convert {
@@ -33,6 +39,16 @@ pub struct Convert {
     /// Write the result though something of the file is missing in it
     #[arg(long, short)]
     bypass_errors: bool,
+    /// Flags that the other program was started with: -config.expand-env, -enable-features=integrations-next
+    #[arg(
+        long,
+        short,
+        value_name = "FLAGS",
+        default_value = "",
+        hide_default_value = true,
+        allow_hyphen_values = true
+    )]
+    extra_args: String,
     /// The file; without it or as `-`, standard input
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
@@ -64,19 +80,40 @@ impl Format {
         }
     }
 
-    fn convert(self, node: Node, report: &mut Report) -> String {
-        let convert = match self {
-            Self::Prometheus => prometheus::convert,
-            Self::Promtail => promtail::convert,
-            Self::Otelcol => opentelemetry::convert,
-            Self::Static => agent::convert,
+    fn convert(self, config: Section, extra: Extra, report: &mut Report) -> String {
+        let blocks = match self {
+            Self::Prometheus => prometheus::convert(config, report),
+            Self::Promtail => promtail::convert(config, extra, report),
+            Self::Otelcol => opentelemetry::convert(config, report),
+            Self::Static => agent::convert(config, extra, report),
         };
-        let blocks = convert(node.section(), report).join("\n");
+        let blocks = blocks.join("\n");
         let text = syntax::format("", &blocks).unwrap_or(blocks);
         if !report.has_errors {
             check(&text, report);
         }
         text
+    }
+}
+
+/// Converts a file.
+///
+/// # Errors
+/// It is no YAML, or not of keys and values.
+fn convert(text: &str, format: Option<Format>, flags: &str, report: &mut Report) -> Result<String, String> {
+    let extra = Extra::read(flags, report);
+    let expanded = || variables::expanded(text, |name| std::env::var(name).ok());
+    let format = match format {
+        Some(format) => format,
+        None => Format::of(&yaml::read(text).or_else(|_| yaml::read(&expanded()))?),
+    };
+    let node =
+        if format == Format::Static && extra.expands { yaml::read(&expanded()) } else { yaml::read(text) }?;
+    match node.value {
+        Value::Map(config) => Ok(format.convert(config, extra, report)),
+        _ => {
+            Err("it has no keys and values; a configuration in Alloy's syntax needs no conversion".to_owned())
+        }
     }
 }
 
@@ -100,6 +137,31 @@ impl Report {
     /// Something of the file that has no counterpart.
     fn unsupported(&mut self, what: &str, line: usize) {
         self.error(format!("line {line}: {what} can't be converted"));
+    }
+
+    /// What nobody has taken of a section.
+    fn rest(&mut self, place: &str, rest: Section) {
+        for (key, node) in rest.0.into_iter().filter(|(_, node)| !node.is_null()) {
+            self.unsupported(format!("{place} {key}").trim_start(), node.line);
+        }
+    }
+
+    /// Takes keys that change nothing about the data.
+    fn without_effect(&mut self, place: &str, section: &mut Section, keys: &[&str]) {
+        for (key, node) in section.take_all(keys).0 {
+            self.warning(&format!("{place} {key}"), node.line, "it would have no effect");
+        }
+    }
+
+    /// The keys and values that have to stand at a place.
+    fn section(&mut self, place: &str, node: Node) -> Section {
+        if !matches!(node.value, Value::Map(_)) && !node.is_null() {
+            self.error(format!(
+                "line {}: {place} can't be converted: it has to have keys and values",
+                node.line
+            ));
+        }
+        node.section()
     }
 
     /// Without it, the result does not do what the file did.
@@ -128,16 +190,14 @@ impl Report {
 impl Convert {
     pub fn execute(self) -> Result<ExitCode> {
         let text = self.read()?;
-        let node = match yaml::read(&text) {
-            Ok(node) => node,
+        let mut report = Report::default();
+        let converted = match convert(&text, self.source_format, &self.extra_args, &mut report) {
+            Ok(converted) => converted,
             Err(error) => {
                 eprintln!("(Critical) failed to parse the file: {error}");
                 return Ok(ExitCode::FAILURE);
             }
         };
-        let mut report = Report::default();
-        let format = self.source_format.unwrap_or_else(|| Format::of(&node));
-        let converted = format.convert(node, &mut report);
         let told: String = report.lines.iter().map(|line| format!("{line}\n")).collect();
         match &self.report {
             Some(file) => std::fs::write(file, &told).with_context(|| file.display().to_string())?,
@@ -166,196 +226,5 @@ impl Convert {
             _ => drop(std::io::stdin().read_to_end(&mut bytes)?),
         }
         Ok(syntax::decode_text(&bytes)?.into_owned())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-
-    use super::*;
-
-    /// The text, and what is reported.
-    fn converted(format: Format, text: &str) -> (String, Vec<String>) {
-        let mut report = Report::default();
-        let text = format.convert(yaml::read(text).unwrap(), &mut report);
-        let source = runtime::Source::text("converted.alloy", &*text);
-        let found =
-            runtime::validate(&source, crate::registry::FAMILIES, syntax::Stability::Experimental, "");
-        assert!(!found.diagnostics.has_errors(), "{text}\n{}", found.diagnostics);
-        (text, report.lines)
-    }
-
-    #[test]
-    fn a_job_of_prometheus_becomes_components_and_what_is_left_is_named() {
-        let (text, report) = converted(
-            Format::Prometheus,
-            "global: {scrape_interval: 1d, evaluation_interval: 1m}\n\
-             scrape_configs:\n- job_name: shop-1\n  static_configs: [{targets: [a]}]\n  \
-             relabel_configs: [{action: labeldrop, regex: x}]\n  bearer_token: t\n\
-             remote_write: [{url: http://m}]\n",
-        );
-        for part in [
-            "discovery.relabel \"shop_1\" {\n\ttargets = [{\n\t\t__address__ = \"a\",",
-            "credentials = \"t\"",
-            "scrape_interval = \"24h0m0s\"",
-            "forward_to      = [prometheus.remote_write.default.receiver]",
-        ] {
-            assert!(text.contains(part), "{part} is not in\n{text}");
-        }
-        assert_eq!(report, ["(Error) line 1: global evaluation_interval can't be converted"]);
-    }
-
-    #[test]
-    fn a_job_without_a_timeout_has_one_that_fits() {
-        let (text, report) = converted(
-            Format::Prometheus,
-            "global: {scrape_interval: 5s, external_labels: {replica: '${HOSTNAME}', zone: $ZONE-a}}\n\
-             scrape_configs: [{job_name: a}, {job_name: b, scrape_interval: 1m}]\nremote_write: [{url: http://m}]\n",
-        );
-        assert_eq!(text.matches("scrape_timeout").count(), 1, "{text}");
-        for part in ["scrape_timeout  = \"5s\"", "coalesce(sys.env(\"HOSTNAME\"), \"\")", "sys.env(\"ZONE\")"]
-        {
-            assert!(text.contains(part), "{part} is not in\n{text}");
-        }
-        assert!(report.is_empty(), "{report:?}");
-        let (text, report) = converted(Format::Prometheus, "scrape_configs: [{job_name: a}]");
-        assert!(
-            text.contains("forward_to = []") && report[0].contains("no remote_write"),
-            "{text} {report:?}"
-        );
-    }
-
-    #[test]
-    fn names_that_become_one_label_stay_apart() {
-        let file = "scrape_configs: [{job_name: a-b}, {job_name: a_b}]\nremote_write: [{url: http://m}]";
-        let (text, report) = converted(Format::Prometheus, file);
-        assert!(text.contains("\"a_b\" {") && text.contains("\"a_b_2\" {"), "{text}");
-        assert!(report.is_empty(), "{report:?}");
-    }
-
-    #[test]
-    fn a_result_that_can_not_be_loaded_is_no_success() {
-        let mut report = Report::default();
-        let file = "receivers: {otlp: {protocols: {grpc: }}}\nprocessors: {batch/a-b: , batch/a_b: }\nexporters: {debug: }\n\
-                    service: {pipelines: {traces: {receivers: [otlp], processors: [batch/a-b, batch/a_b], exporters: [debug]}}}";
-        Format::Otelcol.convert(yaml::read(file).unwrap(), &mut report);
-        assert!(report.has_errors && report.lines[0].contains("a_b"), "{:?}", report.lines);
-    }
-
-    #[test]
-    fn stages_and_clients_of_promtail_become_components() {
-        let (text, report) = converted(
-            Format::Promtail,
-            "clients: [{url: http://l/loki/api/v1/push, batchsize: 1500}]\n\
-             scrape_configs:\n- job_name: app\n  static_configs: [{labels: {__path__: /var/log/*.log}}]\n  \
-             pipeline_stages:\n  - regex: {expression: '(?P<level>\\w+)'}\n  - labels: {level: }\n  \
-             - metrics: {lines: {type: Counter, config: {match_all: true, action: inc}}}\n",
-        );
-        for part in [
-            "loki.process \"app\"",
-            "level = \"\"",
-            "metric.counter {\n\t\t\tname ",
-            "__address__ = \"localhost\"",
-            "legacy_positions_file = \"/var/log/positions.yaml\"",
-            "batch_size = \"1KiB476B\"",
-            "prefix ",
-        ] {
-            assert!(text.contains(part), "{part} is not in\n{text}");
-        }
-        assert!(report.is_empty(), "{report:?}");
-    }
-
-    #[test]
-    fn pipelines_of_opentelemetry_become_references() {
-        let (text, report) = converted(
-            Format::Otelcol,
-            "receivers:\n  otlp: {protocols: {grpc: }}\n  \
-             prometheus: {config: {scrape_configs: [{job_name: a, static_configs: [{targets: ['${env:IP}:8888']}]}]}}\n\
-             processors:\n  batch:\n  transform: {trace_statements: ['set(span.name, \"a\")', {statements: ['set(span.name, \"b\")']}]}\n  memory_limiter: {check_interval: 1s, limit_mib: 400}\n\
-             exporters:\n  otlp/2: {endpoint: '${env:HOST}:4317', tls: {insecure: true}}\n  \
-             prometheusremotewrite: {endpoint: 'http://m/api/v1/write'}\n\
-             service:\n  pipelines:\n    \
-             traces: {receivers: [otlp], processors: [memory_limiter, transform, batch], exporters: [otlp/2]}\n    \
-             metrics: {receivers: [otlp, prometheus], exporters: [prometheusremotewrite]}\n",
-        );
-        for part in [
-            "endpoint = \"localhost:4317\"",
-            "metrics = [otelcol.exporter.prometheus.default.input]",
-            "traces  = [otelcol.processor.memory_limiter.default.input]",
-            "endpoint = coalesce(sys.env(\"HOST\"), \"\") + \":4317\"",
-            "forward_to = [prometheus.remote_write.default.receiver]",
-            "forward_to = [otelcol.receiver.prometheus.default.receiver]",
-            "limit          = \"400MiB\"",
-            "__address__ = coalesce(sys.env(\"IP\"), \"\") + \":8888\"",
-            "trace = [\"set(span.name, \\\"a\\\")\", \"set(span.name, \\\"b\\\")\"]",
-        ] {
-            assert!(text.contains(part), "{part} is not in\n{text}");
-        }
-        assert!(report.is_empty(), "{report:?}");
-    }
-
-    #[test]
-    fn instances_and_integrations_of_the_agent_have_their_names() {
-        let (text, report) = converted(
-            Format::Static,
-            "metrics:\n  global: {scrape_interval: 30s, remote_write: [{url: http://m}]}\n  \
-             configs: [{name: a, scrape_configs: [{job_name: b, static_configs: [{targets: [c]}]}]}]\n\
-             logs:\n  positions_directory: /p\n  configs:\n  - name: d\n    clients: [{url: http://l}]\n    \
-             scrape_configs: [{job_name: e, static_configs: [{labels: {__path__: /f}}]}]\n\
-             integrations:\n  prometheus_remote_write: [{url: http://m}]\n  \
-             node_exporter: {enabled: true, filesystem_mount_timeout: 7s}\n",
-        );
-        for part in [
-            "prometheus.scrape \"metrics_a_b\"",
-            "forward_to      = [prometheus.remote_write.metrics_a.receiver]",
-            "forward_to = [loki.write.logs_d.receiver]",
-            "legacy_positions_file = \"/p/d.yml\"",
-            "prometheus.exporter.unix \"integrations_node_exporter\" {\n\tfilesystem {\n\t\tmount_timeout = \"7s\"",
-            "targets = prometheus.exporter.unix.integrations_node_exporter.targets",
-            "replacement  = \"integrations/node_exporter\"",
-        ] {
-            assert!(text.contains(part), "{part} is not in\n{text}");
-        }
-        assert!(report.is_empty(), "{report:?}");
-    }
-
-    /// Which of Alloy's own pairs we convert to the same text: for whoever has a checkout of it.
-    /// `ALLOY_CHECKOUT=… cargo test convert -- --nocapture` prints them, and writes the others beside the
-    /// wanted files.
-    #[test]
-    fn alloys_pairs_are_the_same_byte_for_byte() {
-        let Some(checkout) = std::env::var_os("ALLOY_CHECKOUT") else { return };
-        let converters = PathBuf::from(checkout).join("internal/converter/internal");
-        for (format, folder) in [
-            (Format::Prometheus, "prometheusconvert"),
-            (Format::Promtail, "promtailconvert"),
-            (Format::Otelcol, "otelcolconvert"),
-            (Format::Static, "staticconvert"),
-        ] {
-            compare(format, &converters.join(folder).join("testdata"));
-        }
-    }
-
-    fn compare(format: Format, folder: &Path) {
-        let (mut same, mut other) = (0, Vec::new());
-        for entry in std::fs::read_dir(folder).unwrap().flatten() {
-            let path = entry.path();
-            let Ok(wanted) = std::fs::read_to_string(path.with_extension("alloy")) else { continue };
-            if path.extension().is_none_or(|end| end != "yaml") {
-                continue;
-            }
-            let mut report = Report::default();
-            let node = yaml::read(&std::fs::read_to_string(&path).unwrap()).unwrap();
-            let found = format.convert(node, &mut report);
-            if found.trim() == wanted.trim() {
-                same += 1;
-            } else {
-                std::fs::write(path.with_extension("found"), &found).unwrap();
-                let name = path.file_stem().unwrap().to_string_lossy().into_owned();
-                other.push(format!("{name}: {:?}", report.lines.first()));
-            }
-        }
-        println!("{}: {same} the same, {} not:\n{}", folder.display(), other.len(), other.join("\n"));
     }
 }

@@ -8,7 +8,8 @@ use syntax::quoted;
 
 use super::Report;
 use super::block::{self, Body, Dialect};
-use super::expression::{distinct, expression, joined, label_of, list, object};
+use super::discoveries::{discoveries, static_targets};
+use super::expression::{distinct, expression, joined, label_of, list};
 use super::variables::with_variables;
 use super::yaml::{Node, Section, Value};
 
@@ -21,12 +22,29 @@ pub const DIALECT: Dialect = Dialect {
         ("write_relabel_configs", "write_relabel_config"),
         ("always_scrape_classic_histograms", "scrape_classic_histograms"),
         ("filters", "filter"),
+        ("fallback_scrape_protocol", "scrape_fallback_protocol"),
     ],
     inner: &[],
 };
 
 /// <https://prometheus.io/docs/prometheus/latest/configuration/configuration/>
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
+/// What jobs take from `global` unless they say it themselves.
+const INHERITED: [&str; 13] = [
+    "scrape_interval",
+    "scrape_timeout",
+    "scrape_protocols",
+    "scrape_failure_log_file",
+    "scrape_native_histograms",
+    "always_scrape_classic_histograms",
+    "convert_classic_histograms_to_nhcb",
+    "body_size_limit",
+    "sample_limit",
+    "target_limit",
+    "label_limit",
+    "label_name_length_limit",
+    "label_value_length_limit",
+];
 /// Alloy's converter writes them for every endpoint.
 const ALWAYS: [&str; 2] = ["queue_config", "metadata_config"];
 
@@ -73,16 +91,12 @@ pub fn label_in(prefix: &str, name: &str) -> String {
 pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Report) -> Vec<String> {
     let mut blocks = Blocks::default();
     let mut global = config.take_section("global");
-    let defaults = ["scrape_interval", "scrape_timeout"].map(|key| (key, global.take(key)));
+    let defaults = global.take_all(&INHERITED);
     for job in config.take_list("scrape_configs") {
         scrape(job, &defaults, [prefix, receiver], &mut blocks, report);
     }
-    for (key, node) in global.0 {
-        report.unsupported(&format!("global {key}"), node.line);
-    }
-    for (key, node) in config.0 {
-        report.unsupported(&key, node.line);
-    }
+    report.rest("global", global);
+    report.rest("", config);
     let Blocks { discoveries, relabelled, scrapes, metrics, labels: _ } = blocks;
     [discoveries, relabelled, scrapes, metrics].concat()
 }
@@ -104,7 +118,7 @@ fn write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut 
     }
     let endpoint = schema.field("endpoint").and_then(|field| field.nested);
     for node in endpoints {
-        let mut section = node.section();
+        let mut section = report.section("remote_write", node);
         for block in ALWAYS {
             if !section.has(block) {
                 section.put(block, Value::Map(Section::default()));
@@ -122,21 +136,19 @@ fn write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut 
 
 fn scrape(
     job: Node,
-    defaults: &[(&str, Option<Node>)],
+    defaults: &Section,
     [prefix, receiver]: [&str; 2],
     blocks: &mut Blocks,
     report: &mut Report,
 ) {
-    let mut job = job.section();
+    let mut job = report.section("scrape_configs", job);
     let name = job.take_text("job_name").unwrap_or_default();
     // An integration is called by its kind alone.
-    let label = distinct(label_in(prefix, name.trim_start_matches("integrations/")), &mut blocks.labels);
+    let own = name.strip_prefix("integrations/").filter(|_| prefix == "integrations");
+    let label = distinct(label_in(prefix, own.unwrap_or(&name)), &mut blocks.labels);
     let has_timeout = job.has("scrape_timeout");
-    for (key, value) in defaults {
-        if let Some(value) = value.clone().filter(|_| !job.has(key)) {
-            job.0.push(((*key).to_owned(), value));
-        }
-    }
+    job.0.retain(|(_, node)| !node.is_null());
+    job.inherit(defaults.clone());
     if !has_timeout {
         shorten_timeout(&mut job);
     }
@@ -152,7 +164,7 @@ fn scrape(
     if let Some(Node { value: Value::Expression(targets), .. }) = job.take(TARGETS) {
         found.push(targets);
     }
-    found.extend(static_targets(&mut job, None).into_iter().map(|target| list([target])));
+    found.extend(static_targets(&mut job, None, report).into_iter().map(|target| list([target])));
     let mut targets = joined(&found);
     let rules = job.take_list("relabel_configs");
     if !rules.is_empty() {
@@ -190,60 +202,9 @@ pub fn relabelling(rules: Vec<Node>, place: &str, report: &mut Report) -> Body {
     for node in rules {
         let mut inner = Body::default();
         if let Some(rule) = rule {
-            inner.fill(rule(), node.section(), &DIALECT, place, report);
+            inner.fill(rule(), report.section(place, node), &DIALECT, place, report);
         }
         body.add("rule", inner);
     }
     body
-}
-
-/// Writes the discoveries of a job, by name; where their targets are.
-pub fn discoveries(
-    job: &mut Section,
-    label: &str,
-    out: &mut Vec<String>,
-    report: &mut Report,
-) -> Vec<String> {
-    let kinds = job.0.iter().filter_map(|(key, _)| key.strip_suffix("_sd_configs"));
-    let mut kinds: Vec<String> = kinds.map(ToOwned::to_owned).collect();
-    kinds.sort();
-    let mut targets = Vec::new();
-    for kind in kinds {
-        let (key, name) = (format!("{kind}_sd_configs"), format!("discovery.{kind}"));
-        for (at, node) in job.take_list(&key).into_iter().enumerate() {
-            let Some(schema) = block::schema(&name) else {
-                report.unsupported(&format!("{kind} service discovery"), node.line);
-                continue;
-            };
-            let label = numbered(label, at);
-            let mut body = Body::default();
-            body.fill(schema, node.section(), &DIALECT, &key, report);
-            out.extend(block::component(&name, &label, &body, report));
-            targets.push(format!("{name}.{label}.targets"));
-        }
-    }
-    targets
-}
-
-/// The label of the first, second, … of several.
-pub fn numbered(label: &str, at: usize) -> String {
-    if at == 0 { label.to_owned() } else { format!("{label}_{}", at + 1) }
-}
-
-/// The targets that stand in the file. Groups without any have `instead`, if that is given.
-pub fn static_targets(job: &mut Section, instead: Option<&str>) -> Vec<String> {
-    let mut targets = Vec::new();
-    for group in job.take_list("static_configs") {
-        let mut group = group.section();
-        let labels = group.take_section("labels").0;
-        let mut addresses: Vec<String> =
-            group.take_list("targets").iter().map(|node| expression(node, "string")).collect();
-        addresses.extend(instead.filter(|_| addresses.is_empty()).map(quoted));
-        for address in addresses {
-            let own = ("__address__".to_owned(), address);
-            let labels = labels.iter().map(|(name, node)| (name.clone(), expression(node, "string")));
-            targets.push(object(std::iter::once(own).chain(labels)));
-        }
-    }
-    targets
 }

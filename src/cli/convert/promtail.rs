@@ -8,10 +8,12 @@ use syntax::quoted;
 
 use super::Report;
 use super::block::{self, Body, Dialect};
-use super::expression::{distinct, joined, label_of, list, size as size_of};
-use super::prometheus::{discoveries, label_in, numbered, relabelling, static_targets};
+use super::discoveries::{discoveries, static_targets};
+use super::expression::{distinct, expression, joined, label_of, list, numbered, size as size_of};
+use super::extra::Extra;
+use super::prometheus::{label_in, relabelling};
 use super::stages;
-use super::variables::with_variables;
+use super::variables::{first_variable, with_variables};
 use super::yaml::{Node, Section, Value};
 
 /// How Promtail names what blocks name otherwise.
@@ -23,13 +25,20 @@ const DIALECT: Dialect = Dialect {
         ("max_period", "max_backoff_period"),
         ("max_retries", "max_backoff_retries"),
         ("json", "format_as_json"),
-        ("http_listen_address", "listen_address"),
-        ("http_listen_port", "listen_port"),
         ("listen_address", "address"),
         ("listen_protocol", "protocol"),
         ("structured_data", "label_structured_data"),
+        ("listen_conn_limit", "conn_limit"),
+        ("server_max_connection_age", "max_connection_age"),
+        ("server_max_connection_age_grace", "max_connection_age_grace"),
+        ("server_max_connection_idle", "max_connection_idle"),
+        ("max_send_msg_size", "max_send_message_size"),
+        ("tls_config", "tls"),
+        ("ca", "ca_pem"),
+        ("cert", "cert_pem"),
+        ("key", "key_pem"),
     ],
-    inner: &["http"],
+    inner: &[],
 };
 
 /// Where Promtail keeps positions unless it is told otherwise.
@@ -40,10 +49,11 @@ const OWN_NODE: &str = "\"spec.nodeName=\" + coalesce(sys.env(\"HOSTNAME\"), con
 
 /// Sources that take lines themselves: the section, the component, and the block that takes the section if it
 /// is not the component's own body.
-const SOURCES: [(&str, &str, Option<&str>); 4] = [
+const SOURCES: [(&str, &str, Option<&str>); 5] = [
     ("journal", "loki.source.journal", None),
     ("loki_push_api", "loki.source.api", None),
     ("syslog", "loki.source.syslog", Some("listener")),
+    ("windows_events", "loki.source.windowsevent", None),
     ("gelf", "loki.source.gelf", None),
 ];
 
@@ -51,74 +61,118 @@ const SOURCES: [(&str, &str, Option<&str>); 4] = [
 struct Global {
     prefix: String,
     writers: String,
+    /// An expression.
     positions: String,
     sync_period: Option<Node>,
+    file_watch: Option<Node>,
     limits: Vec<(String, Body)>,
 }
 
 /// Converts a whole configuration.
-pub fn convert(config: Section, report: &mut Report) -> Vec<String> {
-    instance(config, "", report)
+pub fn convert(config: Section, extra: Extra, report: &mut Report) -> Vec<String> {
+    instance(config, "", extra.expands, report)
 }
 
 /// Converts one of several configurations, whose labels begin with `prefix`.
-pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<String> {
+pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut Report) -> Vec<String> {
     let writer = if prefix.is_empty() { "default".to_owned() } else { label_of(prefix) };
+    let mut jobs = config.take_list("scrape_configs");
+    variables(&mut config, &mut jobs, expands, report);
     let mut clients = config.take_list("clients");
-    clients.extend(config.take("client"));
-    clients.iter_mut().for_each(|client| with_variables(client, false));
+    // Promtail's page `/config` shows one without an address.
+    clients.extend(
+        config.take("client").filter(|node| node.clone().section().take_text("url").as_deref() != Some("")),
+    );
     if clients.is_empty() {
         report.note("nothing is sent anywhere: the file has no clients");
     }
     let mut limits = config.take_section("limits_config");
     let streams = limits.take_text("max_streams").filter(|streams| streams != "0");
+    let [mut positions, mut targets, mut shared] =
+        ["positions", "target_config", "global"].map(|key| config.take_section(key));
+    report.without_effect("positions", &mut positions, &["sync_period", "ignore_invalid_yaml"]);
     let global = Global {
         prefix: prefix.to_owned(),
         writers: list((0..clients.len()).map(|at| format!("loki.write.{}.receiver", numbered(&writer, at)))),
-        positions: config.take_section("positions").take_text("filename").unwrap_or(POSITIONS.to_owned()),
-        sync_period: config.take_section("target_config").take("sync_period"),
+        positions: positions.take("filename").map_or(quoted(POSITIONS), |node| expression(&node, "string")),
+        sync_period: targets.take("sync_period"),
+        file_watch: shared.take("file_watch_config"),
         limits: stages::of_limits(&mut limits, report),
     };
-    let mut blocks = Vec::new();
-    let mut labels = HashSet::new();
-    for job in config.take_list("scrape_configs") {
-        Job::new(job.section(), &global, &mut labels).convert(&mut blocks, report);
+    let (mut blocks, mut labels) = (Vec::new(), HashSet::new());
+    for job in jobs {
+        Job::new(report.section("scrape_configs", job), &global, &mut labels).convert(&mut blocks, report);
     }
     for (at, client) in clients.into_iter().enumerate() {
-        blocks.extend(write(client.section(), &numbered(&writer, at), streams.as_deref(), report));
+        let client = report.section("clients", client);
+        blocks.extend(write(client, &numbered(&writer, at), streams.as_deref(), report));
     }
-    let traces = config.take_section("tracing").take_text("enabled");
-    if traces.as_deref() == Some("true") {
+    if config.take_section("tracing").take("enabled").and_then(|node| node.truth()) == Some(true) {
         report.note("tracing is left out: see the block tracing");
     }
-    for (key, node) in config.0 {
-        match &*key {
-            "server" => {
-                report.warning(&key, node.line, "the collector's listener has the flags --server.http.*")
-            }
-            _ => report.unsupported(&key, node.line),
+    if let Some(node) = config.take("server") {
+        report.warning("server", node.line, "the collector's listener has the flags --server.http.*");
+    }
+    targets.0.retain(|(key, node)| key != "stdin" || node.truth() != Some(false));
+    let rests =
+        [("positions", positions), ("target_config", targets), ("global", shared), ("limits_config", limits)];
+    rests.into_iter().chain([("", config)]).for_each(|(place, rest)| report.rest(place, rest));
+    blocks
+}
+
+/// Variables become expressions: everywhere if Promtail was told to expand them, else where `${A}` can mean
+/// nothing else.
+fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mut Report) {
+    let mut all = vec![config];
+    all.extend(jobs.iter_mut().filter_map(|job| match &mut job.value {
+        Value::Map(job) => Some(job),
+        _ => None,
+    }));
+    for (key, node) in all.into_iter().flat_map(|section| &mut section.0) {
+        if ["job_name", "limits_config"].contains(&&**key) {
+            continue; // needed here and now
+        }
+        if expands || ["clients", "client", "static_configs", "positions"].contains(&&**key) {
+            with_variables(node, false);
+        } else if let Some((name, line)) = first_variable(node) {
+            report.note(&format!(
+                "line {line}: ${{{name}}} stays text; if it is a variable, add --extra-args=-config.expand-env"
+            ));
         }
     }
-    for (key, node) in limits.0 {
-        report.unsupported(&format!("limits_config {key}"), node.line);
+}
+
+/// `http_listen_port` is `listen_port` in the block `http`.
+fn server_blocks(config: &mut Section) {
+    let mut blocks = [("http", Section::default()), ("grpc", Section::default())];
+    for (key, node) in config.take_section("server").0 {
+        match blocks
+            .iter_mut()
+            .find_map(|(name, block)| Some((key.strip_prefix(*name)?.strip_prefix('_')?, block)))
+        {
+            Some((argument, block)) => block.insert(argument, Some(node)),
+            None => config.insert(&key, Some(node)),
+        }
     }
-    blocks
+    blocks.into_iter().for_each(|(name, block)| config.put(name, Value::Map(block)));
 }
 
 fn write(mut client: Section, label: &str, streams: Option<&str>, report: &mut Report) -> Option<String> {
     let labels = client.take("external_labels");
     client.lift("backoff_config");
-    if let Some(size) = client.take_text("batchsize") {
-        client.put("batch_size", Value::Expression(size_of(&size)));
+    report.without_effect("clients", &mut client, &["stream_lag_labels"]);
+    if let Some(node) = client.take("batchsize") {
+        let size = node.clone().text().map(|size| Value::Expression(size_of(&size)));
+        client.put("batch_size", size.unwrap_or(node.value));
     }
-    if client.take_text("drop_rate_limited_batches").as_deref() == Some("true") {
+    if client.take("drop_rate_limited_batches").and_then(|node| node.truth()) == Some(true) {
         client.put("retry_on_http_429", Value::Scalar("false".to_owned(), false));
     }
     let endpoint = block::schema("loki.write")?.field("endpoint")?.nested?;
     let (mut body, mut inner) = (Body::default(), Body::default());
     inner.fill(endpoint(), client, &DIALECT, "clients", report);
     body.add("endpoint", inner);
-    let labels = labels.map(|labels| super::expression::expression(&labels, "map(string)"));
+    let labels = labels.map(|labels| expression(&labels, "map(string)"));
     body.set("external_labels", labels.unwrap_or("{}".to_owned()));
     if let Some(streams) = streams {
         body.set("max_streams", streams);
@@ -144,9 +198,6 @@ impl<'a> Job<'a> {
     fn new(mut config: Section, global: &'a Global, labels: &mut HashSet<String>) -> Self {
         let name = config.take_text("job_name").unwrap_or_default();
         let label = distinct(label_in(&global.prefix, &name), labels);
-        for (_, node) in config.0.iter_mut().filter(|(key, _)| key == "static_configs") {
-            with_variables(node, false);
-        }
         let rules = config.take_list("relabel_configs");
         let stages = config.take_list("pipeline_stages");
         Self { config, name, label, global, rules, stages, receivers: None, relabelled: None }
@@ -155,11 +206,13 @@ impl<'a> Job<'a> {
     fn convert(mut self, out: &mut Vec<String>, report: &mut Report) {
         let containers = self.config.take_list("docker_sd_configs");
         self.only_own_pods();
+        let mut agents = self.config.take_all(&["consulagent_sd_configs"]);
         let mut targets = discoveries(&mut self.config, &self.label, out, report);
-        let fixed = static_targets(&mut self.config, Some("localhost"));
+        let fixed = static_targets(&mut self.config, Some("localhost"), report);
         if !fixed.is_empty() {
             targets.push(list(fixed));
         }
+        targets.extend(discoveries(&mut agents, &self.label, out, report));
         if !targets.is_empty() {
             self.files(&joined(&targets), out, report);
         }
@@ -171,9 +224,7 @@ impl<'a> Job<'a> {
         for (at, node) in containers.into_iter().enumerate() {
             self.docker(&numbered(&self.label, at), node.section(), out, report);
         }
-        for (key, node) in self.config.0 {
-            report.unsupported(&format!("scrape_configs {key}"), node.line);
-        }
+        report.rest("scrape_configs", self.config);
     }
 
     fn only_own_pods(&mut self) {
@@ -198,16 +249,22 @@ impl<'a> Job<'a> {
         let mut body = Body::default();
         body.set("forward_to", self.receivers(out, report));
         body.set("targets", self.relabelled(targets, out, report).0);
-        body.set("legacy_positions_file", quoted(&self.global.positions));
-        let mut rest = Section::default();
-        for key in ["encoding", "decompression"] {
-            rest.0.extend(self.config.take(key).map(|node| (key.to_owned(), node)));
-        }
+        body.set("legacy_positions_file", &*self.global.positions);
+        let mut rest = self.config.take_all(&["encoding", "decompression"]);
+        rest.insert("file_watch", self.global.file_watch.clone());
         let mut matching = Section::default();
         matching.put("enabled", Value::Scalar("true".to_owned(), false));
         matching.0.extend(self.global.sync_period.clone().map(|period| ("sync_period".to_owned(), period)));
         rest.put("file_match", Value::Map(matching));
-        self.finish("loki.source.file", &self.label, body, rest, "scrape_configs", out, report);
+        out.extend(block::filled(
+            "loki.source.file",
+            &self.label,
+            body,
+            rest,
+            &DIALECT,
+            "scrape_configs",
+            report,
+        ));
     }
 
     fn source(
@@ -219,13 +276,20 @@ impl<'a> Job<'a> {
         out: &mut Vec<String>,
         report: &mut Report,
     ) {
-        config.lift("server");
         let mut body = Body::default();
-        body.set("forward_to", self.receivers(out, report));
-        body.set("relabel_rules", self.relabelled("[]", out, report).1);
+        if section == "windows_events" {
+            config.rename("bookmark_path", "legacy_bookmark_path");
+            body.set("forward_to", self.through_rules(out, report));
+        } else {
+            body.set("forward_to", self.receivers(out, report));
+            body.set("relabel_rules", self.relabelled("[]", out, report).1);
+        }
+        if section == "loki_push_api" {
+            server_blocks(&mut config);
+        }
         if section == "journal" {
             let mut position = Body::default();
-            position.set("file", quoted(&self.global.positions)).set("name", quoted(&self.name));
+            position.set("file", &*self.global.positions).set("name", quoted(&self.name));
             body.add("legacy_position", position);
         }
         if let Some(block) = block {
@@ -233,7 +297,7 @@ impl<'a> Job<'a> {
             outer.put(block, Value::Map(config));
             config = outer;
         }
-        self.finish(component, &self.label, body, config, section, out, report);
+        out.extend(block::filled(component, &self.label, body, config, &DIALECT, section, report));
     }
 
     fn docker(&mut self, label: &str, config: Section, out: &mut Vec<String>, report: &mut Report) {
@@ -247,30 +311,40 @@ impl<'a> Job<'a> {
         if !client.0.is_empty() {
             own.put("http_client_config", Value::Map(client));
         }
-        self.finish("discovery.docker", label, Body::default(), config, "docker_sd_configs", out, report);
+        out.extend(block::filled(
+            "discovery.docker",
+            label,
+            Body::default(),
+            config,
+            &DIALECT,
+            "docker_sd_configs",
+            report,
+        ));
         let mut body = Body::default();
         body.set("targets", format!("discovery.docker.{label}.targets"));
         body.set("forward_to", self.receivers(out, report));
         body.set("relabel_rules", self.relabelled("[]", out, report).1);
-        self.finish("loki.source.docker", label, body, own, "docker_sd_configs", out, report);
+        out.extend(block::filled(
+            "loki.source.docker",
+            label,
+            body,
+            own,
+            &DIALECT,
+            "docker_sd_configs",
+            report,
+        ));
     }
 
-    /// Writes a component of what is set and what the file has.
-    #[allow(clippy::too_many_arguments)] // where it goes, what it is, and its two parts
-    fn finish(
-        &self,
-        component: &str,
-        label: &str,
-        mut body: Body,
-        config: Section,
-        place: &str,
-        out: &mut Vec<String>,
-        report: &mut Report,
-    ) {
-        if let Some(schema) = block::schema(component) {
-            body.fill(schema, config, &DIALECT, place, report);
+    /// Where a source sends that takes no rules itself.
+    fn through_rules(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
+        let receivers = self.receivers(out, report);
+        if self.rules.is_empty() {
+            return receivers;
         }
-        out.extend(block::component(component, label, &body, report));
+        let mut body = relabelling(self.rules.clone(), "relabel_configs", report);
+        body.set("forward_to", receivers);
+        out.extend(block::component("loki.relabel", &self.label, &body, report));
+        format!("[loki.relabel.{}.receiver]", self.label)
     }
 
     /// Where sources send: `loki.process`, if there are stages.
@@ -304,7 +378,7 @@ impl<'a> Job<'a> {
         if let Some(known) = &self.relabelled {
             return known.clone();
         }
-        let mut body = relabelling(std::mem::take(&mut self.rules), "relabel_configs", report);
+        let mut body = relabelling(self.rules.clone(), "relabel_configs", report);
         body.set("targets", targets);
         out.extend(block::component("discovery.relabel", &self.label, &body, report));
         let name = format!("discovery.relabel.{}", self.label);

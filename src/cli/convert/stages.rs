@@ -19,8 +19,10 @@ const DIALECT: Dialect = Dialect { names: &[], inner: &[] };
 /// A stage: the name of its block, and the body.
 pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
     let line = node.line;
-    let Some((name, config)) = node.section().0.pop() else {
-        report.error(format!("line {line}: a pipeline stage needs a name that ends with `:`"));
+    let Ok([(name, mut config)]) = <[_; 1]>::try_from(node.section().0) else {
+        report.error(format!(
+            "line {line}: a pipeline stage is one name that ends with `:`, with its settings indented below it"
+        ));
         return None;
     };
     let name = NAMES.iter().find(|(own, _)| *own == name).map_or(&*name, |(_, ours)| ours).to_owned();
@@ -31,9 +33,15 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
     };
     let mut body = Body::default();
     let mut section = match &*name {
-        _ if VALUES.contains(&&*name) => Section(vec![("values".to_owned(), config)]),
+        _ if VALUES.contains(&&*name) => {
+            if let Value::Map(values) = &mut config.value {
+                let unnamed = values.0.iter_mut().filter(|(_, node)| node.is_null());
+                unnamed.for_each(|(_, node)| node.value = Value::Expression("null".to_owned()));
+            }
+            Section(vec![("values".to_owned(), config)])
+        }
         "metrics" => return Some((block, metrics(config.section(), report))),
-        _ => config.section(),
+        _ => report.section(&format!("pipeline stage {name}"), config),
     };
     for inner in section.take_list("stages") {
         if let Some((name, stage)) = stage(inner, report) {
@@ -54,9 +62,11 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
 
 /// Several sources of a drop stage are one text here.
 fn join_sources(section: &mut Section) {
-    let sources: Vec<String> = section.take_list("source").into_iter().filter_map(Node::text).collect();
-    if !sources.is_empty() {
-        section.put("source", Value::Scalar(sources.join(","), true));
+    let sources = section.get("source").cloned().map(Node::items).unwrap_or_default();
+    let sources: Option<Vec<String>> = sources.into_iter().map(Node::text).collect();
+    if let Some(sources) = sources.filter(|sources| !sources.is_empty()) {
+        drop(section.take("source"));
+        section.put("source", Value::text(sources.join(",")));
     }
 }
 

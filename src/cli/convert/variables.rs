@@ -21,18 +21,66 @@ pub fn with_variables(node: &mut Node, bare: bool) {
     }
 }
 
+/// The first variable that is written as those of the environment are, in capitals; and its line.
+pub fn first_variable(node: &Node) -> Option<(&str, usize)> {
+    match &node.value {
+        Value::Scalar(text, _) => {
+            let names = text.split('$').skip(1).filter_map(|after| Some(with_default(in_braces(after)?.0).0));
+            names.map(|name| (name, node.line)).find(|(name, _)| !name.contains(char::is_lowercase))
+        }
+        Value::List(items) => items.iter().find_map(first_variable),
+        Value::Map(section) => section.0.iter().find_map(|(_, node)| first_variable(node)),
+        Value::Expression(_) => None,
+    }
+}
+
+/// A file with the values that its variables have now, as Grafana Agent reads it.
+pub fn expanded(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
+    let (mut out, mut rest) = (String::new(), file);
+    while let Some((before, after)) = rest.split_once('$') {
+        out += before;
+        if let Some((inside, behind)) = in_braces(after) {
+            let (name, default) = with_default(inside);
+            out += value_of(name).filter(|value| !value.is_empty()).as_deref().unwrap_or(default);
+            rest = behind;
+        } else {
+            out.push('$');
+            rest = after.strip_prefix('$').unwrap_or(after);
+        }
+    }
+    out + rest
+}
+
+/// What stands in the braces that a text begins with, and behind them. `{1}` is a group of a pattern.
+fn in_braces(text: &str) -> Option<(&str, &str)> {
+    let inside =
+        text.strip_prefix('{').filter(|inside| !inside.starts_with(|one: char| one.is_ascii_digit()))?;
+    let mut open = 1;
+    let end = inside.find(|one| {
+        open += i32::from(one == '{') - i32::from(one == '}');
+        open == 0
+    })?;
+    Some((&inside[..end], &inside[end + 1..]))
+}
+
+/// `NAME:-default`, also with `:=` or `=`.
+fn with_default(variable: &str) -> (&str, &str) {
+    let found = [":-", ":=", "="].into_iter().filter_map(|sign| variable.split_once(sign));
+    found.min_by_key(|(name, _)| name.len()).unwrap_or((variable, ""))
+}
+
 fn variables(text: &str, bare: bool) -> Option<String> {
     let (mut parts, mut literal, mut rest, mut found) = (Vec::new(), String::new(), text, false);
     while let Some(at) = rest.find('$') {
         literal += &rest[..at];
         let after = &rest[at + 1..];
-        let in_braces = after.strip_prefix('{').and_then(|inside| inside.split_once('}'));
+        let in_braces = in_braces(after);
         let word = after.find(|one: char| !one.is_ascii_alphanumeric() && one != '_').unwrap_or(after.len());
         let is_name = word > 0 && !after.starts_with(|first: char| first.is_ascii_digit());
         if let Some((inside, behind)) = in_braces.or_else(|| (bare && is_name).then(|| after.split_at(word)))
         {
             let name = inside.strip_prefix("env:").unwrap_or(inside);
-            let (name, default) = name.split_once(":-").unwrap_or((name, ""));
+            let (name, default) = with_default(name);
             if !literal.is_empty() {
                 parts.push(quoted(&std::mem::take(&mut literal)));
             }
@@ -63,6 +111,8 @@ mod tests {
             ("${env:A:-b}:1", Some("coalesce(sys.env(\"A\"), \"b\") + \":1\"")),
             ("a$$${A}", Some("\"a$\" + coalesce(sys.env(\"A\"), \"\")")),
             ("${open", None),
+            ("${1}:80", None),
+            ("${A:-{b=c}}", Some("coalesce(sys.env(\"A\"), \"{b=c}\")")),
         ] {
             assert_eq!(variables(text, false).as_deref(), wanted, "{text}");
         }
@@ -71,5 +121,11 @@ mod tests {
             Some("\"a-\" + coalesce(sys.env(\"HOST\"), \"\") + \".\"")
         );
         assert_eq!(variables("$1 $$A", true), None);
+    }
+
+    #[test]
+    fn the_agent_reads_variables_before_its_file() {
+        let value_of = |name: &str| (name == "A").then(|| "a".to_owned());
+        assert_eq!(expanded("${A} ${B:=b} ${C}. ${1} $${A} x$", value_of), "a b . ${1} ${A} x$");
     }
 }

@@ -30,7 +30,75 @@ pub enum Value {
 #[derive(Clone, Debug, Default)]
 pub struct Section(pub Vec<(String, Node)>);
 
+impl Value {
+    /// A text.
+    pub fn text(text: impl Into<String>) -> Self {
+        Self::Scalar(text.into(), true)
+    }
+
+    /// A number or a truth value.
+    pub fn plain(text: &str) -> Self {
+        Self::Scalar(text.to_owned(), false)
+    }
+
+    /// A section.
+    pub fn map<const N: usize>(pairs: [(&str, Self); N]) -> Self {
+        Self::Map(Section::of(pairs))
+    }
+
+    /// As what a converter knows, which stands in no line.
+    pub const fn node(self) -> Node {
+        Node { line: 0, value: self }
+    }
+}
+
 impl Section {
+    /// What a converter knows.
+    pub fn of<const N: usize>(pairs: [(&str, Value); N]) -> Self {
+        Self(pairs.into_iter().map(|(key, value)| (key.to_owned(), value.node())).collect())
+    }
+
+    /// The value of a key; one that is null is none.
+    pub fn get(&self, key: &str) -> Option<&Node> {
+        self.0.iter().find(|(name, node)| name == key && !node.is_null()).map(|(_, node)| node)
+    }
+
+    /// Takes those of these keys that are there, in this order.
+    pub fn take_all(&mut self, keys: &[&str]) -> Self {
+        Self(keys.iter().filter_map(|key| Some(((*key).to_owned(), self.take(key)?))).collect())
+    }
+
+    /// Takes the items under these keys. A key without a value is one, too.
+    pub fn take_each(&mut self, keys: &[&str]) -> Vec<Node> {
+        self.0.extract_if(.., |(key, _)| keys.contains(&&**key)).flat_map(|(_, node)| node.items()).collect()
+    }
+
+    /// Gives a key another name.
+    pub fn rename(&mut self, from: &str, to: &str) {
+        self.0.iter_mut().filter(|(key, _)| key == from).for_each(|(key, _)| to.clone_into(key));
+    }
+
+    /// Changes a nested section, if there is one.
+    pub fn edit(&mut self, key: &str, change: impl FnOnce(&mut Self)) {
+        if let Some((_, node)) = self.0.iter_mut().find(|(name, _)| name == key) {
+            node.edit(change);
+        }
+    }
+
+    /// Adds what it does not say itself.
+    pub fn inherit(&mut self, from: Self) {
+        for (key, node) in from.0 {
+            if self.0.iter().all(|(name, _)| *name != key) {
+                self.0.push((key, node));
+            }
+        }
+    }
+
+    /// Adds what was taken elsewhere.
+    pub fn insert(&mut self, key: &str, node: Option<Node>) {
+        self.0.extend(node.map(|node| (key.to_owned(), node)));
+    }
+
     /// Takes the value of a key; one that is null is none.
     pub fn take(&mut self, key: &str) -> Option<Node> {
         let at = self.0.iter().position(|(name, _)| name == key)?;
@@ -60,12 +128,12 @@ impl Section {
 
     /// Whether there is a value.
     pub fn has(&self, key: &str) -> bool {
-        self.0.iter().any(|(name, node)| name == key && !node.is_null())
+        self.get(key).is_some()
     }
 
     /// Adds what a converter knows.
     pub fn put(&mut self, key: &str, value: Value) {
-        self.0.push((key.to_owned(), Node { line: 0, value }));
+        self.0.push((key.to_owned(), value.node()));
     }
 }
 
@@ -73,6 +141,26 @@ impl Node {
     /// Whether nothing stands there.
     pub fn is_null(&self) -> bool {
         matches!(&self.value, Value::Scalar(text, false) if ["", "~", "null"].contains(&&**text))
+    }
+
+    /// What a word means where a truth value is wanted: <https://yaml.org/type/bool.html>
+    pub fn truth(&self) -> Option<bool> {
+        let Value::Scalar(text, false) = &self.value else { return None };
+        match text.to_lowercase().as_str() {
+            "true" | "yes" | "on" | "y" => Some(true),
+            "false" | "no" | "off" | "n" => Some(false),
+            _ => None,
+        }
+    }
+
+    /// Changes the section that it is; where nothing stands, an empty one.
+    pub fn edit(&mut self, change: impl FnOnce(&mut Section)) {
+        if self.is_null() {
+            self.value = Value::Map(Section::default());
+        }
+        if let Value::Map(section) = &mut self.value {
+            change(section);
+        }
     }
 
     /// The items of a list, or the one that stands for itself.
@@ -183,14 +271,49 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
             let (event, at) = self.next()?;
             let node = self.node(event, at)?;
             if key == "<<" {
-                let inherited = node.section().0.into_iter();
-                section.0.extend(inherited);
+                node.items().into_iter().for_each(|inherited| section.inherit(inherited.section()));
                 continue;
             }
             // What stands there itself wins over what was inherited.
             section.0.retain(|(name, _)| *name != key);
             section.0.push((key, Node { line, ..node }));
         }
+    }
+}
+
+/// As a document again, as Go's library writes one.
+pub fn write(node: &Node) -> String {
+    let indented = |text: String| text.trim_end().replace('\n', "\n  ");
+    match &node.value {
+        Value::List(items) if items.is_empty() => "[]\n".to_owned(),
+        Value::Map(section) if section.0.is_empty() => "{}\n".to_owned(),
+        Value::List(items) => items.iter().map(|item| format!("- {}\n", indented(write(item)))).collect(),
+        Value::Map(section) => {
+            let entry = |(key, node): &(String, Node)| match (scalar(key), &node.value) {
+                (key, Value::List(items)) if !items.is_empty() => format!("{key}:\n{}", write(node)),
+                (key, Value::Map(inner)) if !inner.0.is_empty() => {
+                    format!("{key}:\n  {}\n", indented(write(node)))
+                }
+                (key, _) => format!("{key}: {}", write(node)),
+            };
+            section.0.iter().map(entry).collect()
+        }
+        Value::Scalar(text, false) if !text.contains('\n') => format!("{text}\n"),
+        Value::Scalar(text, _) | Value::Expression(text) => scalar(text) + "\n",
+    }
+}
+
+/// A text, in quotes if it could be taken for something else.
+fn scalar(text: &str) -> String {
+    let plain = Value::plain(text).node();
+    let is_word = text.starts_with(char::is_alphabetic)
+        && text.chars().all(|one| one.is_alphanumeric() || "_-./".contains(one));
+    if is_word && plain.truth().is_none() && !plain.is_null() {
+        text.to_owned()
+    } else if text.contains(char::is_control) {
+        serde_json::Value::from(text).to_string()
+    } else {
+        format!("'{}'", text.replace('\'', "''"))
     }
 }
 

@@ -79,7 +79,9 @@ impl Arguments {
 
 impl Common {
     fn check(&self, client: &HttpClientConfig) -> Result<(), String> {
-        if !self.username.is_empty() && client.authenticates() {
+        // `convert` writes a login in both ways.
+        let is_repeated = client.basic_auth.as_ref().is_some_and(|basic| basic.username == self.username);
+        if !self.username.is_empty() && client.authenticates() && !is_repeated {
             return Err("username and another way to authenticate can't both be configured".to_owned());
         }
         if !matches!(&*self.scheme, "http" | "https") {

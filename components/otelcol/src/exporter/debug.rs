@@ -15,24 +15,13 @@ use crate::{Consumer, Exports};
 /// Most of a request that is written out.
 const LENGTH: usize = 16 << 10;
 
-syntax::text_enum! {
-    /// How much is written.
-    pub enum Verbosity {
-        /// How many there were.
-        Basic = "basic",
-        /// The same, and everything in them.
-        Normal = "normal",
-        /// As `normal`.
-        Detailed = "detailed",
-    }
-}
-
 /// Writes telemetry into the log.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Arguments::check")]
 pub struct Arguments {
     /// How much is written: `basic` for numbers, `normal` and `detailed` for everything, as JSON.
-    #[syntax(default = Verbosity::Basic)]
-    pub verbosity: Verbosity,
+    #[syntax(default = "basic")]
+    pub verbosity: String,
     /// How many messages are written in a second before some are left out.
     #[syntax(default = 2_u64)]
     pub sampling_initial: u64,
@@ -48,6 +37,16 @@ pub struct Arguments {
     /// Has no effect.
     #[syntax(block)]
     pub debug_metrics: DebugMetrics,
+}
+
+impl Arguments {
+    /// Any case is taken, as in Alloy, whose `convert` writes `Basic`.
+    fn check(&self) -> Result<(), String> {
+        match &*self.verbosity.to_lowercase() {
+            "basic" | "normal" | "detailed" => Ok(()),
+            other => Err(format!("verbosity {other:?} is none of basic, normal, detailed")),
+        }
+    }
 }
 
 /// See the module.
@@ -82,7 +81,7 @@ impl Transform for Debug {
         if self.is_due() {
             let (component_id, kind, items) = (&*self.id, telemetry.kind(), telemetry.items());
             let what = kind.items().replace('_', " ");
-            if self.arguments.verbosity == Verbosity::Basic {
+            if self.arguments.verbosity.eq_ignore_ascii_case("basic") {
                 tracing::info!(component_id, items, "{what} came");
             } else {
                 for part in telemetry.parts() {

@@ -64,6 +64,8 @@ syntax::text_enum! {
         Logfmt = "logfmt",
         /// An object.
         Json = "json",
+        /// As `logfmt`; `convert` writes it.
+        Unsaid = "",
     }
 }
 

@@ -1,17 +1,21 @@
 //! The configuration of the OpenTelemetry Collector: the way through its pipelines becomes references between
 //! components. Order and labels are those of Alloy's converter.
 
+mod settings;
+
 use std::collections::{BTreeMap, HashSet};
 
 use super::Report;
 use super::block::{self, Body, Dialect};
-use super::expression::{label_of, list};
+use super::expression::{expression, list};
 use super::prometheus;
 use super::variables::with_variables;
 use super::yaml::{Node, Section, Value};
 
-const DIALECT: Dialect =
-    Dialect { names: &[("policies", "policy"), ("pass_through", "passthrough")], inner: &["client"] };
+const DIALECT: Dialect = Dialect {
+    names: &[("policies", "policy"), ("pass_through", "passthrough"), ("libraries", "library")],
+    inner: &["client"],
+};
 
 /// Kinds of components: the section of the format, and the family here.
 const RECEIVER: Kind = Kind { section: "receivers", family: "otelcol.receiver" };
@@ -35,33 +39,8 @@ const EXTENSIONS: [(&str, &str); 6] = [
     ("sigv4auth", "otelcol.auth.sigv4"),
 ];
 
-/// Defaults of the OpenTelemetry Collector that are others here: the component, the block, the arguments.
-/// <https://github.com/open-telemetry/opentelemetry-collector/tree/main/receiver/otlpreceiver>
-const DEFAULTS: [Default; 8] = [
-    ("otelcol.receiver.otlp", "grpc", &[("endpoint", "localhost:4317")]),
-    (
-        "otelcol.receiver.otlp",
-        "http",
-        &[("endpoint", "localhost:4318"), NO_TIMEOUTS[0], NO_TIMEOUTS[1], NO_TIMEOUTS[2]],
-    ),
-    ("otelcol.receiver.jaeger", "grpc", &[("endpoint", "localhost:14250")]),
-    (
-        "otelcol.receiver.jaeger",
-        "thrift_http",
-        &[("endpoint", "localhost:14268"), NO_TIMEOUTS[0], NO_TIMEOUTS[1], NO_TIMEOUTS[2]],
-    ),
-    ("otelcol.receiver.jaeger", "thrift_binary", &[("endpoint", "localhost:6832")]),
-    ("otelcol.receiver.jaeger", "thrift_compact", &[("endpoint", "localhost:6831")]),
-    (
-        "otelcol.receiver.zipkin",
-        "",
-        &[("endpoint", "localhost:9411"), NO_TIMEOUTS[0], NO_TIMEOUTS[1], NO_TIMEOUTS[2]],
-    ),
-    ("otelcol.processor.batch", "", &[("send_batch_size", "8192"), ("send_batch_max_size", "0")]),
-];
-type Default = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
-const NO_TIMEOUTS: [(&str, &str); 3] =
-    [("idle_timeout", "0s"), ("write_timeout", "0s"), ("read_header_timeout", "0s")];
+/// Extensions that serve pages about the process, or tune Go's memory.
+const OF_THE_PROCESS: [&str; 4] = ["health_check", "memory_ballast", "pprof", "zpages"];
 
 /// The signals in the order of the block `output`.
 const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
@@ -69,26 +48,42 @@ const SIGNALS: [&str; 3] = ["metrics", "logs", "traces"];
 /// Converts a whole configuration.
 pub fn convert(mut config: Section, report: &mut Report) -> Vec<String> {
     config.0.iter_mut().for_each(|(_, node)| with_variables(node, false));
+    instance(config, "", report)
+}
+
+/// Converts one of several configurations, whose labels begin with `prefix`.
+pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<String> {
     let mut service = config.take_section("service");
     let extensions = service.take_list("extensions").into_iter().filter_map(Node::text).collect();
     let mut converter = Converter {
+        prefix: prefix.to_owned(),
         groups: groups(service.take_section("pipelines"), report),
         connectors: config.take_section("connectors").0.into_iter().collect(),
         extensions,
         config,
-        blocks: Vec::new(),
+        blocks: Vec::from_iter(logging(service.take_section("telemetry"), report)),
     };
-    for (key, node) in service.0 {
-        report.warning(&format!("service {key}"), node.line, "see the block logging");
-    }
+    report.rest("service", service);
     converter.extensions(report);
     converter.pipelines(report);
-    for (key, node) in converter.config.0 {
-        if !["receivers", "processors", "exporters", "extensions"].contains(&&*key) {
-            report.unsupported(&key, node.line);
+    converter.unused(report);
+    report.rest("", converter.config);
+    converter.blocks
+}
+
+fn logging(mut telemetry: Section, report: &mut Report) -> Option<String> {
+    let mut logs = telemetry.take_section("logs");
+    let block = block::logging(logs.take("level"), logs.take("encoding"));
+    for (place, rest) in [("service telemetry logs", logs), ("service telemetry", telemetry)] {
+        for (key, node) in rest.0 {
+            report.warning(
+                &format!("{place} {key}"),
+                node.line,
+                "see the blocks logging and tracing, and /metrics",
+            );
         }
     }
-    converter.blocks
+    block
 }
 
 /// The pipelines of one name, by signal.
@@ -116,12 +111,14 @@ fn groups(pipelines: Section, report: &mut Report) -> BTreeMap<String, Group> {
             processors: ids("processors"),
             exporters: ids("exporters"),
         };
+        report.rest(&format!("pipeline {key}"), section);
         groups.entry(name.to_owned()).or_default().insert(signal, pipeline);
     }
     groups
 }
 
 struct Converter {
+    prefix: String,
     config: Section,
     groups: BTreeMap<String, Group>,
     connectors: BTreeMap<String, Node>,
@@ -134,16 +131,71 @@ impl Converter {
         let mut all = self.config.take_section("extensions");
         for id in self.extensions.clone() {
             let line = all.0.iter().find(|(key, _)| *key == id).map_or(0, |(_, node)| node.line);
-            let Some(component) = extension(&id) else {
-                report.warning(
-                    &format!("extension {id}"),
-                    line,
-                    "the collector has pages of its own below /-/",
-                );
-                continue;
-            };
-            self.write(component, &label("", &id), all.take_section(&id), Body::default(), report);
+            let mut config = all.take_section(&id);
+            match extension(&id) {
+                Some(component) => {
+                    let label = self.label("", &id);
+                    self.token_file(&label, &mut config, report);
+                    self.write(component, &label, config, Body::default(), report);
+                }
+                None if OF_THE_PROCESS.contains(&type_of(&id)) => {
+                    report.warning(
+                        &format!("extension {id}"),
+                        line,
+                        "the collector has pages of its own below /-/",
+                    );
+                }
+                None => report.unsupported(&format!("extension {id}"), line),
+            }
         }
+        for (id, node) in all.0 {
+            report.warning(&format!("extension {id}"), node.line, "the service does not use it");
+        }
+    }
+
+    /// A file with a token is read by a component of its own.
+    fn token_file(&mut self, label: &str, config: &mut Section, report: &mut Report) {
+        let Some(file) = config.take("filename") else { return };
+        let mut body = Body::default();
+        body.set("filename", expression(&file, "string")).set("is_secret", "true");
+        self.blocks.extend(block::component("local.file", label, &body, report));
+        drop(config.take("token")); // the file wins there
+        config.put("token", Value::Expression(format!("local.file.{label}.content")));
+    }
+
+    /// Names what no pipeline has.
+    fn unused(&mut self, report: &mut Report) {
+        let pipelines = || self.groups.values().flat_map(Group::values);
+        let mut sections = self.config.take_all(&[RECEIVER.section, PROCESSOR.section, EXPORTER.section]);
+        sections.put(CONNECTOR.section, Value::Map(Section(self.connectors.clone().into_iter().collect())));
+        for (section, all) in sections.0 {
+            for (id, node) in all.section().0 {
+                let uses = |pipeline: &Pipeline| match &*section {
+                    "receivers" => pipeline.receivers.contains(&id),
+                    "processors" => pipeline.processors.contains(&id),
+                    _ => pipeline.exporters.contains(&id),
+                };
+                if !pipelines().any(uses) {
+                    report.warning(&format!("{section} {id}"), node.line, "no pipeline uses it");
+                }
+            }
+        }
+    }
+
+    /// The group that a connector stands in: it is there once, however many pipelines send to it.
+    fn home(&self, connector: &str) -> Option<&str> {
+        let sends = |pipeline: &Pipeline| pipeline.exporters.iter().any(|id| id == connector);
+        self.groups.iter().find(|(_, group)| group.values().any(sends)).map(|(name, _)| &**name)
+    }
+
+    /// The label of a component in the pipelines of a group.
+    fn label(&self, group: &str, id: &str) -> String {
+        let name = id.split_once('/').map_or("", |(_, name)| name);
+        let own = match [group, name].map(|part| if part.is_empty() { "default" } else { part }) {
+            _ if group.is_empty() && name.is_empty() => "default".to_owned(),
+            [group, name] => format!("{group}_{name}"),
+        };
+        prometheus::label_in(&self.prefix, &own)
     }
 
     fn pipelines(&mut self, report: &mut Report) {
@@ -161,7 +213,7 @@ impl Converter {
                 self.component(EXPORTER, &name, &id, report);
             }
             for id in self.connectors.keys().cloned().collect::<Vec<_>>() {
-                if self.groups[&name].values().any(|pipeline| pipeline.exporters.contains(&id)) {
+                if self.home(&id) == Some(&name) {
                     self.component(CONNECTOR, &name, &id, report);
                 }
             }
@@ -194,7 +246,7 @@ impl Converter {
         let Some(node) = node else {
             return report.error(format!("{} {id} is used in a pipeline and not there", kind.section));
         };
-        let label = label(group, id);
+        let label = self.label(group, id);
         let Some(name) = component_of(kind, id) else {
             return report.unsupported(&format!("{} {id}", kind.section), node.line);
         };
@@ -206,8 +258,9 @@ impl Converter {
             "prometheus" if kind.section == "receivers" => {
                 let receiver = format!("[{name}.{label}.receiver]");
                 self.write(&name, &label, Section::default(), body, report);
-                let jobs = node.section().take_section("config");
-                self.blocks.extend(prometheus::jobs(jobs, "", &receiver, report));
+                let mut config = node.section();
+                self.blocks.extend(prometheus::jobs(config.take_section("config"), "", &receiver, report));
+                report.rest(&format!("receivers {id}"), config);
             }
             "prometheusremotewrite" => self.remote_write(&name, &label, node.section(), report),
             _ => self.write(&name, &label, node.section(), body, report),
@@ -215,14 +268,17 @@ impl Converter {
     }
 
     /// Where a component sends each signal: to the next processor of the pipeline, or to all exporters. A
-    /// receiver may be in the pipelines of several groups.
+    /// receiver or a connector may be in the pipelines of several groups.
     fn output(&self, kind: Kind, group: &str, id: &str) -> Body {
         let mut body = Body::default();
-        for signal in SIGNALS {
+        // It takes nothing else.
+        for signal in
+            SIGNALS.into_iter().filter(|signal| type_of(id) != "tail_sampling" || *signal == "traces")
+        {
             let mut next = Vec::new();
             for (name, pipelines) in &self.groups {
                 let Some(pipeline) = pipelines.get(signal) else { continue };
-                let is_here = name == group || kind.section == "receivers";
+                let is_here = name == group || kind.section != "processors";
                 let part =
                     if kind.section == "processors" { &pipeline.processors } else { &pipeline.receivers };
                 let Some(at) = part.iter().position(|known| known == id).filter(|_| is_here) else {
@@ -244,8 +300,9 @@ impl Converter {
 
     /// Where a component takes telemetry; none if there is no such component yet.
     fn input(&self, kind: Kind, group: &str, id: &str) -> Option<String> {
-        let kind = if self.connectors.contains_key(id) { CONNECTOR } else { kind };
-        Some(format!("{}.{}.input", component_of(kind, id)?, label(group, id)))
+        let is_connector = kind.section == "exporters" && self.connectors.contains_key(id);
+        let (kind, group) = if is_connector { (CONNECTOR, self.home(id)?) } else { (kind, group) };
+        Some(format!("{}.{}.input", component_of(kind, id)?, self.label(group, id)))
     }
 
     fn write(&mut self, name: &str, label: &str, mut config: Section, mut body: Body, report: &mut Report) {
@@ -254,17 +311,7 @@ impl Converter {
         if schema.field("protocols").is_none() {
             config.lift("protocols");
         }
-        for key in ["limit_mib", "spike_limit_mib"] {
-            if let Some(size) = config.take_text(key) {
-                config.put(key.trim_end_matches("_mib"), Value::Scalar(format!("{size}MiB"), true));
-            }
-        }
-        add_defaults(name, &mut config);
-        match name {
-            "otelcol.connector.spanmetrics" => choose_histogram(&mut config),
-            "otelcol.processor.transform" => gather_statements(&mut config),
-            _ => {}
-        }
+        settings::adapt(name, &mut config);
         self.refer_to_extensions(&mut config);
         body.fill(schema, config, &DIALECT, name, report);
         self.blocks.extend(block::component(name, label, &body, report));
@@ -282,7 +329,7 @@ impl Converter {
                 id.as_ref().filter(|id| self.extensions.contains(id)).and_then(|id| extension(id));
             match (component, id, &mut node.value) {
                 (Some(component), Some(id), value) => {
-                    *value = Value::Expression(format!("{component}.{}.handler", label("", &id)));
+                    *value = Value::Expression(format!("{component}.{}.handler", self.label("", &id)));
                 }
                 (_, _, Value::Map(inner)) => self.refer_to_extensions(inner),
                 _ => {}
@@ -295,14 +342,15 @@ impl Converter {
         let mut body = Body::default();
         body.set("forward_to", format!("[prometheus.remote_write.{label}.receiver]"));
         let mut own = Section::default();
-        let conversion = config.take_section("resource_to_telemetry_conversion").take("enabled");
-        own.0.extend(conversion.map(|node| ("resource_to_telemetry_conversion".to_owned(), node)));
+        let mut conversion = config.take_section("resource_to_telemetry_conversion");
+        own.insert("resource_to_telemetry_conversion", conversion.take("enabled"));
+        report.rest("prometheusremotewrite resource_to_telemetry_conversion", conversion);
         own.0.extend(config.take("add_metric_suffixes").map(|node| ("add_metric_suffixes".to_owned(), node)));
         self.write(name, label, own, body, report);
         let mut body = Body::default();
         let labels = config.take("external_labels");
         if let Some(labels) = labels {
-            body.set("external_labels", super::expression::expression(&labels, "map(string)"));
+            body.set("external_labels", expression(&labels, "map(string)"));
         }
         let mut endpoint = Section::default();
         for (from, to) in [
@@ -313,9 +361,7 @@ impl Converter {
         ] {
             endpoint.0.extend(config.take(from).map(|node| (to.to_owned(), node)));
         }
-        for (key, node) in config.0 {
-            report.unsupported(&format!("prometheusremotewrite {key}"), node.line);
-        }
+        report.rest("prometheusremotewrite", config);
         let mut outer = Section::default();
         outer.put("endpoint", Value::Map(endpoint));
         self.write("prometheus.remote_write", label, outer, body, report);
@@ -334,82 +380,17 @@ fn extension(id: &str) -> Option<&'static str> {
 fn component_of(kind: Kind, id: &str) -> Option<String> {
     let name = match type_of(id) {
         "prometheusremotewrite" => "prometheus",
+        // It serves a page there, and forwards here.
+        "prometheus" | "loki" if kind.section == "exporters" => return None,
         "otlp_http" => "otlphttp",
         "otlp_grpc" => "otlp",
         "logging" => "debug",
         "service_graph" => "servicegraph",
         "k8s_attributes" => "k8sattributes",
+        "span_metrics" => "spanmetrics",
+        "load_balancing" => "loadbalancing",
+        "resource_detection" => "resourcedetection",
         other => other,
     };
     Some(format!("{}.{name}", kind.family)).filter(|name| block::schema(name).is_some())
-}
-
-/// The label of a component in the pipelines of a group.
-fn label(group: &str, id: &str) -> String {
-    let name = id.split_once('/').map_or("", |(_, name)| name);
-    if group.is_empty() && name.is_empty() {
-        return "default".to_owned();
-    }
-    let [group, name] = [group, name].map(|part| if part.is_empty() { "default" } else { part });
-    label_of(&format!("{group}_{name}"))
-}
-
-/// Without a choice, buckets are explicit there.
-fn choose_histogram(config: &mut Section) {
-    let mut histogram = config.take_section("histogram");
-    if !["explicit", "exponential"].iter().any(|kind| histogram.0.iter().any(|(key, _)| key == kind)) {
-        histogram.put("explicit", Value::Map(Section::default()));
-    }
-    config.put("histogram", Value::Map(histogram));
-}
-
-/// Statements without a context have a block of their own here.
-fn gather_statements(config: &mut Section) {
-    let mut gathered = Section::default();
-    for (key, signal) in
-        [("trace_statements", "trace"), ("metric_statements", "metric"), ("log_statements", "log")]
-    {
-        let line = config.0.iter().find(|(known, _)| known == key).map_or(0, |(_, node)| node.line);
-        let (mut without, mut with) = (Vec::new(), Vec::new());
-        for item in config.take_list(key) {
-            match &item.value {
-                Value::Map(group) if group.0.iter().any(|(key, _)| key != "statements") => with.push(item),
-                Value::Map(_) => without.extend(item.section().take_list("statements")),
-                _ => without.push(item),
-            }
-        }
-        for (section, key, items) in [(&mut *config, key, with), (&mut gathered, signal, without)] {
-            if !items.is_empty() {
-                section.0.push((key.to_owned(), Node { line, value: Value::List(items) }));
-            }
-        }
-    }
-    if !gathered.0.is_empty() {
-        config.put("statements", Value::Map(gathered));
-    }
-}
-
-fn add_defaults(component: &str, config: &mut Section) {
-    for (_, block, arguments) in DEFAULTS.iter().filter(|(name, ..)| *name == component) {
-        arguments.iter().for_each(|(argument, value)| set_default(config, block, argument, value));
-    }
-}
-
-/// Sets an argument of the body, or of a block if the file has it, wherever that is.
-fn set_default(config: &mut Section, block: &str, argument: &str, value: &str) {
-    if block.is_empty() {
-        if !config.has(argument) {
-            config.put(argument, Value::Scalar(value.to_owned(), false));
-        }
-        return;
-    }
-    for (key, node) in &mut config.0 {
-        if key == block {
-            let mut inner = node.clone().section();
-            set_default(&mut inner, "", argument, value);
-            node.value = Value::Map(inner);
-        } else if let Value::Map(inner) = &mut node.value {
-            set_default(inner, block, argument, value);
-        }
-    }
 }

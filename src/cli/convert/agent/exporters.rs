@@ -1,0 +1,155 @@
+//! What an integration says about its exporter, as the arguments of that component.
+
+use syntax::{FieldKind, Schema};
+
+use super::super::block::{self, Body};
+use super::super::prometheus::DIALECT;
+use super::super::yaml::{self, Node, Section, Value};
+use super::Report;
+
+/// The exporter, the agent's key, and ours; with its block in front, if it is in one.
+const NAMES: [[&str; 3]; 30] = [
+    ["blackbox", "blackbox_targets", "targets"],
+    ["cadvisor", "containerd", "containerd_host"],
+    ["cadvisor", "docker", "docker_host"],
+    ["cadvisor", "docker_tls", "use_docker_tls"],
+    ["dnsmasq", "dnsmasq_address", "address"],
+    ["dnsmasq", "leases_path", "leases_file"],
+    ["memcached", "memcached_address", "address"],
+    ["mysql", "perf_schema_eventsstatements_digtext_text_limit", "perf_schema_eventsstatements_text_limit"],
+    ["postgres", "autodiscover_databases", "autodiscovery_enabled"],
+    ["postgres", "exclude_databases", "autodiscovery_database_denylist"],
+    ["postgres", "include_databases", "autodiscovery_database_allowlist"],
+    ["postgres", "query_path", "custom_queries_config_path"],
+    ["process", "process_names", "matcher"],
+    ["snmp", "snmp_targets", "targets"],
+    ["snowflake", "enable_driver_trace_logs", "enable_tracing"],
+    ["unix", "diskstats_device_exclude", "disk_device_exclude"],
+    ["unix", "diskstats_device_include", "disk_device_include"],
+    ["unix", "diskstats_ignored_devices", "disk_device_exclude"],
+    ["unix", "enable_bcache_priority_stats", "bcache_priority_stats"],
+    ["unix", "enable_cpu_guest_seconds_metric", "cpu_guest"],
+    ["unix", "enable_cpu_info_metric", "cpu_info"],
+    ["unix", "filesystem_ignored_fs_types", "filesystem_fs_types_exclude"],
+    ["unix", "filesystem_ignored_mount_points", "filesystem_mount_points_exclude"],
+    ["unix", "netdev_device_blacklist", "netdev_device_exclude"],
+    ["unix", "netdev_device_whitelist", "netdev_device_include"],
+    ["unix", "systemd_enable_restarts_metrics", "systemd_enable_restarts"],
+    ["unix", "systemd_enable_start_time_metrics", "systemd_start_time"],
+    ["unix", "systemd_enable_task_metrics", "systemd_task_metrics"],
+    ["unix", "systemd_unit_blacklist", "systemd_unit_exclude"],
+    ["unix", "systemd_unit_whitelist", "systemd_unit_include"],
+];
+
+/// Writes an exporter; where its targets are.
+pub fn write(
+    exporter: &str,
+    label: &str,
+    mut config: Section,
+    out: &mut Vec<String>,
+    report: &mut Report,
+) -> String {
+    let name = format!("prometheus.exporter.{exporter}");
+    for [_, from, to] in NAMES.iter().filter(|[of, ..]| *of == exporter) {
+        config.rename(from, to);
+    }
+    match exporter {
+        "blackbox" => blackbox(&mut config),
+        "cloudwatch" => cloudwatch(&mut config, report),
+        "snmp" => snmp(&mut config),
+        _ => {}
+    }
+    let mut body = Body::default();
+    if let Some(schema) = block::schema(&name) {
+        if schema.field("instance").is_none() {
+            drop(config.take("instance")); // a rule of the job sets it
+        }
+        split_lists(&mut config, schema);
+        body.fill(schema, in_blocks(config, schema), &DIALECT, &format!("integrations {exporter}"), report);
+    }
+    out.extend(block::component(&name, label, &body, report));
+    format!("{name}.{label}.targets")
+}
+
+/// The exporter's own configuration is a text here.
+fn as_text(config: &mut Section, key: &str) {
+    if let Some(node) = config.take(key) {
+        config.put("config", Value::text(yaml::write(&node)));
+    }
+}
+
+fn blackbox(config: &mut Section) {
+    as_text(config, "blackbox_config");
+    if let Some(seconds) = config.take_text("probe_timeout_offset") {
+        config.put("probe_timeout_offset", Value::text(format!("{seconds}s")));
+    }
+}
+
+/// The labels of a target stand beside its address.
+fn snmp(config: &mut Section) {
+    as_text(config, "snmp_config");
+    let targets = config.take_list("targets").into_iter().map(|node| {
+        let mut target = node.section();
+        target.lift("labels");
+        Value::Map(target).node()
+    });
+    let targets = targets.collect();
+    config.put("targets", Value::List(targets));
+}
+
+/// Tags and dimensions are lists of pairs there.
+fn cloudwatch(config: &mut Section, report: &mut Report) {
+    let mut discovery = config.take_section("discovery");
+    config.insert("discovery_exported_tags", discovery.take("exported_tags"));
+    for (key, jobs) in [("discovery", discovery.take_list("jobs")), ("static", config.take_list("static"))] {
+        let jobs = jobs.into_iter().map(|node| {
+            let mut job = node.section();
+            for (list, name) in [("custom_tags", "key"), ("search_tags", "key"), ("dimensions", "name")] {
+                let pairs = job.take_list(list).into_iter().map(Node::section);
+                let pairs = Section(
+                    pairs.filter_map(|mut pair| pair.take_text(name).zip(pair.take("value"))).collect(),
+                );
+                if !pairs.0.is_empty() {
+                    job.put(list, Value::Map(pairs));
+                }
+            }
+            Value::Map(job).node()
+        });
+        config.put(key, Value::List(jobs.collect()));
+    }
+    report.rest("integrations cloudwatch discovery", discovery);
+}
+
+/// The agent takes lists as texts with commas, too.
+fn split_lists(config: &mut Section, schema: &Schema) {
+    for (key, node) in &mut config.0 {
+        if let Value::Scalar(text, _) = &node.value
+            && !node.is_null()
+            && schema.field(key).is_some_and(|field| field.type_name == "list(string)")
+        {
+            let items = text.split(',').filter(|item| !item.is_empty());
+            node.value = Value::List(items.map(|item| Value::text(item).node()).collect());
+        }
+    }
+}
+
+/// `filesystem_mount_timeout` is `mount_timeout` in the block `filesystem`.
+fn in_blocks(config: Section, schema: &Schema) -> Section {
+    let mut sorted = Section::default();
+    for (key, node) in config.0 {
+        let mut blocks = schema.fields.iter().filter(|field| field.kind == FieldKind::Block);
+        let found = blocks.find_map(|block| {
+            let argument = key.strip_prefix(&block.name.replace('.', "_"))?.strip_prefix('_')?;
+            block.nested?().field(argument).map(|field| (&block.name, &field.name))
+        });
+        match found.filter(|_| schema.field(&key).is_none()) {
+            Some((block, argument)) => {
+                let mut inner = sorted.take_section(block);
+                inner.0.push((argument.clone(), node));
+                sorted.put(block, Value::Map(inner));
+            }
+            None => sorted.0.push((key, node)),
+        }
+    }
+    sorted
+}

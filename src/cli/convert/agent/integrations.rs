@@ -1,0 +1,157 @@
+//! The agent's integrations, in both of their forms: each is an exporter and a job that scrapes it.
+
+use super::super::expression::label_of;
+use super::super::extra::Extra;
+use super::super::prometheus::{self, TARGETS};
+use super::super::yaml::{Node, Section, Value};
+use super::{Metrics, Report, exporters, receivers};
+
+/// Each integration's name, that with `integrations-next`, and its exporter; in the order of the result.
+const KINDS: [[&str; 3]; 26] = [
+    ["agent", "agent", "self"],
+    ["apache_http", "apache_http", "apache"],
+    ["blackbox", "blackbox", "blackbox"],
+    ["snmp", "snmp", "snmp"],
+    ["azure_exporter", "azure", "azure"],
+    ["cadvisor", "cadvisor", "cadvisor"],
+    ["cloudwatch_exporter", "cloudwatch", "cloudwatch"],
+    ["consul_exporter", "consul", "consul"],
+    ["dnsmasq_exporter", "dnsmasq", "dnsmasq"],
+    ["elasticsearch_exporter", "elasticsearch", "elasticsearch"],
+    ["github_exporter", "github", "github"],
+    ["kafka_exporter", "kafka", "kafka"],
+    ["memcached_exporter", "memcached", "memcached"],
+    ["mysqld_exporter", "mysql", "mysql"],
+    ["node_exporter", "node_exporter", "unix"],
+    ["oracledb", "oracledb", "oracledb"],
+    ["postgres_exporter", "postgres", "postgres"],
+    ["process_exporter", "process", "process"],
+    ["redis_exporter", "redis", "redis"],
+    ["snowflake", "snowflake", "snowflake"],
+    ["squid", "squid", "squid"],
+    ["statsd_exporter", "statsd", "statsd"],
+    ["gcp_exporter", "gcp", "gcp"],
+    ["mssql", "mssql", "mssql"],
+    ["mongodb_exporter", "mongodb", "mongodb"],
+    ["windows_exporter", "windows", "windows"],
+];
+
+/// What an integration says about its scrape.
+const SCRAPE: [&str; 4] = ["scrape_interval", "scrape_timeout", "relabel_configs", "metric_relabel_configs"];
+
+/// What labels begin with.
+const PREFIX: &str = "integrations";
+
+/// Converts the whole section.
+pub fn convert(mut all: Section, metrics: &Metrics, extra: Extra, report: &mut Report) -> Vec<String> {
+    // Only the newer form has lists of integrations.
+    let is_next = extra.has_next_integrations || all.0.iter().any(|(key, _)| key.ends_with("_configs"));
+    let blocks = if is_next { next(&mut all, metrics, report) } else { first(&mut all, metrics, report) };
+    report.rest(PREFIX, all);
+    blocks
+}
+
+fn first(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<String> {
+    let mut writes = all.take("prometheus_remote_write").or_else(|| metrics.writes.clone());
+    let receiver = if writes.is_some() { "[prometheus.remote_write.integrations.receiver]" } else { "[]" };
+    let (tls, scrapes) = (all.take("http_tls_config"), all.take("scrape_integrations"));
+    let unused = ["integration_restart_backoff", "replace_instance_label", "use_hostname_label"];
+    report.without_effect(PREFIX, all, &unused);
+    let mut blocks = Vec::new();
+    for [name, _, exporter] in KINDS {
+        let mut config = all.take_section(name);
+        if config.take("enabled").and_then(|node| node.truth()) != Some(true) {
+            continue;
+        }
+        let scraped = config.take("scrape_integration").or_else(|| scrapes.clone());
+        if let Some(node) = scraped.filter(|node| node.truth() == Some(false)) {
+            report.unsupported(&format!("integrations {name}, which others scrape,"), node.line);
+            continue;
+        }
+        let mut job = config.take_all(&SCRAPE);
+        job.insert("tls_config", tls.clone());
+        add_rules(&mut job, name, Vec::new(), config.get("instance").cloned());
+        let is_first = blocks.is_empty();
+        let targets = exporters::write(exporter, &format!("{PREFIX}_{name}"), config, &mut blocks, report);
+        let mut instance = instance_of(job, name, targets, metrics.global.clone());
+        if is_first {
+            instance.insert("remote_write", writes.take());
+            blocks.extend(prometheus::instance(instance, PREFIX, report));
+        } else {
+            blocks.extend(prometheus::jobs(without_labels(instance), PREFIX, receiver, report));
+        }
+    }
+    blocks
+}
+
+fn next(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<String> {
+    let mut shared = all.take_section("metrics");
+    let defaults = shared.take_section("autoscrape");
+    report.rest("integrations metrics", shared);
+    let mut blocks = receivers::convert(all, report);
+    for [old, name, exporter] in [&KINDS[4..22], &KINDS[..4], &KINDS[22..]].concat() {
+        for node in all.take_each(&[name, &format!("{name}_configs")]) {
+            let (line, mut config) = (node.line, report.section(name, node));
+            let mut job = config.take_section("autoscrape");
+            job.inherit(defaults.clone());
+            let writer = job.take_text("metrics_instance").unwrap_or("default".to_owned());
+            let is_scraped = job.take("enable").and_then(|node| node.truth()) != Some(false);
+            if !is_scraped || !metrics.instances.contains(&writer) {
+                let why = format!("integrations {name}, which is not scraped for the metrics of {writer:?},");
+                report.unsupported(&why, line);
+                continue;
+            }
+            let instance = config.get("instance").cloned();
+            let own = instance.clone().and_then(Node::text);
+            add_rules(&mut job, name, label_rules(config.take_section("extra_labels")), instance);
+            let label = label_of(&format!("{PREFIX}_{}", own.as_deref().unwrap_or(old)));
+            let targets = exporters::write(exporter, &label, config, &mut blocks, report);
+            let instance = instance_of(job, own.as_deref().unwrap_or(name), targets, metrics.global.clone());
+            let receiver =
+                format!("[prometheus.remote_write.{}.receiver]", label_of(&format!("metrics_{writer}")));
+            blocks.extend(prometheus::jobs(without_labels(instance), PREFIX, &receiver, report));
+        }
+    }
+    blocks
+}
+
+/// A configuration of Prometheus with this one job.
+fn instance_of(mut job: Section, name: &str, targets: String, global: Section) -> Section {
+    job.put("job_name", Value::text(format!("{PREFIX}/{name}")));
+    job.put(TARGETS, Value::Expression(targets));
+    Section::of([("global", Value::Map(global)), ("scrape_configs", Value::Map(job))])
+}
+
+/// The writer has them already.
+fn without_labels(mut instance: Section) -> Section {
+    let mut global = instance.take_section("global");
+    drop(global.take("external_labels"));
+    instance.put("global", Value::Map(global));
+    instance
+}
+
+/// The series keep the instance and the job that the agent gives them.
+fn add_rules(job: &mut Section, name: &str, labels: Vec<Node>, instance: Option<Node>) {
+    let mut rules = job.take_list("relabel_configs");
+    let target = |rule: &Node| rule.clone().section().take_text("target_label");
+    let sets_job = rules.iter().any(|rule| target(rule).as_deref() == Some("job"));
+    let rule = |label: &str, value| {
+        Value::map([("target_label", Value::text(label)), ("replacement", value)]).node()
+    };
+    rules.extend(labels);
+    rules.extend(instance.map(|node| rule("instance", node.value)));
+    if !sets_job {
+        rules.push(rule("job", Value::text(format!("{PREFIX}/{name}"))));
+    }
+    job.put("relabel_configs", Value::List(rules));
+}
+
+/// Rules that add these labels.
+pub fn label_rules(mut labels: Section) -> Vec<Node> {
+    labels.0.sort_by(|one, other| one.0.cmp(&other.0));
+    let rule = |(name, node): (String, Node)| {
+        let source = ("source_labels", Value::text("__address__"));
+        Value::map([source, ("target_label", Value::text(name)), ("replacement", node.value)]).node()
+    };
+    labels.0.into_iter().map(rule).collect()
+}

@@ -1,0 +1,113 @@
+//! Grafana Agent in static mode: its instances are configurations of Prometheus, Promtail and the
+//! OpenTelemetry Collector, its integrations are exporters. Order and labels are those of Alloy's converter.
+
+mod exporters;
+mod integrations;
+mod receivers;
+mod traces;
+
+use super::Report;
+use super::block::{self, Body};
+use super::expression::expression;
+use super::extra::Extra;
+use super::yaml::{Node, Section, Value};
+use super::{prometheus, promtail};
+
+/// What the block `http` takes of the agent's server, in its order.
+const TLS: [&str; 8] = [
+    "cert_file",
+    "key_file",
+    "client_ca_file",
+    "client_auth_type",
+    "cipher_suites",
+    "curve_preferences",
+    "min_version",
+    "max_version",
+];
+
+/// What integrations take over from the section `metrics`.
+struct Metrics {
+    global: Section,
+    writes: Option<Node>,
+    /// The instances that send somewhere.
+    instances: Vec<String>,
+}
+
+/// Converts a whole configuration.
+pub fn convert(mut config: Section, extra: Extra, report: &mut Report) -> Vec<String> {
+    let mut blocks = Vec::new();
+    let metrics = metrics(config.take_section("metrics"), &mut blocks, report);
+    blocks.extend(logs(config.take_section("logs"), report));
+    blocks.extend(server(config.take_section("server"), report));
+    blocks.extend(integrations::convert(config.take_section("integrations"), &metrics, extra, report));
+    blocks.extend(traces::convert(config.take_section("traces"), report));
+    report.rest("", config);
+    blocks
+}
+
+fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> Metrics {
+    let mut global = metrics.take_section("global");
+    let writes = global.take("remote_write");
+    let mut instances = Vec::new();
+    for instance in metrics.take_list("configs") {
+        let mut instance = report.section("metrics configs", instance);
+        let name = instance.take_text("name").unwrap_or_default();
+        // Nothing is filtered here.
+        instance.0.retain(|(key, node)| key != "host_filter" || node.truth() != Some(false));
+        if !instance.has("remote_write") {
+            instance.insert("remote_write", writes.clone());
+        }
+        if instance.has("remote_write") {
+            instances.push(name.clone());
+        }
+        instance.put("global", Value::Map(global.clone()));
+        out.extend(prometheus::instance(instance, &format!("metrics_{name}"), report));
+    }
+    for (key, node) in metrics.0 {
+        if key.starts_with("wal_") {
+            report.warning(&format!("metrics {key}"), node.line, "see the flag --storage.path");
+        } else {
+            report.unsupported(&format!("metrics {key}"), node.line);
+        }
+    }
+    Metrics { global, writes, instances }
+}
+
+fn logs(mut logs: Section, report: &mut Report) -> Vec<String> {
+    let folder = logs.take_text("positions_directory");
+    let mut global = logs.take_section("global");
+    let clients = global.take("clients");
+    let mut blocks = Vec::new();
+    for instance in logs.take_list("configs") {
+        let mut instance = report.section("logs configs", instance);
+        let name = instance.take_text("name").unwrap_or_default();
+        if let Some(folder) = folder.as_ref().filter(|_| !instance.has("positions")) {
+            let file = format!("{}/{name}.yml", folder.trim_end_matches('/'));
+            instance.put("positions", Value::map([("filename", Value::text(file))]));
+        }
+        if !instance.has("clients") {
+            instance.insert("clients", clients.clone());
+        }
+        instance.put("global", Value::Map(global.clone()));
+        blocks.extend(promtail::instance(instance, &format!("logs_{name}"), false, report));
+    }
+    report.rest("logs", logs);
+    blocks
+}
+
+fn server(mut server: Section, report: &mut Report) -> Vec<String> {
+    let mut blocks = Vec::from_iter(block::logging(server.take("log_level"), server.take("log_format")));
+    let (mut given, mut tls) = (server.take_section("http_tls_config"), Body::default());
+    let known = given.take_all(&TLS).0;
+    for (key, node) in &known {
+        tls.set(key, expression(node, "any"));
+    }
+    if !known.is_empty() {
+        blocks.push(block::setting("http", Body::default().add("tls", tls)));
+    }
+    report.rest("server http_tls_config", given);
+    for (key, node) in server.0 {
+        report.warning(&format!("server {key}"), node.line, "see the flags --server.http.*");
+    }
+    blocks
+}

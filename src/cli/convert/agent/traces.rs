@@ -1,0 +1,110 @@
+//! The agent's instances for traces, as the configuration of the OpenTelemetry Collector that it makes of
+//! each.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+
+use super::super::opentelemetry;
+use super::super::yaml::{Node, Section, Value};
+use super::Report;
+
+/// The processors, in the order in which the agent runs them.
+const PROCESSORS: [&str; 3] = ["attributes", "tail_sampling", "batch"];
+
+/// Converts the whole section.
+pub fn convert(mut traces: Section, report: &mut Report) -> Vec<String> {
+    let instances = traces.take_list("configs");
+    report.rest("traces", traces);
+    let are_several = instances.len() > 1;
+    let mut blocks = Vec::new();
+    for node in instances {
+        let mut instance = report.section("traces configs", node);
+        let prefix = instance.take_text("name").filter(|_| are_several).unwrap_or_default();
+        let config = collector_of(&mut instance, report);
+        blocks.extend(opentelemetry::instance(config, &prefix, report));
+        report.rest("traces", instance);
+    }
+    blocks
+}
+
+fn collector_of(instance: &mut Section, report: &mut Report) -> Section {
+    let mut receivers = instance.take_section("receivers");
+    for (_, node) in receivers.0.iter_mut().filter(|(id, _)| id.starts_with("otlp")) {
+        node.edit(|otlp| {
+            otlp.edit("protocols", |all| {
+                for (_, protocol) in &mut all.0 {
+                    protocol
+                        .edit(|one| one.inherit(Section::of([("include_metadata", Value::plain("true"))])));
+                }
+            })
+        });
+    }
+    instance.edit("tail_sampling", sampling);
+    let processors = instance.take_all(&PROCESSORS);
+    let (mut exporters, mut extensions) = (Section::default(), Section::default());
+    for (at, node) in instance.take_list("remote_write").into_iter().enumerate() {
+        let mut write = report.section("traces remote_write", node);
+        let kind = if write.take_text("protocol").as_deref() == Some("http") { "otlphttp" } else { "otlp" };
+        log_in(&mut write, &format!("{kind}{at}"), &mut extensions);
+        exporters.put(&format!("{kind}/{at}"), Value::Map(exporter(write)));
+    }
+    let ids = |all: &Section| Value::List(all.0.iter().map(|(id, _)| Value::text(id).node()).collect());
+    let pipeline =
+        [("receivers", ids(&receivers)), ("processors", ids(&processors)), ("exporters", ids(&exporters))];
+    let pipelines = Value::map([("traces", Value::map(pipeline))]);
+    Section::of([
+        ("service", Value::map([("extensions", ids(&extensions)), ("pipelines", pipelines)])),
+        ("receivers", Value::Map(receivers)),
+        ("processors", Value::Map(processors)),
+        ("exporters", Value::Map(exporters)),
+        ("extensions", Value::Map(extensions)),
+    ])
+}
+
+/// The agent decides sooner, and gives policies names.
+fn sampling(config: &mut Section) {
+    config.inherit(Section::of([("decision_wait", Value::text("5s"))]));
+    let mut policies = config.take_list("policies");
+    for (at, node) in policies.iter_mut().enumerate() {
+        node.edit(|policy| {
+            let kind = policy.get("type").cloned().and_then(Node::text).unwrap_or_default();
+            policy.inherit(Section::of([("name", Value::text(format!("{kind}/{at}")))]));
+        });
+    }
+    config.put("policies", Value::List(policies));
+}
+
+fn exporter(mut write: Section) -> Section {
+    write.0.retain(|(key, node)| key != "format" || node.clone().text().as_deref() != Some("otlp"));
+    let mut tls = write.take_section("tls_config");
+    tls.inherit(write.take_all(&["insecure", "insecure_skip_verify"]));
+    if !tls.0.is_empty() {
+        write.put("tls", Value::Map(tls));
+    }
+    let mut retries = write.take_section("retry_on_failure");
+    retries.inherit(Section::of([("max_elapsed_time", Value::text("60s"))]));
+    write.put("retry_on_failure", Value::Map(retries));
+    write
+}
+
+/// A name and a password become a header, as in the agent; what is read later needs an extension.
+fn log_in(write: &mut Section, name: &str, extensions: &mut Section) {
+    let basic = write.take_section("basic_auth");
+    let known = |key| basic.get(key).cloned().and_then(Node::text);
+    let (id, config) = if let Some((user, password)) = known("username").zip(known("password")) {
+        let mut headers = write.take_section("headers");
+        headers.put(
+            "authorization",
+            Value::text(format!("Basic {}", STANDARD.encode(format!("{user}:{password}")))),
+        );
+        return write.put("headers", Value::Map(headers));
+    } else if let Some(node) = write.take("oauth2") {
+        (format!("oauth2client/{name}"), node.value)
+    } else if !basic.0.is_empty() {
+        (format!("basicauth/{name}"), Value::map([("client_auth", Value::Map(basic))]))
+    } else {
+        return;
+    };
+    extensions.put(&id, config);
+    write.put("auth", Value::map([("authenticator", Value::text(id))]));
+}

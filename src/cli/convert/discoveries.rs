@@ -1,0 +1,94 @@
+//! The `*_sd_configs` and `static_configs` of a job, which Prometheus and Promtail have alike.
+
+use syntax::quoted;
+
+use super::Report;
+use super::block::{self, Body};
+use super::expression::{expression, numbered, object};
+use super::prometheus::DIALECT;
+use super::yaml::{Section, Value};
+
+/// Writes the discoveries of a job, by name; where their targets are.
+pub fn discoveries(
+    job: &mut Section,
+    label: &str,
+    out: &mut Vec<String>,
+    report: &mut Report,
+) -> Vec<String> {
+    let kinds = job.0.iter().filter_map(|(key, _)| key.strip_suffix("_sd_configs"));
+    let mut kinds: Vec<String> = kinds.map(ToOwned::to_owned).collect();
+    kinds.sort();
+    let mut targets = Vec::new();
+    for kind in kinds {
+        let (key, name) = (format!("{kind}_sd_configs"), format!("discovery.{kind}"));
+        for (at, node) in job.take_list(&key).into_iter().enumerate() {
+            let Some(schema) = block::schema(&name) else {
+                report.unsupported(&format!("{kind} service discovery"), node.line);
+                continue;
+            };
+            let (label, mut config) = (numbered(label, at), report.section(&key, node));
+            match &*kind {
+                "azure" => azure(&mut config, report),
+                "consul" => consul(&mut config),
+                "consulagent" => report.without_effect(&key, &mut config, &["node_meta", "allow_stale"]),
+                "digitalocean" => digitalocean(&mut config, report),
+                _ => {}
+            }
+            let mut body = Body::default();
+            body.fill(schema, config, &DIALECT, &key, report);
+            out.extend(block::component(&name, &label, &body, report));
+            targets.push(format!("{name}.{label}.targets"));
+        }
+    }
+    targets
+}
+
+/// Each way to log in is a block here.
+fn azure(config: &mut Section, report: &mut Report) {
+    const LOGIN: [&str; 3] = ["client_id", "tenant_id", "client_secret"];
+    let method = config.get("authentication_method").and_then(|node| node.clone().text());
+    let (block, keys) = match method.as_deref() {
+        None | Some("OAuth") => ("oauth", &LOGIN[..]),
+        Some("ManagedIdentity") => ("managed_identity", &LOGIN[..1]),
+        Some("SDK") => ("sdk_auth", &LOGIN[1..2]),
+        Some("WorkloadIdentity") => ("workload_identity", &LOGIN[..0]),
+        Some(_) => return,
+    };
+    drop(config.take("authentication_method"));
+    let login = config.take_all(keys);
+    config.put(block, Value::Map(login));
+    report.without_effect("azure_sd_configs", config, &LOGIN);
+}
+
+/// Prometheus makes a block of name and password, and Alloy's converter writes both.
+fn consul(config: &mut Section) {
+    let login = config.clone().take_all(&["username", "password"]);
+    if !login.0.is_empty() && !config.has("basic_auth") {
+        config.put("basic_auth", Value::Map(login));
+    }
+}
+
+/// Its API takes tokens and nothing else.
+fn digitalocean(config: &mut Section, report: &mut Report) {
+    report.rest("digitalocean_sd_configs", config.take_all(&["basic_auth", "oauth2"]));
+}
+
+/// The targets that stand in the file. Groups without any have `instead`, if that is given.
+pub fn static_targets(job: &mut Section, instead: Option<&str>, report: &mut Report) -> Vec<String> {
+    let mut targets = Vec::new();
+    for group in job.take_list("static_configs") {
+        let mut group = report.section("static_configs", group);
+        let labels = group.take("labels").map(|node| report.section("static_configs labels", node));
+        let labels = labels.unwrap_or_default().0;
+        let mut addresses: Vec<String> =
+            group.take_list("targets").iter().map(|node| expression(node, "string")).collect();
+        addresses.extend(instead.filter(|_| addresses.is_empty()).map(quoted));
+        for address in addresses {
+            let own = ("__address__".to_owned(), address);
+            let labels = labels.iter().map(|(name, node)| (name.clone(), expression(node, "string")));
+            targets.push(object(std::iter::once(own).chain(labels)));
+        }
+        report.rest("static_configs", group);
+    }
+    targets
+}

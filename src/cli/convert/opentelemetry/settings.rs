@@ -1,0 +1,131 @@
+//! Components of the OpenTelemetry Collector whose settings have another form here.
+
+use super::super::yaml::{Node, Section, Value};
+
+/// What the connector `count` counts of a kind for which it is told nothing: the kind, the metric, and what
+/// its description calls them (its README, "Default Configuration").
+const COUNTS: [[&str; 3]; 5] = [
+    ["spans", "trace.span.count", "spans"],
+    ["spanevents", "trace.span.event.count", "span events"],
+    ["metrics", "metric.count", "metrics"],
+    ["datapoints", "metric.datapoint.count", "data points"],
+    ["logs", "log.record.count", "log records"],
+];
+
+/// Four numbers each, from 1 on:
+/// <https://opentelemetry.io/docs/specs/otel/logs/data-model/#field-severitynumber>
+const SEVERITIES: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
+
+/// Gives the settings of a component the form of its arguments.
+pub fn adapt(component: &str, config: &mut Section) {
+    for key in ["limit_mib", "spike_limit_mib"] {
+        if let Some(node) = config.take(key) {
+            let size = match node.value {
+                Value::Scalar(number, _) => Value::text(format!("{number}MiB")),
+                Value::Expression(number) => Value::Expression(format!("{number} + \"MiB\"")),
+                other => other,
+            };
+            config.put(key.trim_end_matches("_mib"), size);
+        }
+    }
+    for key in ["include", "exclude"] {
+        config.edit(key, name_severity);
+    }
+    match component {
+        "otelcol.auth.basic" => lift_login(config),
+        "otelcol.connector.count" => complete_counts(config),
+        "otelcol.connector.spanmetrics" => {
+            choose_histogram(config);
+            repeat_dimensions(config);
+        }
+        "otelcol.exporter.debug" => capitalize_verbosity(config),
+        "otelcol.processor.transform" => gather_statements(config),
+        _ => {}
+    }
+}
+
+/// Name and password alone have no block. Beside `htpasswd` they would let somebody in.
+fn lift_login(config: &mut Section) {
+    let login = config.get("client_auth").cloned().map(Node::section).unwrap_or_default();
+    if !config.has("htpasswd") && login.0.iter().all(|(key, _)| key == "username" || key == "password") {
+        config.lift("client_auth");
+    }
+}
+
+fn complete_counts(config: &mut Section) {
+    for [kind, metric, what] in COUNTS {
+        let mut metrics = config.take_section(kind);
+        if metrics.0.is_empty() {
+            metrics.put(
+                metric,
+                Value::map([("description", Value::text(format!("The number of {what} observed.")))]),
+            );
+        }
+        metrics.0.sort_by(|one, other| one.0.cmp(&other.0));
+        config.put(kind, Value::Map(metrics));
+    }
+}
+
+/// Alloy's converter writes them for events as well, also where those are not counted.
+fn repeat_dimensions(config: &mut Section) {
+    if let Some(dimensions) = config.get("dimensions").filter(|_| !config.has("events")) {
+        config.put("events", Value::map([("dimensions", dimensions.value.clone())]));
+    }
+}
+
+fn capitalize_verbosity(config: &mut Section) {
+    for (_, node) in config.0.iter_mut().filter(|(key, _)| key == "verbosity") {
+        if let Value::Scalar(text, _) = &mut node.value {
+            text.make_ascii_lowercase();
+            text.get_mut(..1).into_iter().for_each(str::make_ascii_uppercase);
+        }
+    }
+}
+
+fn name_severity(properties: &mut Section) {
+    properties.rename("log_severity_number", "log_severity");
+    properties.edit("log_severity", |severity| {
+        let number =
+            severity.get("min").cloned().and_then(|node| node.text()?.parse::<usize>().ok()?.checked_sub(1));
+        if let Some((name, step)) = number.and_then(|number| Some((SEVERITIES.get(number / 4)?, number % 4)))
+        {
+            drop(severity.take("min"));
+            severity.put("min", Value::text(format!("{name}{}", ["", "2", "3", "4"][step])));
+        }
+    });
+}
+
+/// Without a choice, buckets are explicit there.
+fn choose_histogram(config: &mut Section) {
+    let mut histogram = config.take_section("histogram");
+    if !["explicit", "exponential"].iter().any(|kind| histogram.0.iter().any(|(key, _)| key == kind)) {
+        histogram.put("explicit", Value::Map(Section::default()));
+    }
+    config.put("histogram", Value::Map(histogram));
+}
+
+/// Statements without a context have a block of their own here.
+fn gather_statements(config: &mut Section) {
+    let mut gathered = Section::default();
+    for (key, signal) in
+        [("trace_statements", "trace"), ("metric_statements", "metric"), ("log_statements", "log")]
+    {
+        let line = config.0.iter().find(|(known, _)| known == key).map_or(0, |(_, node)| node.line);
+        let (mut without, mut with) = (Vec::new(), Vec::new());
+        for item in config.take_list(key) {
+            match &item.value {
+                Value::Map(group) if group.0.iter().any(|(key, _)| key != "statements") => with.push(item),
+                Value::Map(_) => without.extend(item.section().take_list("statements")),
+                _ => without.push(item),
+            }
+        }
+        for (section, key, items) in [(&mut *config, key, with), (&mut gathered, signal, without)] {
+            if !items.is_empty() {
+                section.0.push((key.to_owned(), Node { line, value: Value::List(items) }));
+            }
+        }
+    }
+    if !gathered.0.is_empty() {
+        config.put("statements", Value::Map(gathered));
+    }
+}

@@ -1,0 +1,130 @@
+//! How Alloy's converters spell a component, where its schema does not tell. The source is
+//! <https://github.com/grafana/alloy/tree/main/internal/converter>, and the structs that it fills.
+
+/// The order of statements, by component, by block, or by both; `*` is whatever is not named.
+const ORDERS: &[(&str, &str)] = &[
+    ("discovery.azure", "environment port subscription_id oauth managed_identity sdk_auth workload_identity"),
+    ("discovery.azure oauth", "client_id tenant_id client_secret"),
+    ("discovery.consul", CONSUL),
+    (
+        "discovery.consulagent",
+        "server token datacenter tag_separator scheme username password refresh_interval",
+    ),
+    ("discovery.digitalocean", "refresh_interval port"),
+    ("discovery.dockerswarm", "host role port filter refresh_interval"),
+    ("discovery.ec2", AWS),
+    ("discovery.http", "* refresh_interval url"),
+    ("discovery.ionos", "datacenter_id * refresh_interval port"),
+    ("discovery.kubernetes", "api_server role kubeconfig_file * namespaces selectors attach_metadata"),
+    ("discovery.kuma", "server refresh_interval fetch_timeout"),
+    ("discovery.lightsail", AWS),
+    ("discovery.linode", "refresh_interval port tag_separator region"),
+    ("discovery.marathon", "servers refresh_interval auth_token auth_token_file"),
+    ("discovery.openstack", "* role region refresh_interval port all_tenants tls_config availability"),
+    ("discovery.ovhcloud", "* refresh_interval service"),
+    ("loki.source.api", "http grpc graceful_shutdown_timeout forward_to"),
+    ("loki.source.api grpc tls", SERVER_TLS),
+    ("loki.source.api http tls", SERVER_TLS),
+    ("loki.source.windowsevent", "* forward_to labels legacy_bookmark_path"),
+    ("otelcol.connector.servicegraph", SERVICE_GRAPH),
+    ("otelcol.connector.spanmetrics", SPAN_METRICS),
+    ("otelcol.exporter.otlp", "timeout sending_queue retry_on_failure debug_metrics client"),
+    ("otelcol.storage.file", "directory timeout compaction fsync create_directory"),
+    ("prometheus.exporter.cloudwatch discovery", CLOUDWATCH_JOB),
+    ("prometheus.exporter.cloudwatch static", CLOUDWATCH_JOB),
+    ("prometheus.exporter.snowflake", "account_name username password * role warehouse"),
+    ("client", "* auth cookies"),
+    ("include", MATCH),
+    ("exclude", MATCH),
+];
+const AWS: &str = "endpoint region access_key secret_key profile role_arn refresh_interval port filter";
+const CONSUL: &str = "server token datacenter namespace partition tag_separator scheme username password \
+                      allow_stale services tags node_meta refresh_interval";
+const SERVER_TLS: &str = "cert_pem key_pem cert_file key_file client_auth_type client_ca_file client_ca";
+const SERVICE_GRAPH: &str = "latency_histogram_buckets dimensions store cache_loop store_expiration_loop \
+                             virtual_node_peer_attributes virtual_node_extra_label metrics_flush_interval * output";
+const SPAN_METRICS: &str = "dimension calls_dimension exclude_dimensions dimensions_cache_size * \
+                            aggregation_temporality histogram metrics_flush_interval metrics_expiration \
+                            namespace exemplars events output";
+const CLOUDWATCH_JOB: &str =
+    "regions role custom_tags search_tags type namespace dimensions * metric nil_to_zero";
+const MATCH: &str = "* log_severity_texts log_severity metric_names attribute resource library span_kinds";
+
+/// What is written where the file says nothing: the other program's defaults, or the zero that Alloy's
+/// converter leaves. The component, the block (`+`: made if it is missing), and the arguments.
+const UNSAID: &[(&str, &str, Arguments)] = &[
+    ("", "authorization", &[("type", "\"Bearer\"")]),
+    ("discovery.http", "", &[("follow_redirects", "true"), ("enable_http2", "true")]),
+    ("discovery.kuma", "", &[("refresh_interval", "\"15s\"")]),
+    ("faro.receiver", "", &[("extra_log_labels", "{}"), ("log_format", "\"\"")]),
+    ("faro.receiver", "+server", &[("max_allowed_payload_size", "\"4MiB786KiB832B\"")]),
+    ("faro.receiver", "+sourcemaps", &[("download", "false")]),
+    (
+        "loki.source.api",
+        "",
+        &[("graceful_shutdown_timeout", NO_TIME), ("max_send_message_size", "\"0B\""), NO_LABELS],
+    ),
+    ("loki.source.api", "+http", &[]),
+    ("loki.source.api", "+grpc", &[("server_max_concurrent_streams", IF_SAID)]),
+    ("loki.process", "stage.timestamp", &[("action_on_failure", IF_SAID)]),
+    ("loki.source.journal", "", &[NO_LABELS]),
+    ("loki.source.syslog", "listener", &[NO_LABELS, ("max_message_length", "0")]),
+    ("loki.source.syslog", "listener", &[("udp_queue_size", "0"), ("udp_host_cache_size", "0")]),
+    ("loki.source.windowsevent", "", &[("xpath_query", "\"\""), ("poll_interval", NO_TIME), NO_LABELS]),
+    ("otelcol.exporter.debug", "", &[("verbosity", "\"Basic\"")]),
+    ("otelcol.exporter.otlphttp", "client", &[("http2_ping_timeout", NO_TIME)]),
+    ("otelcol.processor.batch", "", &[("send_batch_size", "8192"), ("send_batch_max_size", "0")]),
+    ("otelcol.processor.k8sattributes", "", &[("auth_type", "\"serviceAccount\"")]),
+    ("otelcol.processor.k8sattributes", "+extract", &[("metadata", POD_METADATA)]),
+    ("", "log_severity", &[("match_undefined", "false")]),
+    ("otelcol.receiver.jaeger", "grpc", &[("endpoint", "\"localhost:14250\"")]),
+    ("otelcol.receiver.jaeger", "thrift_http", &[("endpoint", "\"localhost:14268\"")]),
+    ("otelcol.receiver.jaeger", "thrift_http", NO_TIMEOUTS),
+    ("otelcol.receiver.jaeger", "thrift_binary", &[("endpoint", "\"localhost:6832\""), PACKET]),
+    ("otelcol.receiver.jaeger", "thrift_compact", &[("endpoint", "\"localhost:6831\""), PACKET]),
+    ("otelcol.receiver.otlp", "grpc", &[("endpoint", "\"localhost:4317\"")]),
+    ("otelcol.receiver.otlp", "http", &[("endpoint", "\"localhost:4318\"")]),
+    ("otelcol.receiver.otlp", "http", NO_TIMEOUTS),
+    ("otelcol.receiver.zipkin", "", &[("endpoint", "\"localhost:9411\"")]),
+    ("otelcol.receiver.zipkin", "", NO_TIMEOUTS),
+    ("otelcol.storage.file", "", &[("create_directory", "false")]),
+    ("otelcol.storage.file", "+compaction", COMPACTION),
+    ("prometheus.exporter.cloudwatch", "", &[("fips_disabled", "false")]),
+    ("prometheus.exporter.cloudwatch", "discovery", &[("custom_tags", "{}"), ("search_tags", "{}")]),
+    ("prometheus.exporter.cloudwatch", "static", &[("custom_tags", "{}")]),
+    ("prometheus.exporter.cloudwatch", "+decoupled_scraping", &[]),
+    ("prometheus.exporter.mongodb", "", &[("direct_connect", "true"), ("discovering_mode", "true")]),
+];
+/// Names and expressions.
+pub type Arguments = &'static [(&'static str, &'static str)];
+/// In place of an expression: what the file says is written even if it is the default here.
+pub const IF_SAID: &str = "";
+const NO_TIME: &str = "\"0s\"";
+const NO_LABELS: (&str, &str) = ("labels", "{}");
+const NO_TIMEOUTS: Arguments =
+    &[("idle_timeout", NO_TIME), ("write_timeout", NO_TIME), ("read_header_timeout", NO_TIME)];
+const PACKET: (&str, &str) = ("max_packet_size", "\"63KiB488B\"");
+const POD_METADATA: &str = "[\"container.image.name\", \"container.image.tag\", \"k8s.deployment.name\", \
+                            \"k8s.namespace.name\", \"k8s.node.name\", \"k8s.pod.name\", \"k8s.pod.start_time\", \
+                            \"k8s.pod.uid\"]";
+const COMPACTION: Arguments = &[
+    ("rebound_needed_threshold_mib", "100"),
+    ("rebound_trigger_threshold_mib", "10"),
+    ("max_transaction_size", "65536"),
+    ("check_interval", "\"5s\""),
+];
+
+/// Where a statement stands among those of a body. `path` is the component's name and those of the blocks.
+pub fn rank(path: &str, statement: &str) -> usize {
+    let block = path.rsplit(' ').next().unwrap_or(path);
+    let order =
+        ORDERS.iter().find(|(known, _)| *known == path || *known == block).map_or("", |(_, order)| order);
+    let place = |name: &str| order.split_whitespace().position(|known| known == name);
+    place(statement).or_else(|| place("*")).unwrap_or(usize::MAX)
+}
+
+/// The blocks of a component that have arguments though the file does not name them.
+pub fn unsaid(component: &str) -> impl Iterator<Item = (&'static str, Arguments)> {
+    let own = UNSAID.iter().filter(move |(name, ..)| name.is_empty() || *name == component);
+    own.map(|(_, block, arguments)| (*block, *arguments))
+}
