@@ -1,5 +1,6 @@
 //! `remote.vault`: a secret that HashiCorp Vault or OpenBao keeps in a key-value store of version 2.
 
+mod clouds;
 mod login;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use serde_json::Value;
 use syntax::{Block, Secret};
 use tokio::time::{Instant, sleep, timeout};
 
+use clouds::Clouds;
 pub use login::AuthBlock;
 
 /// The largest answer that is read. Vault takes secrets of up to 1 MiB
@@ -108,6 +110,7 @@ pub struct Exports {
 pub struct Vault {
     arguments: Arguments,
     client: Client,
+    clouds: Clouds,
     token: Option<Token>,
     logins: IntCounter,
     renewals: IntCounter,
@@ -141,6 +144,7 @@ impl Remote for Vault {
         Ok(Self {
             client: Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?,
             arguments,
+            clouds: Clouds::new(setup.data_path().to_owned()),
             token: None,
             logins: counter(
                 "remote_vault_auth_total",

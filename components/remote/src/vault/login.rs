@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use syntax::{Block, BlockEnum, Secret};
 
 use super::Vault;
+use super::clouds::{AuthAws, AuthAzure, AuthGcp};
 
 /// How to log in.
 #[derive(BlockEnum, Clone, Debug, PartialEq)]
@@ -16,6 +17,12 @@ pub enum AuthBlock {
     Token(AuthToken),
     /// As a role of machines.
     Approle(AuthAppRole),
+    /// As an instance of AWS.
+    Aws(AuthAws),
+    /// As a machine of Azure.
+    Azure(AuthAzure),
+    /// As a machine or a service account of Google Cloud.
+    Gcp(AuthGcp),
     /// As a service account of Kubernetes.
     Kubernetes(AuthKubernetes),
     /// As a user of a directory.
@@ -125,6 +132,14 @@ impl AuthBlock {
                 let secret = role.secret_id(vault).await?;
                 let body = json!({ "role_id": role.role_id, "secret_id": secret.expose() });
                 (format!("auth/{}/login", role.mount_path), body)
+            }
+            Self::Aws(aws) => (format!("auth/{}/login", aws.mount_path), aws.proof(&vault.clouds).await?),
+            Self::Azure(azure) => {
+                (format!("auth/{}/login", azure.mount_path), azure.proof(&vault.clouds).await?)
+            }
+            Self::Gcp(gcp) => {
+                let proof = gcp.proof(&vault.clouds, vault.arguments.server.as_written()).await?;
+                (format!("auth/{}/login", gcp.mount_path), proof)
             }
             Self::Kubernetes(AuthKubernetes { role, service_account_file, mount_path }) => {
                 let token = tokio::fs::read_to_string(service_account_file).await;

@@ -1,0 +1,326 @@
+//! Logins at Vault as a machine of a cloud: the cloud gives a proof, and Vault checks it. What is sent is in
+//! <https://developer.hashicorp.com/vault/api-docs/auth>, under each method's "Login".
+
+use std::path::PathBuf;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use http::Request;
+use http::request::Builder;
+use http_body_util::Full;
+use net::{Client, ClientOptions, CloudAuthConfig, Environment, GoogleIamConfig, HttpClientConfig};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+use syntax::Block;
+
+/// Where all three clouds tell a machine who it is.
+const METADATA: &str = "169.254.169.254";
+/// <https://cloud.google.com/iam/docs/reference/credentials/rest/v1/projects.serviceAccounts/signJwt>
+const GOOGLE_SIGNER: &str = "https://iamcredentials.googleapis.com";
+const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
+/// Vault refuses claims that hold for more than 15 minutes, unless the role says otherwise.
+const CLAIM_LASTS: Duration = Duration::from_secs(600);
+/// The version that Vault's own client asks Azure for.
+const AZURE_VERSION: &str = "2021-05-01";
+/// How long a cloud may take for a proof.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// As an instance of AWS.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "AuthAws::check")]
+pub struct AuthAws {
+    /// `ec2`. `iam` is refused.
+    #[syntax(required, name = "type")]
+    pub kind: String,
+    /// Has no effect.
+    #[syntax(default = "us-east-1")]
+    pub region: String,
+    /// The role; without it, that which is called as the instance's image.
+    pub role: String,
+    /// Has no effect.
+    pub iam_server_id_header: String,
+    /// Which proof is sent: `pkcs7` or `identity`.
+    #[syntax(default = "pkcs7")]
+    pub ec2_signature_type: String,
+    /// Where the method is mounted.
+    #[syntax(default = "aws")]
+    pub mount_path: String,
+}
+
+/// As a machine of Azure with a managed identity.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct AuthAzure {
+    /// The role.
+    #[syntax(required)]
+    pub role: String,
+    /// For whom the machine's token is made out.
+    #[syntax(default = "https://management.azure.com/")]
+    pub resource_url: String,
+    /// Where the method is mounted.
+    #[syntax(default = "azure")]
+    pub mount_path: String,
+}
+
+/// As a machine or a service account of Google Cloud.
+#[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "AuthGcp::check")]
+pub struct AuthGcp {
+    /// The role.
+    #[syntax(required)]
+    pub role: String,
+    /// `gce` for the machine, `iam` for a service account.
+    #[syntax(required, name = "type")]
+    pub kind: String,
+    /// The service account's address, for `iam`.
+    pub iam_service_account: String,
+    /// Where the method is mounted.
+    #[syntax(default = "gcp")]
+    pub mount_path: String,
+}
+
+/// Where proofs are had.
+pub(super) struct Clouds {
+    /// May name other places, as for the clouds' own libraries.
+    environment: Environment,
+    google_signer: String,
+    /// The component's folder.
+    folder: PathBuf,
+}
+
+impl Clouds {
+    pub(super) fn new(folder: PathBuf) -> Self {
+        Self { environment: Environment::of_process(), google_signer: GOOGLE_SIGNER.to_owned(), folder }
+    }
+
+    fn metadata(&self, variable: &str) -> String {
+        let place = self.environment.get(variable).unwrap_or_else(|| METADATA.to_owned());
+        let place = place.trim_end_matches('/');
+        if place.contains("://") { place.to_owned() } else { format!("http://{place}") }
+    }
+
+    async fn text(&self, request: Builder, body: String, cloud: &CloudAuthConfig) -> Result<String, String> {
+        let environment = self.environment.clone();
+        let options = ClientOptions { environment, google_scope: GOOGLE_SCOPE, ..ClientOptions::default() };
+        let config = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
+        let client = Client::with_cloud_auth(&config, cloud, options).map_err(|error| error.to_string())?;
+        let request = request.body(Full::new(Bytes::from(body))).map_err(|error| error.to_string())?;
+        let answer = client.ask(request, PATIENCE).await.map_err(|error| error.to_string())?;
+        Ok(String::from_utf8_lossy(&answer.body).into_owned())
+    }
+
+    async fn of_machine(&self, request: Builder) -> Result<String, String> {
+        let asked = self.text(request, String::new(), &CloudAuthConfig::default()).await;
+        asked.map_err(|error| format!("the machine's metadata: {error}"))
+    }
+
+    /// Vault lets an instance log in again only with the nonce of its first login, also after a restart.
+    async fn nonce(&self) -> Result<String, String> {
+        let file = self.folder.join("nonce");
+        if let Some(known) = tokio::fs::read_to_string(&file).await.ok().filter(|known| !known.is_empty()) {
+            return Ok(known);
+        }
+        let nonce = format!("{:032x}", rand::random::<u128>());
+        let written = async {
+            tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder).await?;
+            tokio::fs::write(&file, &nonce).await
+        };
+        written.await.map_err(|error| format!("{} can't be written: {error}", file.display()))?;
+        Ok(nonce)
+    }
+}
+
+fn json_of(text: &str) -> Value {
+    serde_json::from_str(text).unwrap_or_default()
+}
+
+impl AuthAws {
+    fn check(&self) -> Result<(), String> {
+        match (&*self.kind, &*self.ec2_signature_type) {
+            ("ec2", "pkcs7" | "identity") => Ok(()),
+            ("ec2", other) => {
+                Err(format!("unrecognized ec2_signature_type {other:?}; write pkcs7 or identity"))
+            }
+            ("iam", _) => {
+                Err("type \"iam\" is not supported; use type \"ec2\" or auth.kubernetes, or let Vault \
+                               Agent log in and give its token to auth.token through local.file"
+                    .to_owned())
+            }
+            (other, _) => Err(format!("unrecognized type {other:?}; write ec2")),
+        }
+    }
+
+    pub(super) async fn proof(&self, clouds: &Clouds) -> Result<Value, String> {
+        let base = clouds.metadata("AWS_EC2_METADATA_SERVICE_ENDPOINT");
+        let wanted = Request::put(format!("{base}/latest/api/token"));
+        // Instances that give no token are asked without one.
+        let token = clouds.of_machine(wanted.header("x-aws-ec2-metadata-token-ttl-seconds", "60")).await;
+        let part = |name: &str| {
+            let request = Request::get(format!("{base}/latest/dynamic/instance-identity/{name}"));
+            clouds.of_machine(match &token {
+                Ok(token) => request.header("x-aws-ec2-metadata-token", token.trim()),
+                Err(_) => request,
+            })
+        };
+        let mut proof = match &*self.ec2_signature_type {
+            "identity" => {
+                let document = STANDARD.encode(part("document").await?);
+                json!({ "identity": document, "signature": part("signature").await? })
+            }
+            _ => json!({ "pkcs7": part("pkcs7").await?.trim() }),
+        };
+        proof["nonce"] = clouds.nonce().await?.into();
+        if !self.role.is_empty() {
+            proof["role"] = self.role.clone().into();
+        }
+        Ok(proof)
+    }
+}
+
+impl AuthAzure {
+    pub(super) async fn proof(&self, clouds: &Clouds) -> Result<Value, String> {
+        let base = clouds.metadata("AZURE_POD_IDENTITY_AUTHORITY_HOST");
+        let ask = |path: &str, more: &str| {
+            let url = format!("{base}/metadata/{path}?api-version={AZURE_VERSION}{more}");
+            clouds.of_machine(Request::get(url).header("metadata", "true"))
+        };
+        let resource = format!("&resource={}", utf8_percent_encode(&self.resource_url, NON_ALPHANUMERIC));
+        let token = json_of(&ask("identity/oauth2/token", &resource).await?);
+        let machine = json_of(&ask("instance", "").await?);
+        let machine = &machine["compute"];
+        Ok(json!({
+            "role": self.role,
+            "jwt": token["access_token"].as_str().ok_or("the machine's metadata gives no token")?,
+            "vm_name": machine["name"],
+            "vmss_name": machine["vmScaleSetName"],
+            "subscription_id": machine["subscriptionId"],
+            "resource_group_name": machine["resourceGroupName"],
+        }))
+    }
+}
+
+impl AuthGcp {
+    fn check(&self) -> Result<(), String> {
+        match &*self.kind {
+            "iam" if self.iam_service_account.is_empty() => {
+                Err("iam_service_account must be provided when type is iam".to_owned())
+            }
+            "gce" | "iam" => Ok(()),
+            other => Err(format!("unrecognized type {other:?}; write gce or iam")),
+        }
+    }
+
+    pub(super) async fn proof(&self, clouds: &Clouds, server: &str) -> Result<Value, String> {
+        let claim = if self.kind == "iam" {
+            self.of_account(clouds).await?
+        } else {
+            self.of_machine(clouds, server).await?
+        };
+        Ok(json!({ "role": self.role, "jwt": claim.trim() }))
+    }
+
+    async fn of_machine(&self, clouds: &Clouds, server: &str) -> Result<String, String> {
+        let audience = format!("{}/vault/{}", server.trim_end_matches('/'), self.role);
+        let url = format!(
+            "{}/computeMetadata/v1/instance/service-accounts/default/identity?audience={}&format=full",
+            clouds.metadata("GCE_METADATA_HOST"),
+            utf8_percent_encode(&audience, NON_ALPHANUMERIC)
+        );
+        clouds.of_machine(Request::get(url).header("metadata-flavor", "Google")).await
+    }
+
+    async fn of_account(&self, clouds: &Clouds) -> Result<String, String> {
+        let account = &self.iam_service_account;
+        let ends = (SystemTime::now() + CLAIM_LASTS).duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let claim = json!({ "aud": format!("vault/{}", self.role), "sub": account, "exp": ends });
+        let url = format!("{}/v1/projects/-/serviceAccounts/{account}:signJwt", clouds.google_signer);
+        let request = Request::post(url).header("content-type", "application/json");
+        let google =
+            CloudAuthConfig { google_iam: Some(GoogleIamConfig::default()), ..CloudAuthConfig::default() };
+        let answer =
+            clouds.text(request, json!({ "payload": claim.to_string() }).to_string(), &google).await?;
+        let signed = json_of(&answer)["signedJwt"].as_str().map(str::to_owned);
+        signed.ok_or_else(|| format!("Google has signed nothing for {account}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::server::{Server, answer};
+
+    use super::*;
+
+    /// Answers as the three clouds do, and only to who asks as their documentation says.
+    async fn clouds(folder: &std::path::Path) -> (Server, Clouds) {
+        let server = Server::start(|request| {
+            let has = |name, value: &str| request.headers().get(name).is_some_and(|known| known == value);
+            let (path, query) = (request.uri().path(), request.uri().query().unwrap_or_default());
+            let (is_aws, is_azure) = (has("x-aws-ec2-metadata-token", "t"), has("metadata", "true"));
+            let is_google = has("metadata-flavor", "Google");
+            let body = match path.rsplit('/').next().unwrap() {
+                "token" if request.method() == "PUT" => "t".to_owned(),
+                part @ ("pkcs7" | "document" | "signature") if is_aws => part.to_owned(),
+                "token" if is_azure || is_google => {
+                    json!({ "access_token": "a", "token_type": "Bearer", "expires_in": 3600 }).to_string()
+                }
+                "instance" if is_azure => json!({ "compute": { "name": "vm" } }).to_string(),
+                "identity" if is_google => query.to_owned(),
+                "me@p:signJwt" if has("authorization", "Bearer a") => {
+                    let asked: Value = serde_json::from_slice(request.body()).unwrap();
+                    json!({ "signedJwt": asked["payload"] }).to_string()
+                }
+                _ => return answer(401, ""),
+            };
+            answer(200, body)
+        })
+        .await;
+        let environment = Environment::of([
+            ("AWS_EC2_METADATA_SERVICE_ENDPOINT", &*server.url("")),
+            ("AZURE_POD_IDENTITY_AUTHORITY_HOST", &*server.url("")),
+            ("GCE_METADATA_HOST", &*server.address().to_string()),
+        ]);
+        let clouds = Clouds { environment, google_signer: server.url(""), folder: folder.join("vault") };
+        (server, clouds)
+    }
+
+    #[tokio::test]
+    async fn an_instance_of_aws_shows_its_papers_and_always_the_same_nonce() {
+        let folder = tempfile::tempdir().unwrap();
+        let (_server, clouds) = clouds(folder.path()).await;
+        let auth = |kind: &str, signature: &str| AuthAws {
+            kind: kind.to_owned(),
+            region: String::new(),
+            role: "r".to_owned(),
+            iam_server_id_header: String::new(),
+            ec2_signature_type: signature.to_owned(),
+            mount_path: String::new(),
+        };
+        let first = auth("ec2", "pkcs7").proof(&clouds).await.unwrap();
+        let nonce = first["nonce"].as_str().unwrap();
+        assert_eq!(first, json!({ "role": "r", "pkcs7": "pkcs7", "nonce": nonce }));
+        assert_eq!(
+            auth("ec2", "identity").proof(&clouds).await.unwrap(),
+            json!({ "role": "r", "identity": "ZG9jdW1lbnQ=", "signature": "signature", "nonce": nonce })
+        );
+        assert!(auth("iam", "pkcs7").check().unwrap_err().contains("auth.token"));
+    }
+
+    #[tokio::test]
+    async fn machines_of_azure_and_google_show_their_tokens() {
+        let folder = tempfile::tempdir().unwrap();
+        let (_server, clouds) = clouds(folder.path()).await;
+        let (role, mount_path) = ("r".to_owned(), String::new());
+        let azure = AuthAzure { role: role.clone(), resource_url: "x".to_owned(), mount_path: String::new() };
+        let proof = azure.proof(&clouds).await.unwrap();
+        assert_eq!([&proof["role"], &proof["jwt"], &proof["vm_name"]], ["r", "a", "vm"]);
+
+        let machine =
+            AuthGcp { role, kind: "gce".to_owned(), iam_service_account: "me@p".to_owned(), mount_path };
+        let proof = machine.proof(&clouds, "http://v/").await.unwrap();
+        assert_eq!(proof["jwt"], "audience=http%3A%2F%2Fv%2Fvault%2Fr&format=full");
+        let account = AuthGcp { kind: "iam".to_owned(), ..machine };
+        let claim = json_of(account.proof(&clouds, "").await.unwrap()["jwt"].as_str().unwrap());
+        assert_eq!([&claim["aud"], &claim["sub"]], ["vault/r", "me@p"]);
+    }
+}
