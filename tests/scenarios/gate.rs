@@ -59,6 +59,14 @@ async fn who_asks_needs_tls_and_a_login_and_own_components_do_not() {
     other.write(&papers, "localhost", &[&other]);
     until("the new certificate is shown", PATIENCE, async || ask(&url("/-/ready"), &login).await.0 == 200)
         .await;
+
+    // The old password stays if the new one is a variable that is not set, and the reload says that it
+    // failed.
+    let unset = config(&papers).replace("\"let-me-in\"", "sys.env(\"COLLECTOR_TEST_NOT_SET\")");
+    std::fs::write(folder.path().join("guarded.alloy"), unset).unwrap();
+    let (status, told) = ask(&url("/-/reload"), &login).await;
+    assert!(status == 400 && told.contains("COLLECTOR_TEST_NOT_SET is not set"), "{status} {told}");
+    assert_eq!(ask(&url("/-/ready"), &tls).await.0, 401);
     assert!(!std::fs::read_to_string(program.log()).unwrap().contains("let-me-in"));
     program.stop(PATIENCE).await.unwrap();
 }

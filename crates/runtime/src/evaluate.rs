@@ -160,8 +160,13 @@ impl Evaluator {
                 Evaluated::Failed(Failure { reason, findings }) => {
                     let origin = node.module.origin.as_ref();
                     let is_mild = origin.is_some() && is_first;
-                    let severity =
-                        |found: &Diagnostic| if is_mild { Severity::Warning } else { found.severity };
+                    // Whoever has changed a password must not be told that the old one is gone.
+                    let keeps_login = !is_first && *node.id == *crate::setting::HTTP;
+                    let severity = |found: &Diagnostic| match (is_mild, keeps_login) {
+                        (true, _) => Severity::Warning,
+                        (_, true) => Severity::Error,
+                        _ => found.severity,
+                    };
                     let findings = findings.into_iter();
                     told.add(
                         &node.scope,

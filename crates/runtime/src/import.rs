@@ -128,7 +128,7 @@ pub(crate) fn read(
     let Some(ImportFile { filename, poll_frequency, .. }) = any.downcast_ref() else {
         return Err(Unreadable { findings: Diagnostics::new(), texts: Sources::new() });
     };
-    let source = Source::read(Path::new(filename)).map_err(|error| match error {
+    let source = Source::read_imported(Path::new(filename)).map_err(|error| match error {
         SourceError::Encoding(findings) => Unreadable { findings, texts: Sources::new() },
         error => {
             let error = Diagnostic::error(block.file(), block.header_span(), error.to_string());
@@ -137,6 +137,19 @@ pub(crate) fn read(
     })?;
     let text = Text::parse(&source, true)?;
     Ok(Arc::new(Text { watched: Some((filename.into(), *poll_frequency)), ..text }))
+}
+
+/// A warning if the file is named by a variable that is not set, or lies in a folder that this machine does
+/// not have. A wrong name in a folder that is there is an error.
+pub(crate) fn elsewhere(arguments: &dyn ErasedArguments, block: &ast::Block) -> Option<Unreadable> {
+    let ImportFile { filename, .. } = arguments.as_any_ref().downcast_ref()?;
+    let path = Path::new(filename);
+    let is_elsewhere = path.is_absolute() && path.parent().is_some_and(|folder| !folder.exists());
+    (is_elsewhere || filename.is_empty()).then(|| {
+        let message = format!("{filename:?} is not on this machine, so what it defines is not checked");
+        let warning = Diagnostic::warning(block.file(), block.header_span(), message);
+        Unreadable { findings: warning.into(), texts: Sources::new() }
+    })
 }
 
 /// What a component offers, if that is what it exports.

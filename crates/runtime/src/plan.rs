@@ -212,7 +212,7 @@ impl Plan {
 #[must_use]
 pub fn validate(source: &Source, families: crate::Families, stability: Stability, version: &str) -> Findings {
     let rules = Rules::new(families, stability, version);
-    let known = Known::default();
+    let known = Known { may_run_elsewhere: true, ..Known::default() };
     let warnings = Warnings::new();
     let mut draft = match Draft::of(source, &rules, &known) {
         Ok(draft) => draft,

@@ -14,6 +14,8 @@ use syntax::{
 
 /// The component that brings a whole configuration. Like a setting it stands once and in the root.
 pub(crate) const REMOTE: &str = "remotecfg";
+/// The block that says who may ask the collector's own server.
+pub(crate) const HTTP: &str = "http";
 /// Blocks that define something.
 const DEFINING: &[&str] = &[
     "argument",
@@ -101,7 +103,7 @@ pub(crate) fn erased<T: Block + PartialEq + Send + Sync + 'static>(
 
 /// Whether a block with this name is there for others alone: nothing is collected by it.
 pub(crate) fn collects_nothing(name: &str) -> bool {
-    Setting::by_name(name).is_some() || name == "http" || DEFINING.contains(&name) && name != "foreach"
+    Setting::by_name(name).is_some() || name == HTTP || DEFINING.contains(&name) && name != "foreach"
 }
 
 /// Why a block that is no component can't be had; none if the name means nothing special.

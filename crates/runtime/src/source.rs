@@ -116,6 +116,15 @@ impl Source {
         Ok(Self { remarks: remarks.collect(), ..Self::new(origin, texts) })
     }
 
+    /// Reads what an import names. That is read again and again, so it can't be a pipe, which may never end.
+    pub(crate) fn read_imported(path: &Path) -> Result<Self, SourceError> {
+        let kind = fs::metadata(path).map_err(|error| io_error(path, error))?;
+        if !kind.is_file() && !kind.is_dir() {
+            return Err(io_error(path, io::Error::other("it is neither a file nor a directory")));
+        }
+        Self::read(path)
+    }
+
     fn read_input(input: impl io::Read) -> Result<Self, SourceError> {
         let path = Path::new(INPUT);
         let text = text_of(path, input, MAX_SOURCE_BYTES)?

@@ -165,7 +165,8 @@ impl Look {
     async fn has_changed(&mut self, files: Vec<Imported>) -> bool {
         let read = |file: Imported| {
             // What can't be read is a change as well.
-            let hash = Source::read(&file.path).map(|source| source.hash().to_owned()).unwrap_or_default();
+            let hash =
+                Source::read_imported(&file.path).map(|source| source.hash().to_owned()).unwrap_or_default();
             (file.path, hash)
         };
         let look = move || files.into_iter().map(read).collect::<HashMap<_, _>>();

@@ -22,7 +22,7 @@ use crate::setting::REMOTE;
 
 /// How deep modules may stand in each other.
 const MAX_DEPTH: usize = 32;
-/// How many nodes a configuration may have.
+/// How many nodes a configuration may have, and how many modules.
 const MAX_NODES: usize = 100_000;
 
 /// The expansion of a configuration.
@@ -40,6 +40,12 @@ pub(super) struct Expansion<'a> {
     pub looked: Vec<Looked>,
     /// Every custom component that was defined.
     pub declares: Vec<Defined>,
+    /// The texts that are being imported, from outside inwards.
+    importing: Vec<Arc<Text>>,
+    /// How many modules were made. Some have no node.
+    modules: usize,
+    /// Whether a limit was reached, so that nothing more is made.
+    is_full: bool,
 }
 
 /// Where secrets are written, by file.
@@ -81,6 +87,9 @@ impl<'a> Expansion<'a> {
             secrets: Secrets::new(),
             looked: Vec::new(),
             declares: Vec::new(),
+            importing: Vec::new(),
+            modules: 0,
+            is_full: false,
         }
     }
 
@@ -172,6 +181,17 @@ impl<'a> Expansion<'a> {
         });
     }
 
+    /// Whether there may be another node or module. The first block for which there may not is told.
+    fn has_room(&mut self, block: &Block, module: &Module) -> bool {
+        if !self.is_full && self.nodes.len().max(self.modules) >= MAX_NODES {
+            self.is_full = true;
+            let message =
+                format!("the configuration has more than {MAX_NODES} blocks, those of its modules included");
+            self.told.add(module, [Diagnostic::error(block.file(), block.header_span(), message)]);
+        }
+        !self.is_full
+    }
+
     /// Adds a node that stands in `module` and whose expressions see `names`.
     fn node(
         &mut self,
@@ -184,12 +204,7 @@ impl<'a> Expansion<'a> {
         let mut found = Diagnostics::new();
         let links = links::follow(&block, names, self.rules, &mut found);
         self.told.add(&names.module, found);
-        if self.nodes.len() == MAX_NODES {
-            let message =
-                format!("the configuration has more than {MAX_NODES} blocks, those of its modules included");
-            self.told.add(module, [Diagnostic::error(block.file(), block.header_span(), message)]);
-        }
-        if self.nodes.len() >= MAX_NODES {
+        if !self.has_room(&block, module) {
             return None;
         }
         self.nodes.push(PlannedNode {
@@ -276,12 +291,18 @@ impl<'a> Expansion<'a> {
     /// What an imported text defines.
     fn imported(
         &mut self,
-        text: &Text,
+        text: &Arc<Text>,
         block: &Arc<Block>,
         names: &Names,
         scope: &Scope,
     ) -> Option<Arc<Definitions>> {
         self.sources.extend(text.texts.clone());
+        if self.importing.iter().any(|outer| outer.hash == text.hash && outer.directory == text.directory) {
+            let message = format!("{} imports a text that it stands in itself", block.id());
+            let error = Diagnostic::error(block.file(), block.header_span(), message);
+            self.told.add(&names.module, [error.with_help(Some("move what both need into a third file"))]);
+            return None;
+        }
         let scope = match &text.directory {
             Some(directory) => module::in_directory(&self.rules.stdlib, directory),
             None => scope.clone(),
@@ -292,7 +313,11 @@ impl<'a> Expansion<'a> {
         let module = Arc::new(module);
         let bodies = text.files.iter().map(|file| &file.body).collect();
         let place = Place::Import;
-        Some(self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None }))
+        self.importing.push(text.clone());
+        let definitions =
+            self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
+        self.importing.pop();
+        Some(definitions)
     }
 
     /// A module, unless it stands too deep or within itself.
@@ -305,6 +330,10 @@ impl<'a> Expansion<'a> {
         names: &Names,
     ) -> Option<Module> {
         let outer = &names.module;
+        if !self.has_room(block, outer) {
+            return None;
+        }
+        self.modules += 1;
         let wrong = if outer.uses().any(|(_, inside)| Arc::ptr_eq(inside, template)) {
             format!("{} contains itself", template.id())
         } else if outer.uses().count() >= MAX_DEPTH {

@@ -32,6 +32,8 @@ pub(crate) struct Known {
     pub storage: Option<PathBuf>,
     /// For imports that don't have their newest text.
     pub choices: HashMap<Arc<str>, Choice>,
+    /// Whether the configuration is only judged, so that this machine need not be the one that it is for.
+    pub may_run_elsewhere: bool,
 }
 
 /// An import that was looked at.
@@ -77,7 +79,10 @@ impl Known {
         let (read, is_current, is_offered) = match Import::by_name(&name) {
             Some(import) => {
                 let fixed = names.fixed(&block.body).and_then(|scope| import.decode(block, &scope).ok());
-                (import::read(&*fixed.or_else(|| self.arguments(id))?, id, block), true, false)
+                let arguments = fixed.or_else(|| self.arguments(id))?;
+                let elsewhere =
+                    self.may_run_elsewhere.then(|| import::elsewhere(&*arguments, block)).flatten();
+                (elsewhere.map_or_else(|| import::read(&*arguments, id, block), Err), true, false)
             }
             None => {
                 let (read, is_current) = self.offered(id, block, names, rules, rules.catalog.get(&name)?)?;

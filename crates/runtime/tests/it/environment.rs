@@ -57,6 +57,18 @@ async fn a_component_without_its_variable_costs_others_only_itself() {
 }
 
 #[tokio::test]
+async fn a_module_on_another_machine_is_a_warning_until_it_is_needed() {
+    let folder = tempfile::tempdir().unwrap();
+    let config = |file: &str| {
+        format!("import.file \"m\" {{ filename = {:?} }}\nm.web \"a\" {{ }}", folder.path().join(file))
+    };
+    let elsewhere = checked(&config("modules/web.alloy"));
+    assert!(!elsewhere.has_errors() && told(&elsewhere)[0].contains("is not on this machine"), "{elsewhere}");
+    assert!(checked(&config("wbe.alloy")).has_errors());
+    assert!(World::new().load(&config("modules/web.alloy")).await.is_err());
+}
+
+#[tokio::test]
 async fn a_configuration_without_components_is_loaded_with_a_warning() {
     let nothing = "the configuration has no components, so nothing is collected";
     for text in ["", "logging { }", "// Nothing yet."] {

@@ -188,3 +188,31 @@ async fn rendering_shows_the_text() {
     );
     assert!(!error.is_adopted());
 }
+
+#[test]
+fn modules_that_multiply_end_in_one_error() {
+    let level = |at: usize| {
+        let uses: String = (0..10).map(|label| format!("d{} \"a{label}\" {{ }}\n", at - 1)).collect();
+        format!("declare \"d{at}\" {{\n{uses}}}\n")
+    };
+    let text = (1..=12).map(level).collect::<String>() + "declare \"d0\" { }\nd12 \"a\" { }";
+    let found = checked(&Source::text("test.alloy", text));
+    assert!(found.len() == 1 && shown(&found).contains("more than 100000 blocks"), "{found}");
+}
+
+#[test]
+fn imports_in_a_circle_or_of_a_pipe_are_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let import =
+        |name: &str| format!("import.file \"{name}\" {{ filename = {:?} }}", folder.path().join(name));
+    fs::write(folder.path().join("a"), import("b")).unwrap();
+    fs::write(folder.path().join("b"), import("a")).unwrap();
+    assert!(std::process::Command::new("mkfifo").arg(folder.path().join("pipe")).status().unwrap().success());
+    for (name, wanted) in [
+        ("a", "import.file.a imports a text that it stands in itself (in import.file.a/import.file.b,"),
+        ("pipe", "neither a file nor a directory"),
+    ] {
+        let found = shown(&checked(&Source::text("test.alloy", import(name))));
+        assert!(found.contains(wanted), "{found}");
+    }
+}
