@@ -144,6 +144,18 @@ mod tests {
     }
 
     #[test]
+    #[cfg(feature = "all")]
+    fn targets_that_need_labels_may_come_from_a_discovery() {
+        let text = "discovery.file \"f\" { files = [\"f.json\"] }\n\
+                    prometheus.exporter.snmp \"s\" { targets = discovery.file.f.targets }\n\
+                    prometheus.exporter.blackbox \"b\" {\n\
+                    config = \"modules: {m: {prober: http}}\"\ntargets = discovery.file.f.targets\n}";
+        let source = runtime::Source::text("c.alloy", text);
+        let found = runtime::validate(&source, registry::FAMILIES, Stability::GenerallyAvailable, "");
+        assert!(found.diagnostics.is_empty(), "{}", found.diagnostics);
+    }
+
+    #[test]
     fn help_lists_the_flag_that_matters() {
         let help = Line::command().render_long_help().to_string();
         assert!(help.contains("--stability.level") && !help.contains("--cluster.name"), "{help}");

@@ -13,10 +13,12 @@ pub fn check(targets: &[Labels], has_blocks: bool) -> Result<(), String> {
     if has_blocks && !targets.is_empty() {
         return Err("the block `target` and the attribute `targets` are mutually exclusive".to_owned());
     }
-    if targets.iter().any(|target| !target.contains_key("name")) {
+    // Until a discovery has found something, one without labels stands for its targets.
+    let known = || targets.iter().filter(|target| !target.is_empty());
+    if known().any(|target| !target.contains_key("name")) {
         return Err("all targets must have a `name`".to_owned());
     }
-    if targets.iter().any(|target| address(target).is_none()) {
+    if known().any(|target| address(target).is_none()) {
         return Err("all targets must have an `address` or an `__address__` label".to_owned());
     }
     Ok(())
