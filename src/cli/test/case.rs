@@ -34,8 +34,8 @@ pub struct Expect {
 
 /// Kinds of expectations.
 pub enum Kind {
-    /// Lines at a receiver; with `partial`, others may come too.
-    Lines { at: Expr, lines: String, partial: bool },
+    /// Lines of one of [`DATA`] at a receiver; with `partial`, others may come too.
+    Lines { at: Expr, data: &'static str, lines: String, partial: bool },
     /// A value.
     Equal { value: Expr, expected: Value },
 }
@@ -166,12 +166,12 @@ impl Reader<'_> {
         let at =
             self.attribute(block, "at").ok_or_else(|| self.wrong(block, "`at` or `value` is missing"))?;
         self.check_names(block, &["at", "metrics", "logs", "traces", "partial"])?;
-        let mut written = DATA.iter().filter_map(|name| self.attribute(block, name));
+        let mut written = DATA.into_iter().filter_map(|name| Some((name, self.attribute(block, name)?)));
         let (first, second) = (written.next(), written.next());
         if second.is_some() {
             return Err(self.wrong(block, "one block expects one of metrics, logs and traces"));
         }
-        let written =
+        let (data, written) =
             first.ok_or_else(|| self.wrong(block, "write the metrics, logs or traces that come"))?;
         let partial = self.attribute(block, "partial").map(|expression| self.eval(expression)).transpose()?;
         let partial = match partial {
@@ -179,7 +179,7 @@ impl Reader<'_> {
             Some(Value::Bool(true)) => true,
             Some(other) => return Err(self.wrong(block, &format!("partial is true or false, not {other}"))),
         };
-        let kind = Kind::Lines { at: at.clone(), lines: self.text(block, written)?, partial };
+        let kind = Kind::Lines { at: at.clone(), data, lines: self.text(block, written)?, partial };
         Ok(Expect { place, kind, written: written.span.range() })
     }
 }

@@ -94,8 +94,8 @@ async fn tried(
     let receivers = receivers?;
     // What waits in components goes on when they end.
     controller.shutdown(PATIENCE).await;
-    for (expect, receiver, lines, partial) in receivers {
-        let came = records.of(&receiver).ok_or_else(|| {
+    for (expect, receiver, data, lines, partial) in receivers {
+        let came = records.of(&receiver, data).ok_or_else(|| {
             format!(
                 "{}: that component runs itself; expect at the receiver of one that sends data away",
                 expect.place
@@ -151,12 +151,12 @@ async fn value_differs(
     }
 }
 
-type AtReceiver<'a> = (&'a Expect, Value, &'a str, bool);
+type AtReceiver<'a> = (&'a Expect, Value, &'static str, &'a str, bool);
 
 fn lines_at<'a>(expect: &'a Expect, scope: &Scope) -> Option<Result<AtReceiver<'a>, String>> {
-    let Kind::Lines { at, lines, partial } = &expect.kind else { return None };
+    let Kind::Lines { at, data, lines, partial } = &expect.kind else { return None };
     let receiver = eval(at, scope).map_err(|error| error.to_string());
-    Some(receiver.map(|receiver| (expect, receiver, &**lines, *partial)))
+    Some(receiver.map(|receiver| (expect, receiver, *data, &**lines, *partial)))
 }
 
 fn lines_differ(

@@ -8,7 +8,7 @@ use component::{Doubles, Receiver, Registration};
 use model::flow::{Consume, NoQueue, QueueControl, Room, Samples, Signal};
 use model::logs::Logs;
 use model::profiles::Profiles;
-use otlp::Otlp;
+use otlp::{Kind, Otlp};
 use parking_lot::Mutex;
 use syntax::{Capsule, Field, Value};
 
@@ -77,19 +77,26 @@ impl Records {
         }))
     }
 
-    /// What a receiver has got; none if it is a component's that runs itself.
-    pub fn of(&self, receiver: &Value) -> Option<Vec<Line>> {
+    /// What a receiver has got of `metrics`, `logs` or `traces`; none if it is a component's that runs
+    /// itself.
+    pub fn of(&self, receiver: &Value, data: &str) -> Option<Vec<Line>> {
         let records = self.0.lock();
         let (_, record) = records.iter().find(|(known, _)| known == receiver)?;
-        Some(record.0.lock().clone()) // another expectation may look at it, too
+        let lines = record.lock();
+        // Another expectation may look at them, too.
+        Some(lines.iter().filter(|(of, _)| *of == data).map(|(_, line)| line.clone()).collect())
     }
 
     fn export(&self, id: &str, field: &Field) -> Value {
         match &*field.type_name {
-            name if name == Samples::RECEIVER => self.receiver::<Samples>(id),
-            name if name == Logs::RECEIVER => self.receiver::<Logs>(id),
-            name if name == Profiles::RECEIVER => self.receiver::<Profiles>(id),
-            name if name == Otlp::RECEIVER => self.receiver::<Otlp>(id),
+            name if name == Samples::RECEIVER => self.receiver::<Samples>(id, |()| "metrics"),
+            name if name == Logs::RECEIVER => self.receiver::<Logs>(id, |()| "logs"),
+            name if name == Profiles::RECEIVER => self.receiver::<Profiles>(id, |()| "profiles"),
+            name if name == Otlp::RECEIVER => self.receiver::<Otlp>(id, |kind| match kind {
+                Kind::Metrics => "metrics",
+                Kind::Logs => "logs",
+                Kind::Traces => "traces",
+            }),
             // Nobody has said what it is: as little as there can be.
             name if name.starts_with("list(") => Value::Array(Arc::default()),
             name if name.starts_with("map(") => {
@@ -99,25 +106,31 @@ impl Records {
         }
     }
 
-    fn receiver<S: Signal>(&self, id: &str) -> Value
+    fn receiver<S: Signal>(&self, id: &str, name: fn(S::Kind) -> &'static str) -> Value
     where
         Receiver<S>: Capsule,
     {
         let (receiver, record) = (Receiver::<S>::new(id), Record::default());
-        receiver.fill(record.clone());
+        receiver.fill(Recorder::<S> { record: record.clone(), name });
         let value = Value::capsule(receiver);
         self.0.lock().push((value.clone(), record));
         value
     }
 }
 
-/// Keeps what comes.
-#[derive(Clone, Default)]
-pub struct Record(Arc<Mutex<Vec<Line>>>);
+/// What has come, each line with what tests call its kind.
+type Record = Arc<Mutex<Vec<(&'static str, Line)>>>;
 
-impl<S: Signal> Consume<S> for Record {
+/// Keeps what comes.
+struct Recorder<S: Signal> {
+    record: Record,
+    name: fn(S::Kind) -> &'static str,
+}
+
+impl<S: Signal> Consume<S> for Recorder<S> {
     fn consume(&self, data: S::Data<'_>) {
-        self.0.lock().extend(S::items(&data).map(|item| Line::of(&item.to_item())));
+        let name = (self.name)(S::kind(&data));
+        self.record.lock().extend(S::items(&data).map(|item| (name, Line::of(&item.to_item()))));
         S::settle(data);
     }
 

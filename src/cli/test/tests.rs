@@ -143,6 +143,24 @@ fn several_expectations_may_look_at_one_receiver() {
 }
 
 #[test]
+fn an_expectation_sees_only_its_own_signal() {
+    let config = r#"otelcol.exporter.otlp "a" { client { endpoint = "127.0.0.1:1" } }"#;
+    let tests = r#"test "both" {
+	send {
+		at     = otelcol.exporter.otlp.a.input
+		logs   = `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"a line"}}]}]}]}`
+		traces = `{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"a span"}]}]}]}`
+	}
+	expect {
+		at   = otelcol.exporter.otlp.a.input
+		logs = ""
+	}
+}"#;
+    let problem = outcomes(config, tests, false).0.remove(0).unwrap();
+    assert!(problem.contains("a line") && !problem.contains("a span"), "{problem}");
+}
+
+#[test]
 fn what_is_wrong_with_a_test_is_told_with_its_place() {
     for (tests, told) in [
         ("test \"a\" { }", "c.test:1: the test expects nothing"),
