@@ -1,132 +1,218 @@
-//! Exporters beside those whose place they take: the same names, labels and values of the same server at the
-//! same time. What is left out by name is about the exporter itself, or newer than Debian's version of it.
+//! Exporters beside those whose place they take: the same names, types, labels and values of the same server
+//! at the same time. What is left out by name is about the exporter itself, or other in Debian's version of
+//! it than in Alloy's.
+
+mod databases;
+mod machine;
+mod profiles;
+mod servers;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::PathBuf;
 
-use loadtest::process::Process;
+use bytes::Bytes;
+use loadtest::process::{Process, Signal};
 use tokio::process::Command;
 
-use crate::support::{PATIENCE, collector, debian, debian_file, free_port, get};
+use crate::support::{PATIENCE, collector, debian_file, free_port, get, until};
 
 const ITSELF: [&str; 3] = ["go_", "process_", "promhttp_"];
+/// Every password has this in it.
+const SECRET: &str = "sesame";
 
-/// A page of metrics: values by name and labels, which are in order.
-async fn series(url: &str) -> BTreeMap<String, f64> {
-    let (status, page) = get(url).await;
-    assert_eq!(status, 200, "{url}: {page}");
+/// Values by name and labels, which are in order. The type of a family is there as `name TYPE gauge`.
+type Series = BTreeMap<String, f64>;
+
+fn series(page: &str) -> Series {
     let series = |line: &str| {
-        let (name, value) = line.rsplit_once(' ').unwrap();
+        if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
+            return Some((format!("{name} TYPE {kind}"), 0.0));
+        }
+        let (name, value) = line.rsplit_once(' ').filter(|_| !line.starts_with('#'))?;
         let (name, labels) = name.split_once('{').unwrap_or((name, "}"));
         let labels =
             labels.trim_end_matches(['}', ',']).split("\",").map(|label| label.trim_end_matches('"'));
-        let mut labels: Vec<&str> = labels.filter(|label| label.contains("=\"")).collect(); // not empty
-        labels.sort_unstable();
-        (format!("{name}{labels:?}"), value.parse().unwrap())
+        // Empty labels are none. Later versions of postgres_exporter have `server` on some series only.
+        let labels = labels.filter(|label| label.contains("=\"") && !label.starts_with("server=\"127."));
+        let labels: BTreeSet<String> = labels.map(|label| label.replacen('"', "", 1)).collect();
+        let labels = labels.into_iter().collect::<Vec<_>>().join(",");
+        Some((format!("{name}{{{labels}}}"), value.parse().unwrap()))
     };
-    page.lines().filter(|line| !line.starts_with('#')).map(series).collect()
+    page.lines().filter_map(series).collect()
 }
 
-/// What ours lacks, or has with another value though theirs stayed the same meanwhile. The machine is busy
-/// with other tests, so that only what differs each time counts.
-async fn differences(theirs: &str, ours: &str, except: &[&str]) -> BTreeSet<String> {
-    let mut differing: Option<BTreeSet<String>> = None;
-    for _ in 0..5 {
-        let (before, own, after) = (series(theirs).await, series(ours).await, series(theirs).await);
-        let counts = |name: &str| !except.iter().chain(&ITSELF).any(|prefix| name.starts_with(prefix));
-        let expected: Vec<_> = before.iter().filter(|(name, _)| counts(name)).collect();
-        assert!(expected.len() > 5, "{theirs} has hardly anything: {expected:?}");
-        let differs = |(name, value): &(&String, &f64)| match own.get(*name) {
-            None => after.contains_key(*name),
-            Some(own) => after.get(*name) == Some(*value) && own != *value,
+async fn scrape(url: &str) -> Series {
+    let (status, page) = get(url).await;
+    assert_eq!(status, 200, "{url}: {page}");
+    assert!(!page.contains(SECRET), "{page}");
+    series(&page)
+}
+
+/// Fails for what ours lacks, or has with another value though theirs stayed the same meanwhile. The machine
+/// is busy with other tests, so that only what differs each time counts. Series with one of `except` in name
+/// or labels don't count, and at least `least` do.
+async fn assert_same(theirs: &str, ours: &str, least: usize, except: &[&str]) {
+    let counts = |name: &str| {
+        !ITSELF.iter().any(|start| name.starts_with(start))
+            && !except.iter().chain(&["_build_info"]).any(|part| name.contains(part))
+    };
+    let mut differing: Option<BTreeMap<String, _>> = None;
+    for _ in 0..8 {
+        let (before, own, after) = (scrape(theirs).await, scrape(ours).await, scrape(theirs).await);
+        let expected: Vec<_> = before.into_iter().filter(|(name, _)| counts(name)).collect();
+        let values = expected.iter().filter(|(name, _)| name.ends_with('}')).count();
+        assert!(values >= least, "{theirs} has only {values} series: {expected:?}");
+        let differs = |(name, value): &(String, f64)| match own.get(name) {
+            None => after.contains_key(name),
+            Some(own) => after.get(name) == Some(value) && (own - value).abs() > value.abs() * 1e-12,
         };
-        let now: BTreeSet<String> =
-            expected.into_iter().filter(differs).map(|(name, _)| name.clone()).collect();
-        differing =
-            Some(differing.map_or(now.clone(), |before| before.intersection(&now).cloned().collect()));
+        let always = |(name, _): &(String, f64)| differing.as_ref().is_none_or(|all| all.contains_key(name));
+        let now = expected.into_iter().filter(differs).filter(always);
+        let now: BTreeMap<_, _> =
+            now.map(|(name, value)| (name.clone(), (value, own.get(&name).copied()))).collect();
+        if now.is_empty() {
+            return;
+        }
+        differing = Some(now);
     }
-    differing.unwrap_or_default()
+    let lines = differing.into_iter().flatten().map(|(name, values)| format!("{name} {values:?}\n"));
+    panic!("{theirs} and {ours} differ in\n{}", lines.collect::<String>());
 }
 
-/// Starts one of Debian's programs, and waits until `url` answers.
-async fn start(folder: &Path, program: &str, arguments: &[&str], url: &str) -> Process {
-    let mut command = Command::new(debian(program));
-    command
-        .args(arguments)
-        .env("LD_LIBRARY_PATH", debian_file(&format!("usr/lib/{}-linux-gnu", std::env::consts::ARCH)));
-    let process = Process::spawn(program, command, &folder.join(format!("{program}.log"))).unwrap();
-    if !url.is_empty() {
-        process.ready(url, PATIENCE).await.unwrap();
-    }
-    process
+/// The folder of a test, and the programs that run in it.
+struct Bench {
+    processes: Vec<Process>,
+    folder: tempfile::TempDir,
+    /// The collector's port.
+    port: u16,
 }
 
-#[tokio::test]
-async fn exporters_show_what_the_usual_ones_show() {
-    let folder = tempfile::tempdir().unwrap();
-    let [redis, of_redis, of_machine, of_sites, own] = std::array::from_fn(|_| free_port());
-    let page = |port: u16| format!("http://127.0.0.1:{port}/metrics");
-    let listen = |port: u16| format!("--web.listen-address=127.0.0.1:{port}");
-    let config = "modules: {http_2xx: {prober: http, http: {preferred_ip_protocol: ip4}}}";
-    let sites = folder.path().join("blackbox.yml");
-    std::fs::write(&sites, config).unwrap();
-    let text = format!(
-        "prometheus.exporter.redis \"x\" {{ redis_addr = \"127.0.0.1:{redis}\" }}\n\
-         prometheus.exporter.unix \"x\" {{\n disable_collectors = [\"processes\"]\n cpu {{ guest = true }}\n}}\n\
-         prometheus.exporter.blackbox \"x\" {{\n config = \"{config}\"\n target {{\n name = \"a\"\n address = \"b\"\n }}\n}}\n"
-    );
-    let file = folder.path().join("config.alloy");
-    std::fs::write(&file, text).unwrap();
-    let _redis =
-        start(folder.path(), "redis-server", &["--port", &redis.to_string(), "--save", ""], "").await;
-    let mut command = Command::new(collector());
-    command.arg("run").arg(format!("--server.http.listen-addr=127.0.0.1:{own}"));
-    command.arg(format!("--storage.path={}", folder.path().join("data").display())).arg(&file);
-    let collector = Process::spawn("collector", command, &folder.path().join("collector.log")).unwrap();
-    collector.ready(&format!("http://127.0.0.1:{own}/-/ready"), PATIENCE).await.unwrap();
-    let address = format!("--redis.addr=127.0.0.1:{redis}");
-    let _exporters = [
-        start(folder.path(), "prometheus-redis-exporter", &[&address, &listen(of_redis)], &page(of_redis))
-            .await,
-        start(folder.path(), "prometheus-node-exporter", &[&listen(of_machine)], &page(of_machine)).await,
-        start(
-            folder.path(),
-            "prometheus-blackbox-exporter",
-            &[&listen(of_sites), &format!("--config.file={}", sites.display())],
-            &page(of_sites),
-        )
-        .await,
-    ];
-    let ours =
-        |kind: &str| format!("http://127.0.0.1:{own}/api/v0/component/prometheus.exporter.{kind}.x/metrics");
-    let probe = format!("module=http_2xx&target=http://127.0.0.1:{own}/-/ready");
-    let found = [
-        differences(
-            &page(of_redis),
-            &ours("redis"),
-            &["redis_exporter_", "redis_instance_info", "redis_db_keys"],
-        )
-        .await,
-        differences(
-            &page(of_machine),
-            &ours("unix"),
-            &[
-                "node_scrape_collector",
-                "node_exporter_",
-                "node_network_info",
-                "node_disk_info",
-                "node_network_receive_nohandler",
-                "node_textfile",
-                "node_procs_running",
-            ],
-        )
-        .await,
-        differences(
-            &format!("http://127.0.0.1:{of_sites}/probe?{probe}"),
-            &format!("{}?{probe}", ours("blackbox")),
-            &["probe_duration_seconds", "probe_http_duration_seconds", "probe_dns_lookup_time_seconds"],
-        )
-        .await,
-    ];
-    assert!(found.iter().all(BTreeSet::is_empty), "{found:#?}");
+impl Bench {
+    fn new() -> Self {
+        Self { processes: Vec::new(), folder: tempfile::tempdir().unwrap(), port: free_port() }
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).display().to_string()
+    }
+
+    /// Writes a file, and gives its path.
+    fn write(&self, name: &str, text: &str) -> String {
+        let path = PathBuf::from(self.path(name));
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+        self.path(name)
+    }
+
+    /// One of Debian's programs; `line` is its path and arguments, with spaces between them.
+    fn command(&self, line: &str) -> Command {
+        let mut words = line.split_whitespace();
+        self.with_libraries(Command::new(debian_file(words.next().unwrap())), words)
+    }
+
+    /// The same for one that refuses to run as root: it takes itself for nobody, and may read what we may.
+    fn command_of_nobody(&self, line: &str) -> Command {
+        if !rustix::process::geteuid().is_root() {
+            return self.command(line);
+        }
+        let mut words = line.split_whitespace();
+        let mut command = Command::new("unshare");
+        command.args(["--map-user=65534", "--map-group=65534"]).arg(debian_file(words.next().unwrap()));
+        self.with_libraries(command, words)
+    }
+
+    fn with_libraries<'a>(&self, mut command: Command, arguments: impl Iterator<Item = &'a str>) -> Command {
+        let own = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
+        let folders = [format!("usr/{own}"), format!("usr/{own}/systemd"), own];
+        let folders = std::env::join_paths(folders.map(|folder| debian_file("").join(folder))).unwrap();
+        command.args(arguments).env("LD_LIBRARY_PATH", folders).current_dir(self.folder.path());
+        command
+    }
+
+    fn start(&mut self, name: &str, command: Command) -> &Process {
+        let log = self.path(&format!("logs/{name}-{}", self.processes.len()));
+        std::fs::create_dir_all(self.path("logs")).unwrap();
+        self.processes.push(Process::spawn(name, command, log.as_ref()).unwrap());
+        self.processes.last().unwrap()
+    }
+
+    fn process(&self, name: &str) -> &Process {
+        self.processes.iter().find(|process| process.name() == name).unwrap()
+    }
+
+    /// Starts Debian's exporter of that kind, and gives the address of its page. `PORT` stands for its own.
+    async fn reference(&mut self, kind: &str, arguments: &str, variable: Option<(&str, &str)>) -> String {
+        let port = free_port();
+        let listen = if arguments.contains("PORT") { "" } else { "--web.listen-address=127.0.0.1:PORT" };
+        let arguments = format!("{listen} {arguments}").replace("PORT", &port.to_string());
+        let mut command = self.command(&format!("usr/bin/prometheus-{kind}-exporter {arguments}"));
+        command.envs(variable);
+        let url = format!("http://127.0.0.1:{port}/metrics");
+        self.start(kind, command).ready(&url, PATIENCE).await.unwrap();
+        url
+    }
+
+    async fn collector(&mut self, config: &str, variable: Option<(&str, &str)>) {
+        let mut command = Command::new(collector());
+        command.arg("run").arg(format!("--server.http.listen-addr=127.0.0.1:{}", self.port)).envs(variable);
+        command
+            .arg(format!("--storage.path={}", self.path("data")))
+            .arg(self.write("config/all.alloy", config));
+        let ready = self.url("/-/ready");
+        self.start("collector", command).ready(&ready, PATIENCE).await.unwrap();
+    }
+
+    fn url(&self, path: &str) -> String {
+        format!("http://127.0.0.1:{}{path}", self.port)
+    }
+
+    /// The page of one of our exporters, such as `redis.a`.
+    fn ours(&self, exporter: &str) -> String {
+        self.url(&format!("/api/v0/component/prometheus.exporter.{exporter}/metrics"))
+    }
+
+    /// Waits until an exporter says that its server is there.
+    async fn until_up(&self, server: &str, exporter: &str, up: &str) {
+        until(&format!("{server} answers"), PATIENCE, async || {
+            let process = self.process(server);
+            assert!(process.exit_status().is_none(), "{server} has ended: {}", process.log_tail());
+            series(&get(&self.ours(exporter)).await.1).get(up) == Some(&1.0)
+        })
+        .await;
+    }
+
+    /// What an exporter shows to somebody who waits for two seconds.
+    async fn hasty_scrape(&self, exporter: &str) -> Series {
+        let client =
+            net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+        let request =
+            http::Request::get(self.ours(exporter)).header("X-Prometheus-Scrape-Timeout-Seconds", "2");
+        let answer = client.send(request.body(Bytes::new().into()).unwrap()).await.unwrap();
+        assert_eq!(answer.status(), 200);
+        series(&String::from_utf8_lossy(&net::read_body(answer, 64 << 20).await.unwrap()))
+    }
+
+    /// What the UI says of an exporter.
+    async fn health(&self, exporter: &str) -> String {
+        let (_, about) =
+            get(&self.url(&format!("/api/v0/web/components/prometheus.exporter.{exporter}"))).await;
+        assert!(!about.contains(SECRET), "{about}");
+        serde_json::from_str::<serde_json::Value>(&about).unwrap()["health"]["message"].to_string()
+    }
+
+    /// The server hangs, comes back and ends: the exporter answers each time, and says how it is.
+    async fn assert_follows(&self, server: &str, exporter: &str, up: &str) {
+        let process = self.process(server);
+        process.signal(Signal::Pause);
+        until("a server that hangs is down", PATIENCE, async || self.hasty_scrape(exporter).await[up] == 0.0)
+            .await;
+        process.signal(Signal::Resume);
+        self.until_up(server, exporter, up).await;
+        process.stop(PATIENCE).await.unwrap();
+        assert_eq!(scrape(&self.ours(exporter)).await[up], 0.0);
+        let health = self.health(exporter).await;
+        assert!(health.to_lowercase().contains("refused"), "{health}");
+        let log = std::fs::read_to_string(self.process("collector").log()).unwrap();
+        assert!(!log.contains(SECRET), "{log}");
+    }
 }

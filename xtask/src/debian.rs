@@ -10,20 +10,45 @@ use anyhow::{Context as _, Result, bail};
 use crate::run;
 
 /// What the test suite needs.
-pub const TEST_PACKAGES: [&str; 9] = [
+pub const TEST_PACKAGES: &[&str] = &[
     "prometheus",
-    "prometheus-node-exporter",
-    "prometheus-redis-exporter",
-    "prometheus-blackbox-exporter",
-    "redis-tools", // has the server
-    "redis-server",
-    "liblzf1",
-    "libjemalloc2",
     "libfaketime",
+    // Docker Engine.
+    "containerd",
+    "docker.io",
+    "runc",
+    // Servers, and the exporters that ours are compared with.
+    "apache2-bin",
+    "dbus-daemon",
+    "dnsmasq-base",
+    "mariadb-server-core",
+    "memcached",
+    "postgresql-15",
+    "redis-server",
+    "redis-tools", // has the server
+    "snmpd",
+    "squid",
+    "squid-langpack",
+    "systemd",
+    "prometheus-apache-exporter",
+    "prometheus-blackbox-exporter",
+    "prometheus-mysqld-exporter",
+    "prometheus-node-exporter",
+    "prometheus-postgres-exporter",
+    "prometheus-process-exporter",
+    "prometheus-redis-exporter",
+    "prometheus-snmp-exporter",
+    "prometheus-squid-exporter",
+    // These must have the version of their programs, whichever the machine has.
+    "libdbus-1-3",
+    "libsystemd-shared",
 ];
 
-/// Downloads and unpacks packages; those that are there already are left as they are. Returns the root that
-/// they were unpacked into.
+/// Libraries for what no test does: PostgreSQL's compiler, Perl, web pages.
+const UNUSED: [&str; 4] = ["libllvm", "libz3", "-perl", "libjs-"];
+
+/// Downloads and unpacks packages, with the libraries that the machine lacks for them; those that are there
+/// already are left as they are. Returns the root that they were unpacked into.
 ///
 /// # Errors
 /// The machine has no apt or dpkg, the archive can't be reached, or it has no such package.
@@ -36,9 +61,16 @@ pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
     }
     let apt = Apt::new(&root.join("apt"))?;
     apt.update()?;
-    for package in missing {
-        eprintln!("bringing Debian's package {package}");
-        unpack(&apt.download(package)?, &root)?;
+    let libraries = apt.lacking_libraries(&missing)?;
+    let libraries = libraries.iter().map(String::as_str).filter(|name| !missing.contains(name));
+    // Libraries first: a package that is marked has them.
+    let all: Vec<&str> =
+        libraries.filter(|name| !marker(&root, name).exists()).chain(missing.iter().copied()).collect();
+    eprintln!("bringing Debian's packages {}", all.join(", "));
+    // At once, as apt reads its lists anew for each call.
+    run::succeed(apt.command().arg("download").args(&all))?;
+    for package in all {
+        unpack(&apt.downloaded(package)?, &root)?;
         fs::write(marker(&root, package), "")?;
     }
     Ok(root)
@@ -82,8 +114,24 @@ impl Apt {
             .context("apt-get is needed to bring the tests' Debian packages")
     }
 
-    fn download(&self, package: &str) -> Result<PathBuf> {
-        run::succeed(self.command().args(["download", package]))?;
+    /// Of what an installation would bring, the libraries of which the machine has no version.
+    fn lacking_libraries(&self, packages: &[&str]) -> Result<Vec<String>> {
+        let mut command = self.command();
+        let plan =
+            command.args(["--simulate", "--no-install-recommends", "install"]).args(packages).output()?;
+        if !plan.status.success() {
+            bail!("apt-get can't tell what {packages:?} need: {}", String::from_utf8_lossy(&plan.stderr));
+        }
+        // `Inst libaio1 (0.3.113-4 …)`; a version in brackets before that is one that is there.
+        let library = |line: &str| {
+            let (name, rest) = line.strip_prefix("Inst ")?.split_once(' ')?;
+            let is_needed = name.starts_with("lib") && !UNUSED.iter().any(|part| name.contains(part));
+            (is_needed && rest.starts_with('(')).then(|| name.to_owned())
+        };
+        Ok(String::from_utf8_lossy(&plan.stdout).lines().filter_map(library).collect())
+    }
+
+    fn downloaded(&self, package: &str) -> Result<PathBuf> {
         let prefix = format!("{package}_");
         for entry in fs::read_dir(self.folder.join("packages"))? {
             let path = entry?.path();

@@ -23,7 +23,7 @@ const PARTS: [(&str, &[&str]); 3] = [
 /// # Errors
 /// A package can't be brought, or a test fails.
 pub fn run(arguments: &[String]) -> Result<()> {
-    let root = debian::fetch(&debian::TEST_PACKAGES)?;
+    let root = debian::fetch(debian::TEST_PACKAGES)?;
     let mut failed = Vec::new();
     for (part, targets) in PARTS {
         let mut command = run::cargo();

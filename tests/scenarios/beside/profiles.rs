@@ -1,0 +1,98 @@
+//! Profiles of a real Go program, through every component that takes them.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::Read as _;
+
+use prost::Message;
+use testkit::server::{Server, answer};
+
+use super::Bench;
+use crate::support::{PATIENCE, free_port, until};
+
+/// What is read of Pyroscope's `push.proto`.
+#[derive(Message)]
+struct Push {
+    #[prost(message, repeated, tag = "1")]
+    series: Vec<Series>,
+}
+
+#[derive(Message)]
+struct Series {
+    #[prost(btree_map = "string, string", tag = "1")]
+    labels: BTreeMap<String, String>,
+    #[prost(message, repeated, tag = "2")]
+    samples: Vec<Sample>,
+}
+
+#[derive(Message)]
+struct Sample {
+    #[prost(bytes, tag = "1")]
+    packed: Vec<u8>,
+}
+
+/// And of pprof's `profile.proto`.
+#[derive(Message)]
+struct Profile {
+    #[prost(string, repeated, tag = "6")]
+    strings: Vec<String>,
+}
+
+#[tokio::test]
+async fn profiles_of_a_go_program_arrive() {
+    let (mut bench, relay) = (Bench::new(), free_port());
+    let program = bench.reference("node", "--collector.disable-defaults", None).await;
+    let program = program.trim_start_matches("http://").trim_end_matches("/metrics");
+    let server = Server::start(|_| answer(200, "")).await;
+    let config = format!(
+        r#"pyroscope.scrape "a" {{
+            targets = [{{"__address__" = "{program}", "service_name" = "node"}}]
+            scrape_interval = "2s"
+            forward_to = [pyroscope.write.relay.receiver]
+        }}
+        pyroscope.write "relay" {{
+            endpoint {{ url = "http://127.0.0.1:{relay}" }}
+        }}
+        pyroscope.receive_http "a" {{
+            http {{
+                listen_address = "127.0.0.1"
+                listen_port = {relay}
+            }}
+            forward_to = [pyroscope.relabel.a.receiver]
+        }}
+        pyroscope.relabel "a" {{
+            rule {{
+                target_label = "team"
+                replacement = "ops"
+            }}
+            forward_to = [pyroscope.write.last.receiver]
+        }}
+        pyroscope.write "last" {{
+            endpoint {{ url = "http://{}" }}
+        }}"#,
+        server.address()
+    );
+    bench.collector(&config, None).await;
+    let arrived = RefCell::new(BTreeMap::new());
+    until("every kind of profile has arrived", PATIENCE, async || {
+        let pushes = server.take().into_iter().map(|request| Push::decode(request.into_body()).unwrap());
+        let series = pushes.flat_map(|push| push.series);
+        arrived.borrow_mut().extend(series.map(|series| (series.labels["__name__"].clone(), series)));
+        arrived.borrow().len() == 5
+    })
+    .await;
+    let arrived = arrived.into_inner();
+    for (kind, measured) in [
+        ("block", "contentions"),
+        ("goroutine", "runtime.gopark"),
+        ("memory", "alloc_space"),
+        ("mutex", "delay"),
+        ("process_cpu", "nanoseconds"),
+    ] {
+        let Series { labels, samples } = &arrived[kind];
+        assert_eq!([&labels["service_name"], &labels["instance"], &labels["team"]], ["node", program, "ops"]);
+        let mut plain = Vec::new();
+        flate2::read::GzDecoder::new(&samples[0].packed[..]).read_to_end(&mut plain).unwrap();
+        assert!(Profile::decode(&plain[..]).unwrap().strings.iter().any(|text| text == measured), "{kind}");
+    }
+}

@@ -1,0 +1,168 @@
+//! Web servers, caches and network devices.
+
+use std::io::Read as _;
+
+use loadtest::process::Signal;
+use serde_json::Value;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use super::{Bench, assert_same, scrape};
+use crate::support::{PATIENCE, debian_file, free_port, get, until};
+
+#[tokio::test]
+async fn apache() {
+    let (mut bench, port) = (Bench::new(), free_port());
+    let modules = ["mpm_event", "authz_core", "status"].map(|name| {
+        let file = debian_file(&format!("usr/lib/apache2/modules/mod_{name}.so"));
+        format!("LoadModule {name}_module {}\n", file.display())
+    });
+    let config = format!(
+        "{}ServerName localhost\nListen 127.0.0.1:{port}\nErrorLog errors\nPidFile pid\nSetHandler server-status\n",
+        modules.concat()
+    );
+    let server =
+        format!("usr/sbin/apache2 -X -d {} -f {}", bench.path(""), bench.write("apache.conf", &config));
+    bench.start("server", bench.command_of_nobody(&server));
+    let status = format!("http://127.0.0.1:{port}/?auto");
+    bench.collector(&format!("prometheus.exporter.apache \"a\" {{ scrape_uri = {status:?} }}"), None).await;
+    bench.until_up("server", "apache.a", "apache_up{}").await;
+    let flags = format!("--telemetry.address=127.0.0.1:PORT --scrape_uri={status}");
+    let theirs = bench.reference("apache", &flags, None).await;
+    assert_same(&theirs, &bench.ours("apache.a"), 30, &[]).await;
+    bench.assert_follows("server", "apache.a", "apache_up{}").await;
+}
+
+#[tokio::test]
+async fn squid() {
+    let (mut bench, port) = (Bench::new(), free_port());
+    let config = format!(
+        "http_port 127.0.0.1:{port}\nhttp_access allow localhost\npid_filename none\naccess_log none\n\
+         cache_log /dev/null\nmime_table /dev/null\nicon_directory {0}\nerror_directory {1}\n\
+         unlinkd_program /bin/true\nlogfile_daemon /bin/true\npinger_enable off\ndns_nameservers 127.0.0.1\n\
+         visible_hostname localhost\nshutdown_lifetime 0 seconds\n",
+        bench.path(""),
+        debian_file("usr/share/squid-langpack/templates").display()
+    );
+    // Its name is that of its shared memory.
+    let server = format!("usr/sbin/squid -N -d1 -n test{port} -f {}", bench.write("squid.conf", &config));
+    bench.start("server", bench.command_of_nobody(&server));
+    bench
+        .collector(&format!("prometheus.exporter.squid \"a\" {{ address = \"127.0.0.1:{port}\" }}"), None)
+        .await;
+    let up = "squid_up{host=127.0.0.1}";
+    bench.until_up("server", "squid.a", up).await;
+    let flags = format!("-listen 127.0.0.1:PORT -squid-hostname 127.0.0.1 -squid-port {port}");
+    let theirs = bench.reference("squid", &flags, None).await;
+    // Debian's version takes percentiles for counters.
+    assert_same(&theirs, &bench.ours("squid.a"), 100, &["0 TYPE counter", "5 TYPE counter"]).await;
+    bench.assert_follows("server", "squid.a", up).await;
+}
+
+/// The modules that the collector brings, as Debian's snmp_exporter reads them.
+fn snmp_modules(names: &[&str]) -> String {
+    let packed = include_bytes!("../../../components/exporters/src/snmp/modules.json.gz");
+    let mut text = String::new();
+    flate2::read::GzDecoder::new(&packed[..]).read_to_string(&mut text).unwrap();
+    let all: Value = serde_json::from_str(&text).unwrap();
+    let text: String = names.iter().map(|name| format!("{name}: {}\n", all["modules"][name])).collect();
+    // It wants the numbers of enumerations without quotes.
+    (0..1000).fold(text, |text, number| text.replace(&format!("\"{number}\":"), &format!("{number}: ")))
+}
+
+#[tokio::test]
+async fn snmp() {
+    let (mut bench, port) = (Bench::new(), free_port());
+    let config = format!("agentaddress udp:127.0.0.1:{port}\nrocommunity public 127.0.0.1\n");
+    let server = format!("usr/sbin/snmpd -f -Lo -I -smux -C -c {}", bench.write("snmpd.conf", &config));
+    let mut server = bench.command(&server);
+    server.env("MIBS", "").env("SNMP_PERSISTENT_DIR", bench.path("snmp"));
+    bench.start("server", server);
+    bench.collector("prometheus.exporter.snmp \"a\" { }", None).await;
+    let modules =
+        [("system", 30), ("if_mib", 30), ("hrStorage", 20), ("ucd_memory", 15), ("ucd_la_table", 6)];
+    let file = bench.write("snmp.yml", &snmp_modules(&modules.map(|(name, _)| name)));
+    let theirs =
+        bench.reference("snmp", &format!("--config.file={file}"), None).await.replace("metrics", "snmp");
+    let asked = |page: &str, module: &str| format!("{page}?target=127.0.0.1:{port}&module={module}");
+    let ours = bench.ours("snmp.a");
+    until("snmpd answers", PATIENCE, async || get(&asked(&ours, "system")).await.0 == 200).await;
+    for (module, least) in modules {
+        assert_same(&asked(&theirs, module), &asked(&ours, module), least, &["snmp_scrape_"]).await;
+    }
+    // Of a device that is gone, the scrape itself fails.
+    bench.process("server").stop(PATIENCE).await.unwrap();
+    let urls = [&theirs, &ours].map(|page| asked(page, "system"));
+    let (theirs, ours) = tokio::join!(get(&urls[0]), get(&urls[1]));
+    assert_eq!((theirs.0, ours.0), (500, 500));
+}
+
+#[tokio::test]
+async fn blackbox() {
+    let mut bench = Bench::new();
+    let modules = "modules: {http: {prober: http, http: {preferred_ip_protocol: ip4}}, tcp: {prober: tcp}}";
+    bench.collector(&format!("prometheus.exporter.blackbox \"a\" {{ config = {modules:?} }}"), None).await;
+    let flags = format!("--config.file={}", bench.write("blackbox.yml", modules));
+    let theirs = bench.reference("blackbox", &flags, None).await.replace("metrics", "probe");
+    let (there, closed) = (bench.port, free_port());
+    for probe in [
+        format!("module=http&target=http://127.0.0.1:{there}/-/ready"),
+        format!("module=http&target=http://127.0.0.1:{there}/api/v0/component/none/metrics"),
+        format!("module=http&target=http://127.0.0.1:{closed}/"),
+        format!("module=tcp&target=127.0.0.1:{there}"),
+        format!("module=tcp&target=127.0.0.1:{closed}"),
+    ] {
+        let ours = format!("{}?{probe}", bench.ours("blackbox.a"));
+        assert_same(&format!("{theirs}?{probe}"), &ours, 4, &["duration_seconds{", "time_seconds{"]).await;
+    }
+}
+
+/// Debian has no exporter for it: the figures are those of what the test has done.
+#[tokio::test]
+async fn memcached() {
+    let (mut bench, port) = (Bench::new(), free_port());
+    bench
+        .start("server", bench.command_of_nobody(&format!("usr/bin/memcached -l 127.0.0.1 -p {port} -m 32")));
+    let config = format!(
+        "prometheus.exporter.memcached \"a\" {{\naddress = \"127.0.0.1:{port}\"\ntimeout = \"30s\"\n}}"
+    );
+    bench.collector(&config, None).await;
+    bench.until_up("server", "memcached.a", "memcached_up{}").await;
+    let mut client = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    client.write_all(b"set a 0 0 3\r\ntea\r\nget a\r\nget a\r\nget b\r\nquit\r\n").await.unwrap();
+    client.read_to_end(&mut Vec::new()).await.unwrap();
+    let shown = scrape(&bench.ours("memcached.a")).await;
+    for (name, value) in [
+        ("commands_total{command=get,status=hit}", 2),
+        ("commands_total{command=get,status=miss}", 1),
+        ("commands_total{command=set,status=hit}", 1),
+        ("current_items{}", 1),
+        ("slab_current_items{slab=1}", 1),
+        ("limit_bytes{}", 32 << 20),
+    ] {
+        assert_eq!(shown.get(&format!("memcached_{name}")), Some(&f64::from(value)), "{name}");
+    }
+    bench.assert_follows("server", "memcached.a", "memcached_up{}").await;
+}
+
+/// Likewise.
+#[tokio::test]
+async fn dnsmasq() {
+    let (mut bench, port) = (Bench::new(), free_port());
+    let server = format!(
+        "usr/sbin/dnsmasq --no-daemon -C /dev/null -p {port} --listen-address=127.0.0.1 --bind-interfaces \
+         --no-resolv --no-hosts --cache-size=321"
+    );
+    bench.start("server", bench.command(&server));
+    let leases = bench.write("leases", "1900000000 00:11:22:33:44:55 10.0.0.2 printer *\n");
+    let config = format!(
+        "prometheus.exporter.dnsmasq \"a\" {{\naddress = \"127.0.0.1:{port}\"\nleases_file = {leases:?}\n}}"
+    );
+    bench.collector(&config, None).await;
+    until("dnsmasq answers", PATIENCE, async || get(&bench.ours("dnsmasq.a")).await.1.contains("cachesize"))
+        .await;
+    let shown = scrape(&bench.ours("dnsmasq.a")).await;
+    assert_eq!((shown["dnsmasq_cachesize{}"], shown["dnsmasq_leases{}"]), (321.0, 1.0));
+    bench.process("server").signal(Signal::Kill);
+    bench.process("server").ended().await;
+    assert!(!get(&bench.ours("dnsmasq.a")).await.1.contains("dnsmasq_cachesize"));
+}
