@@ -4,6 +4,7 @@ mod arrows;
 mod debian;
 mod dependencies;
 mod imports;
+mod pictures;
 #[cfg(feature = "proto")]
 mod proto;
 mod reference;
@@ -22,6 +23,7 @@ cargo xtask COMMAND
   check         the checks that no compiler makes: arrows between crates, import cycles, dependencies, style of files
   upgrade       build the released version, and upgrade a cluster of it node by node
   reference     write docs/reference from the components' schemas
+  pictures      start a cluster of three, and write the pictures of its UI in docs/; needs chromium
   proto         write the Rust types of proto/*.proto
 ";
 
@@ -37,6 +39,7 @@ fn main() -> Result<()> {
             .iter()
             .try_for_each(|check| check()),
         "upgrade" => upgrade::run(),
+        "pictures" => pictures::write(),
         "reference" => reference::write(),
         #[cfg(feature = "proto")]
         "proto" => proto::write(),
