@@ -8,7 +8,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use proto::wire::{Reader, Value, signed};
 use proto::write;
+use serde::Deserialize as _;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 
 use crate::Kind;
 use crate::schema::{Field, Holds, Message, request};
@@ -20,6 +22,35 @@ use crate::value::text;
 /// It is none; the message says where and why.
 pub fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
+    // One text that was cut within a character is no reason to refuse all the others.
+    read(kind, json).or_else(|error| match mended(json) {
+        mended if mended == json => Err(error),
+        mended => read(kind, &mended),
+    })
+}
+
+/// JSON with U+FFFD for what is no UTF-8, and for halves of pairs of `\u`, which JavaScript writes.
+fn mended(json: &[u8]) -> Vec<u8> {
+    let mut json = String::from_utf8_lossy(json).into_owned().into_bytes();
+    let unit = |json: &[u8], at: usize| {
+        let digits = json.get(at..at + 6)?.strip_prefix(b"\\u")?;
+        u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
+    };
+    let mut at = 0;
+    while at < json.len() {
+        at += match unit(&json, at) {
+            Some(0xd800..=0xdbff) if matches!(unit(&json, at + 6), Some(0xdc00..=0xdfff)) => 12,
+            Some(0xd800..=0xdfff) => {
+                json[at..at + 6].copy_from_slice(b"\\ufffd");
+                6
+            }
+            _ => 1 + usize::from(json[at] == b'\\'),
+        };
+    }
+    json
+}
+
+fn read(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     let mut out = Vec::with_capacity(json.len() / 2);
     let mut deserializer = serde_json::Deserializer::from_slice(json);
     let read = Content { message: request(kind), out: &mut out }.deserialize(&mut deserializer);
@@ -124,7 +155,14 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
                 Content { message, out }.deserialize(deserializer)
             });
         }
-        let scalar = deserializer.deserialize_any(AnyScalar)?;
+        let scalar = match field.holds {
+            // serde_json's own reading of a number may be off in the last digit.
+            Holds::Double => match Option::<&RawValue>::deserialize(deserializer)? {
+                Some(written) => Scalar::Text(written.get().trim_matches('"').to_owned()),
+                None => Scalar::Null,
+            },
+            _ => deserializer.deserialize_any(AnyScalar)?,
+        };
         put(field, &scalar, out)
             .ok_or_else(|| Error::custom(format_args!("{:?} can't be {scalar}", field.name)))
     }
@@ -216,7 +254,8 @@ fn put(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()> {
         Holds::Fixed32 => write::fixed32(number, u32::try_from(as_int(scalar)?).ok()?, out),
         Holds::Fixed64 => write::fixed64(number, u64::try_from(as_int(scalar)?).ok()?, out),
         Holds::SignedFixed64 => write::fixed64(number, i64::try_from(as_int(scalar)?).ok()? as u64, out),
-        Holds::Double => write::fixed64(number, as_double(scalar)?.to_bits(), out),
+        // NaN and Infinity, too.
+        Holds::Double => write::fixed64(number, as_text(scalar)?.parse::<f64>().ok()?.to_bits(), out),
         Holds::Message(_) => return None,
     }
     Some(())
@@ -243,15 +282,6 @@ fn as_int(scalar: &Scalar) -> Option<i128> {
 /// The 64 bits of a number with or without a sign.
 fn as_bits(number: i128) -> Option<u64> {
     u64::try_from(number).or_else(|_| i64::try_from(number).map(|number| number as u64)).ok()
-}
-
-fn as_double(scalar: &Scalar) -> Option<f64> {
-    match scalar {
-        Scalar::Int(number) => Some(*number as f64),
-        Scalar::Double(number) => Some(*number),
-        Scalar::Text(text) => text.parse().ok(), // NaN and Infinity, too
-        _ => None,
-    }
 }
 
 fn choice(scalar: &Scalar, prefix: &str, names: &[&str]) -> Option<u64> {

@@ -177,6 +177,29 @@ fn texts_that_are_no_utf_8_are_mended() {
 }
 
 #[test]
+fn texts_in_json_that_are_cut_within_a_character_are_mended() {
+    for (given, text) in [
+        (&b"caf\xc3"[..], "caf\u{fffd}"),
+        (br"\ud83d\ude00 \ud83d", "\u{1f600} \u{fffd}"),
+        (br"\ude00\\ud83d", "\u{fffd}\\ud83d"),
+    ] {
+        let before = br#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"severityText":""#;
+        let json = [&before[..], given, br#""}]}]}]}"#].concat();
+        assert_eq!(from_json(Kind::Logs, &json).unwrap(), logs(text.as_bytes()));
+    }
+}
+
+#[test]
+fn numbers_in_json_keep_their_last_digit() {
+    for number in ["30.857142857142854", "1.2345678901234567e-300", r#""NaN""#, r#""-Infinity""#] {
+        let body = format!(r#""body":{{"doubleValue":{number}}}"#);
+        let json = format!(r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{{{body}}}]}}]}}]}}"#);
+        let bytes = from_json(Kind::Logs, json.as_bytes()).unwrap();
+        assert!(bytes.ends_with(&number.trim_matches('"').parse::<f64>().unwrap().to_le_bytes()), "{number}");
+    }
+}
+
+#[test]
 fn messages_in_messages_without_end_are_refused() {
     let mut value = Vec::new();
     for _ in 0..5000 {
