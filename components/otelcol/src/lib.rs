@@ -5,6 +5,7 @@ pub mod auth;
 mod client;
 pub mod connector;
 pub mod exporter;
+mod identity;
 mod logfmt;
 mod names;
 mod output;

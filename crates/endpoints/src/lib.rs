@@ -25,4 +25,4 @@ pub use post::{Address, Answer, EXCERPT, Poster, headers};
 pub use push::{Intake, Push, Pushing};
 pub use queued::Queued;
 pub use refusal::{Refusal, text};
-pub use writer::{EXIT_DEADLINE, EndpointState, Sending, Started, Writer, Writing};
+pub use writer::{EXIT_DEADLINE, EndpointState, NamedWay, Sending, Started, Writer, Writing};

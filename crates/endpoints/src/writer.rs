@@ -37,6 +37,9 @@ pub trait Writer: Sized + Send + Sync + 'static {
     const TICK: Duration = Duration::from_secs(1);
     /// Rows that are kept at most while an endpoint is replaced: what comes within some seconds.
     const GAP: usize;
+    /// Whether the data is shared out among the endpoints. Then a new one does not take over the queue of one
+    /// that is gone, which is not meant for it.
+    const SHARES_OUT: bool = false;
     /// What the block takes.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
     /// What other blocks may refer to.
@@ -90,6 +93,9 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// Takes up what new arguments say beside the endpoints.
     fn update(&self, _arguments: &Self::Arguments) {}
 
+    /// Takes up the ways into all endpoints, by their names, before any of the former ones is closed.
+    fn open(&self, _arguments: &Self::Arguments, _ways: &[NamedWay<'_, Self::Output>]) {}
+
     /// Called again and again.
     fn tick(&self) {}
 
@@ -99,6 +105,9 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// What the UI shows of these endpoints.
     fn debug(endpoints: Vec<EndpointState>) -> Self::Debug;
 }
+
+/// The name of an endpoint, and what takes its data.
+pub type NamedWay<'a, S> = (&'a str, Arc<dyn Consume<S>>);
 
 /// An endpoint that has started, and the way into it.
 pub struct Started<W: Writer> {
@@ -363,8 +372,9 @@ impl<W: Writer> Writing<W> {
         };
         self.gaps = missing.iter().map(|(name, _)| (name.clone(), gap(name))).collect();
         self.open();
-        let ending = ending.into_iter().map(|running| (running.name.clone(), running)).collect();
-        let names: Vec<&String> = missing.iter().map(|(name, _)| name).collect();
+        let ending: Vec<_> = ending.into_iter().map(|running| (running.name.clone(), running)).collect();
+        let may_follow = |name: &&String| !W::SHARES_OUT || ending.iter().any(|(ends, _)| ends == *name);
+        let names: Vec<&String> = missing.iter().map(|(name, _)| name).filter(may_follow).collect();
         let (replaced, gone) = successors(ending, &names);
         let ways = replaced.into_iter().map(|(running, successor)| async move {
             running.make_way(&folders::of_endpoint(setup.data_path(), &successor)).await;
@@ -407,9 +417,11 @@ impl<W: Writer> Writing<W> {
 
     /// Lets data into the endpoints that are at work, and into the gaps of others.
     fn open(&self) {
-        let running = self.endpoints.iter().map(|running| running.consumer.clone());
-        let gaps = self.gaps.iter().map(|(_, gap)| gap.clone() as Arc<dyn Consume<W::Output>>);
-        self.outputs.set(running.chain(gaps).collect(), self.wanted > 0);
+        let running = self.endpoints.iter().map(|running| (&*running.name, running.consumer.clone()));
+        let gaps = self.gaps.iter().map(|(name, gap)| (&**name, gap.clone() as Arc<dyn Consume<W::Output>>));
+        let ways: Vec<_> = running.chain(gaps).collect();
+        self.writer.open(&self.arguments, &ways);
+        self.outputs.set(ways.into_iter().map(|(_, way)| way).collect(), self.wanted > 0);
     }
 
     /// Healthy means working: an endpoint that can't deliver shows.

@@ -42,7 +42,8 @@ pub fn http(answer: &Answer) -> Outcome {
     };
     match answer.status {
         200..=299 => {
-            let (rejected, message) = partial_success(&answer.body);
+            let (rejected, message) =
+                partial_success_in_json(&answer.body).unwrap_or_else(|| partial_success(&answer.body));
             Outcome::Delivered(rejected, message)
         }
         413 => Outcome::TooLarge(text()),
@@ -149,6 +150,16 @@ fn partial_success(body: &[u8]) -> (u64, String) {
         }
     }
     (rejected, message)
+}
+
+/// The same of a receiver that answers in JSON.
+fn partial_success_in_json(body: &[u8]) -> Option<(u64, String)> {
+    let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
+    let told = &answer["partialSuccess"];
+    let count =
+        ["rejectedSpans", "rejectedDataPoints", "rejectedLogRecords"].iter().find_map(|name| told.get(name));
+    let rejected = count.and_then(|count| count.as_u64().or_else(|| count.as_str()?.parse().ok()));
+    Some((rejected.unwrap_or(0), told["errorMessage"].as_str().unwrap_or_default().to_owned()))
 }
 
 /// The text of a `google.rpc.Status`, if that is what the body is.
@@ -263,6 +274,9 @@ mod tests {
             write::number(1, 2, out);
             write::bytes(2, b"too old", out);
         });
-        assert_eq!(http(&answered(200, &[], &body)), Outcome::Delivered(2, "too old".to_owned()));
+        let json = br#"{"partialSuccess": {"rejectedSpans": "2", "errorMessage": "too old"}}"#;
+        for body in [&body[..], json] {
+            assert_eq!(http(&answered(200, &[], body)), Outcome::Delivered(2, "too old".to_owned()));
+        }
     }
 }

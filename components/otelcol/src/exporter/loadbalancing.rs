@@ -3,6 +3,8 @@
 
 mod resolver;
 
+use std::fs;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,17 +15,21 @@ use component::{
 use endpoints::Writing;
 use kubernetes::object::{Endpoints, Object as _};
 use otlp::Kind;
+use prometheus::IntGauge;
 use syntax::{Block, FromValue as _, Value};
 use tokio::task::JoinHandle;
 
 use super::otlp::{Client, Keepalive};
-use super::route::{Router, RoutingKey};
+use super::route::{RoutingKey, endpoint_name};
 use super::{Export, Exporting, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
 use resolver::{Resolver, ResolverConfig};
+
+/// In the component's folder: the last known receivers, one in each line.
+const RECEIVERS: &str = "receivers";
 
 /// Sends each trace to one of several receivers.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -120,6 +126,8 @@ impl Arguments {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Backends {
     addresses: Vec<String>,
+    /// Those that went while nothing ran. They get nothing new, and their queues are shared out as they end.
+    former: Vec<String>,
     #[syntax(block, required)]
     balancing: Arguments,
 }
@@ -129,21 +137,17 @@ pub struct Balanced;
 
 impl Exporting for Balanced {
     const NAME: &'static str = "otelcol.exporter.loadbalancing";
+    const SHARES_OUT: bool = true;
     type Arguments = Backends;
 
     fn targets(arguments: &Backends) -> Vec<Target> {
-        let pairs = arguments.addresses.iter().flat_map(|address| Kind::ALL.map(|kind| (address, kind)));
+        let all = arguments.addresses.iter().chain(&arguments.former);
+        let pairs = all.flat_map(|address| Kind::ALL.map(|kind| (address, kind)));
         pairs.filter_map(|(address, kind)| target(&arguments.balancing, address, kind)).collect()
     }
 
-    fn router(arguments: &Backends) -> Option<Arc<Router>> {
-        let router = Router::new(arguments.balancing.routing_key);
-        router.want(&arguments.addresses);
-        Some(Arc::new(router))
-    }
-
-    fn route(arguments: &Backends, router: &Router) {
-        router.want(&arguments.addresses);
+    fn routes(arguments: &Backends) -> Option<(RoutingKey, &[String])> {
+        Some((arguments.balancing.routing_key, &arguments.addresses))
     }
 }
 
@@ -169,7 +173,7 @@ fn target(arguments: &Arguments, address: &str, kind: Kind) -> Option<Target> {
     let queue = queue.cloned().or_else(SendingQueue::defaults)?;
     let target =
         super::otlp::target(&clients, kind, *timeout, queue, retry.cloned().or_else(Retry::defaults)?)?;
-    Some(Target { address: address.to_owned(), name: format!("{}-{address}", kind.name()), ..target })
+    Some(Target { address: address.to_owned(), name: endpoint_name(kind, address), ..target })
 }
 
 /// See the module.
@@ -177,6 +181,7 @@ pub struct LoadBalancing {
     arguments: Arguments,
     receiver: Consumer,
     resolver: Resolver,
+    receivers: IntGauge,
     running: Option<Running>,
 }
 
@@ -205,7 +210,10 @@ impl Component for LoadBalancing {
         let receiver = Receiver::new(setup.id());
         let exports = Exports { input: receiver.clone() };
         let resolver = Resolver::new(&arguments.resolver);
-        Ok((Self { arguments, receiver, resolver, running: None }, exports))
+        let receivers =
+            setup.metrics().gauge("otelcol_loadbalancer_num_backends", "Receivers that are known.");
+        let receivers = receivers.map_err(BuildError::new)?;
+        Ok((Self { arguments, receiver, resolver, receivers, running: None }, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -240,14 +248,17 @@ impl LoadBalancing {
         if addresses.is_empty() {
             return Ok(());
         }
-        let backends = Backends { addresses, balancing: self.arguments.clone() };
+        self.receivers.set(addresses.len() as i64);
+        let former = note(setup.data_path(), &addresses);
+        let backends = Backends { addresses, former: Vec::new(), balancing: self.arguments.clone() };
         if let Some(running) = &self.running {
             running.control.update(Arc::new(backends));
             return Ok(());
         }
-        let instance =
-            setup.part::<Writing<Export<Balanced>>>("backends", backends, setup.services().clone());
+        let first = Backends { former, ..backends.clone() };
+        let instance = setup.part::<Writing<Export<Balanced>>>("backends", first, setup.services().clone());
         let instance = instance.map_err(RunError::new)?;
+        instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
         self.receiver.fill(input.ok_or_else(|| RunError::new("the exporter exports nothing"))?);
         self.running = Some(Running { control: instance.control, task: tokio::spawn(instance.run) });
@@ -281,6 +292,15 @@ impl LoadBalancing {
         self.receiver.clear();
         Ok(())
     }
+}
+
+/// Writes down which receivers there are; gives those of the last time that are gone.
+fn note(folder: &Path, addresses: &[String]) -> Vec<String> {
+    let file = folder.join(RECEIVERS);
+    let known = fs::read_to_string(&file).unwrap_or_default();
+    // The queues lie beside it, and tell of a disk that does not work.
+    drop(fs::create_dir_all(folder).and_then(|()| fs::write(file, addresses.join("\n"))));
+    known.lines().map(str::to_owned).filter(|address| !addresses.contains(address)).collect()
 }
 
 /// The `input` of exports.

@@ -89,24 +89,30 @@ impl Bridge for Loki {
     fn convert(&self, telemetry: Telemetry, next: &Fanout<Logs>) {
         for part in telemetry.into_parts() {
             self.entries.inc_by(part.items as u64);
-            let made = Made::of(part.content());
-            self.processed.inc_by(made.lines.len() as u64);
-            made.send(&part.receipt, next);
+            Made::each(part.content(), &mut |made| {
+                self.processed.inc_by(made.lines.len() as u64);
+                made.send(&part.receipt, next);
+            });
             part.receipt.settle();
         }
     }
 }
 
-/// The lines of a part.
+/// Lines go on when they have so many bytes: each repeats its resource, so all of a request can be far larger
+/// than it was.
+const AT_ONCE: usize = 4 << 20;
+
+/// Lines of a part.
 #[derive(Default)]
 struct Made {
     lines: Vec<(i64, String, u32)>,
+    bytes: usize,
     streams: Vec<Labels>,
     known: HashMap<Labels, u32>,
 }
 
 impl Made {
-    fn of(part: Part) -> Self {
+    fn each(part: Part, take: &mut dyn FnMut(Self)) {
         let mut made = Self::default();
         let telemetry = Telemetry::of(Kind::Logs, part);
         for group in telemetry.resources() {
@@ -114,10 +120,15 @@ impl Made {
             for scope in group.scopes() {
                 let about = scope.about();
                 let scope_name = (about.text(1), about.text(2));
-                scope.items().for_each(|record| made.add(&record, &resource, &scope_name));
+                for record in scope.items() {
+                    made.add(&record, &resource, &scope_name);
+                    if made.bytes >= AT_ONCE {
+                        take(std::mem::take(&mut made));
+                    }
+                }
             }
         }
-        made
+        take(made);
     }
 
     fn add(&mut self, record: &Message<'_>, resource: &Resource<'_>, scope: &(Cow<'_, str>, Cow<'_, str>)) {
@@ -154,6 +165,7 @@ impl Made {
             labels.set(&names::label(name), value);
         }
         let stream = self.stream(labels.build());
+        self.bytes += size_of::<Entry<'_>>() + line.len();
         self.lines.push((time(record), line, stream));
     }
 
@@ -380,7 +392,8 @@ mod tests {
         let logs =
             types::ResourceLogs { resource: Some(resource), scope_logs: vec![scope], ..Default::default() };
         let bytes = types::Logs { resource_logs: vec![logs] }.encode_to_vec().into();
-        let made = Made::of(Part { bytes, items: 1, ..Part::default() });
+        let mut made = Made::default();
+        Made::each(Part { bytes, items: 1, ..Part::default() }, &mut |all| made = all);
         (made.streams[0].to_string(), made.lines[0].1.clone())
     }
 

@@ -1,7 +1,7 @@
 //! What an exporter counts, under the names of OpenTelemetry's collector
 //! (`exporter/exporterhelper/metadata.yaml`).
 
-use delivery::Status;
+use delivery::{Counters, Status};
 use otlp::Kind;
 use prometheus::{IntCounter, IntGauge};
 
@@ -10,13 +10,16 @@ use prometheus::{IntCounter, IntGauge};
 pub(super) struct Metrics {
     pub sent: IntCounter,
     pub failed: IntCounter,
-    pub not_taken: IntCounter,
     size: IntGauge,
     capacity: IntGauge,
 }
 
 impl Metrics {
-    pub fn new(metrics: &metrics::Metrics, kind: Kind) -> Result<Self, metrics::Error> {
+    pub fn new(
+        metrics: &metrics::Metrics,
+        kind: Kind,
+        queue: &Counters<usize>,
+    ) -> Result<Self, metrics::Error> {
         let items = kind.items();
         let words = items.replace('_', " ");
         let counter = |what: &str, help: &str| {
@@ -25,10 +28,16 @@ impl Metrics {
                 &format!("Number of {words} {help}"),
             )
         };
+        // What a full disk lets go is as lost as what was never let in.
+        let (refused, pushed_out) = (queue.refused.clone(), queue.disk_full.clone());
+        metrics.read_counter(
+            &format!("otelcol_exporter_enqueue_failed_{items}_total"),
+            &format!("Number of {words} failed to be added to the sending queue."),
+            move || refused.get() + pushed_out.get(),
+        )?;
         Ok(Self {
             sent: counter("sent", "successfully sent to destination.")?,
             failed: counter("send_failed", "that the destination will never have.")?,
-            not_taken: counter("enqueue_failed", "failed to be added to the sending queue.")?,
             size: metrics
                 .gauge("otelcol_exporter_queue_size", "What waits in the sending queue, in bytes.")?,
             capacity: metrics.gauge("otelcol_exporter_queue_capacity", "What may wait there, in bytes.")?,
@@ -40,5 +49,20 @@ impl Metrics {
         // What is on disk may be in memory, too.
         self.size.set((status.queue_bytes as u64).max(status.disk_bytes) as i64);
         self.capacity.set(capacity as i64);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_full_disk_costs_is_counted_with_what_was_refused() {
+        let metrics = metrics::Metrics::detached();
+        let queue = endpoints::queue_counters(&metrics, "spans").unwrap();
+        Metrics::new(&metrics, Kind::Traces, &queue).unwrap();
+        queue.refused.inc_by(2);
+        queue.disk_full.inc_by(3);
+        assert!(metrics.text().contains("otelcol_exporter_enqueue_failed_spans_total 5\n"));
     }
 }

@@ -18,13 +18,13 @@ use std::marker::PhantomData;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ::otlp::{Kind, Otlp, Telemetry};
 use component::{BuildError, Setup};
 use delivery::{Delivery, Drained, Largest, Log, Losses, Opened, Payload as _, Status};
-use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Sending, Started, Writer};
-use model::flow::{Consume, Downstream as _, QueueControl, Room, Signal as _};
+use endpoints::{Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Writer};
+use model::flow::{Consume, QueueControl, Room, Signal as _};
 use net::{BodyEncoding, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use syntax::Block;
 use tokio::runtime::Handle;
@@ -35,26 +35,25 @@ use crate::{Consumer, Exports};
 use metrics::Metrics;
 use protocol::{Form, Options, Sender};
 pub use queue::{Retry, SendingQueue};
-use route::Router;
+use route::{Router, RoutingKey};
 use waiting::Waiting;
 
 /// An exporter that sends OTLP.
 pub trait Exporting: Send + Sync + 'static {
     /// The block's name.
     const NAME: &'static str;
+    /// Whether telemetry is shared out among the targets; else each gets all of its kind.
+    const SHARES_OUT: bool = false;
     /// What the block takes.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
     /// Where each kind of telemetry is sent; none for those without an address.
     fn targets(arguments: &Self::Arguments) -> Vec<Target>;
 
-    /// Who shares telemetry out among the targets; by default, each gets all of its kind.
-    fn router(_arguments: &Self::Arguments) -> Option<Arc<Router>> {
+    /// By what it is shared out, and among which receivers.
+    fn routes(_arguments: &Self::Arguments) -> Option<(RoutingKey, &[String])> {
         None
     }
-
-    /// Tells it of new arguments.
-    fn route(_arguments: &Self::Arguments, _router: &Router) {}
 }
 
 /// Where one kind of telemetry is sent, and how.
@@ -94,6 +93,7 @@ pub struct Export<E> {
 impl<E: Exporting> Writer for Export<E> {
     const NAME: &'static str = E::NAME;
     const GAP: usize = 100_000;
+    const SHARES_OUT: bool = E::SHARES_OUT;
     type Arguments = E::Arguments;
     type Exports = Exports;
     type Debug = DebugInfo;
@@ -104,18 +104,18 @@ impl<E: Exporting> Writer for Export<E> {
     type Delivery = Running;
 
     fn new(
-        arguments: &E::Arguments,
+        _: &E::Arguments,
         _: &Setup,
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
-        let router = E::router(arguments);
+        let router = E::SHARES_OUT.then(Arc::<Router>::default);
         let entrance = router.clone().map_or(Entrance::All(outputs), Entrance::Routed);
         Ok((Self { router, kind: PhantomData }, entrance))
     }
 
-    fn update(&self, arguments: &E::Arguments) {
-        if let Some(router) = &self.router {
-            E::route(arguments, router);
+    fn open(&self, arguments: &E::Arguments, ways: &[NamedWay<'_, Otlp>]) {
+        if let (Some(router), Some((key, addresses))) = (&self.router, E::routes(arguments)) {
+            router.set(key, addresses, ways);
         }
     }
 
@@ -140,8 +140,8 @@ impl<E: Exporting> Writer for Export<E> {
         let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
         let metrics = setup.metrics().with_labels(labels);
-        let counted = Metrics::new(&metrics, target.kind).map_err(BuildError::new)?;
         let counters = endpoints::queue_counters(&metrics, Waiting::ROWS).map_err(BuildError::new)?;
+        let counted = Metrics::new(&metrics, target.kind, &counters).map_err(BuildError::new)?;
         let config = target.queue.config(target.kind, target.url.as_written(), folder, &target.retry);
         let address = Address {
             url: &target.url,
@@ -160,18 +160,14 @@ impl<E: Exporting> Writer for Export<E> {
         let options = target.options(memory);
         counted.show(&queue.status(), options.capacity);
         let largest = Largest::default();
-        let sender = Sender { poster, endpoint: queue.clone(), metrics: counted.clone(), options, largest };
+        let sender = Sender { poster, endpoint: queue.clone(), metrics: counted, options, largest };
         let delivery = Running {
             delivery: opened.start(Arc::new(sender), &Handle::current()),
             back: self.router.clone().map(|router| (router, target.clone())),
             _metrics: metrics,
         };
-        let entrance = IntoQueue { queue, target: target.clone(), metrics: counted, turn: AtomicU64::new(0) };
-        let consumer: Arc<dyn Consume<Otlp>> = Arc::new(entrance);
-        if let Some(router) = &self.router {
-            router.add(&target.address, target.kind, consumer.clone());
-        }
-        Ok(Started { delivery, consumer })
+        let entrance = IntoQueue { queue, target: target.clone(), turn: AtomicU64::new(0) };
+        Ok(Started { delivery, consumer: Arc::new(entrance) })
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
@@ -237,7 +233,6 @@ impl Consume<Otlp> for Entrance {
 struct IntoQueue {
     queue: Arc<delivery::Endpoint<Waiting>>,
     target: Target,
-    metrics: Metrics,
     /// Traces and logs have no order between requests: they take turns in the lanes.
     turn: AtomicU64,
 }
@@ -251,12 +246,10 @@ impl Consume<Otlp> for IntoQueue {
         let (max_items, max_bytes) = self.target.queue.largest();
         for (headers, telemetry) in self.by_headers(telemetry) {
             for piece in telemetry.split(max_items, max_bytes) {
-                let items = piece.items() as u64;
                 let is_ordered = self.target.kind == Kind::Metrics;
                 let source = if is_ordered { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
-                if !self.queue.take(Waiting::new(piece, source, headers.clone(), waits)) {
-                    self.metrics.not_taken.inc_by(items);
-                }
+                // The queue counts what it refuses.
+                let _is_taken = self.queue.take(Waiting::new(piece, source, headers.clone(), waits));
             }
         }
     }
@@ -352,13 +345,27 @@ impl Sending for Running {
 const GONE_PATIENCE: Duration = Duration::from_secs(2);
 /// What is read from disk at a time.
 const WINDOW: usize = 16 << 20;
+/// How long the queues of the others may take to make room by writing to disk.
+const ROOM_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Whether there is room for what a receiver has left, now or soon. Blocks.
+fn finds_room(router: &Router, kind: Kind) -> bool {
+    let begun = Instant::now();
+    while !router.has_room_everywhere(kind) {
+        if begun.elapsed() > ROOM_PATIENCE {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    true
+}
 
 /// Sends what is in a log to others; how much that was.
 fn give_back(log: &mut Log<Waiting>, router: &Router, kind: Kind) -> u64 {
     let mut returned = 0;
     log.rewind();
-    // Where nobody else is, it stays for whoever comes.
-    while router.room(kind) != Room::Blocked {
+    // What finds no room stays for the receiver, which may come back.
+    while finds_room(router, kind) {
         let read = log.read_left(WINDOW, &mut Losses::default(), |_| true);
         if read.is_empty() {
             break;

@@ -10,10 +10,9 @@ use parking_lot::Mutex;
 use regex::Regex;
 use syntax::Block;
 
+use super::amount::Amount;
 use super::select::pattern;
-use super::streams::{
-    Amount, CUMULATIVE, DELTA, START, Streams, TIME, has_no_value, is_aggregated, only_rises,
-};
+use super::streams::{CUMULATIVE, DELTA, START, Streams, TIME, has_no_value, is_aggregated, only_rises};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -96,7 +95,11 @@ impl Names {
 
     /// `otherwise`: what an empty block means.
     fn fits(&self, name: &str, shape: Shape, otherwise: bool) -> bool {
-        let kind = if shape == Shape::Sum { "sum" } else { "histogram" };
+        let kind = match shape {
+            Shape::Histogram => "histogram",
+            Shape::Exponential => "exponentialhistogram",
+            _ => "sum",
+        };
         let Metrics { metrics, metric_types, .. } = &self.given;
         if metrics.is_empty() && metric_types.is_empty() {
             return otherwise;
@@ -152,7 +155,7 @@ impl Transform for CumulativeToDelta {
         }
         let mut streams = self.streams.lock();
         let deltas = telemetry.rewrite(Level::Item, &mut |entry| {
-            let is_ours = matches!(entry.shape, Shape::Sum | Shape::Histogram) && only_rises(entry);
+            let is_ours = !matches!(entry.shape, Shape::Gauge | Shape::Summary) && only_rises(entry);
             let name = entry.metric.text(1);
             let is_wanted = is_ours
                 && self.include.fits(&name, entry.shape, true)

@@ -9,11 +9,12 @@ use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
-use super::streams::{Amount, CUMULATIVE, DELTA, START, Streams, TIME, is_aggregated};
+use super::amount::Amount;
+use super::streams::{CUMULATIVE, DELTA, MAX_STREAMS, START, Streams, TIME, is_aggregated};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Adds deltas up. Histograms with a scale go on as they are.
+/// Adds deltas up.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -67,6 +68,14 @@ impl Transform for DeltaToCumulative {
         // Names of OpenTelemetry's collector (`processor/deltatocumulativeprocessor/metadata.yaml`).
         let metrics = setup.metrics();
         let tracked = metrics.gauge("otelcol_deltatocumulative_streams_tracked", "number of streams tracked");
+        let stale = i64::try_from(arguments.max_stale.as_secs()).unwrap_or(i64::MAX);
+        for (name, help, value) in [
+            ("limit", "How many series there may be.", arguments.max_streams.min(MAX_STREAMS as i64)),
+            ("max_stale_seconds", "After how long without points a series is forgotten.", stale),
+        ] {
+            let gauge = metrics.gauge(&format!("otelcol_deltatocumulative_streams_{name}"), help);
+            gauge.map_err(BuildError::new)?.set(value);
+        }
         let help = "total number of datapoints processed. may have 'error' attribute, if processing failed";
         let points = metrics.counters("otelcol_deltatocumulative_datapoints_total", help, &["error"]);
         Ok(Self {
@@ -95,8 +104,8 @@ impl Transform for DeltaToCumulative {
             if !is_aggregated(entry, DELTA) {
                 return Ok(());
             }
-            let Some(delta) = Amount::of(entry) else { return Ok(()) };
             entry.data.set(2, Some(Raw::Number(CUMULATIVE)));
+            let Some(delta) = Amount::of(entry) else { return Ok(()) };
             let (start, time) = (entry.item.number(START), entry.item.number(TIME));
             let mut is_new = false;
             let sum = streams.of(entry, max, || {

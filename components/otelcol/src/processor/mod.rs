@@ -1,5 +1,6 @@
 //! `otelcol.processor.*`: what telemetry passes through on its way.
 
+mod amount;
 pub mod attributes;
 pub mod batch;
 mod consistent;

@@ -1,6 +1,7 @@
 //! `otelcol.receiver.otlp`: takes telemetry over gRPC and HTTP. The servers are those of every [`Push`].
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
@@ -9,6 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp, Telemetry};
+use prometheus::HistogramVec;
 use proto::write;
 use syntax::Block;
 
@@ -90,7 +92,13 @@ impl Arguments {
 pub struct Receiver {
     arguments: ArcSwap<Arguments>,
     door: Door,
+    calls: HistogramVec,
 }
+
+/// Bounds of durations, in milliseconds: the default of OpenTelemetry's SDKs
+/// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
+const BOUNDS: [f64; 15] =
+    [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
 
 impl Takes for Receiver {
     fn door(&self) -> &Door {
@@ -106,7 +114,10 @@ impl Push for Receiver {
     type Signal = Otlp;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self { arguments: ArcSwap::from_pointee(arguments.clone()), door: Door::new(setup)? })
+        let (name, help) = ("rpc_server_duration_milliseconds", "How long calls of gRPC take.");
+        let calls = setup.metrics().histograms(name, help, &["rpc_grpc_status_code"], &BOUNDS);
+        let calls = calls.map_err(BuildError::new)?;
+        Ok(Self { arguments: ArcSwap::from_pointee(arguments.clone()), door: Door::new(setup)?, calls })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
@@ -171,10 +182,13 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
         return grpc::reply(Code::Unimplemented, &nobody_gets(kind));
     }
     let way = Way::grpc(&grpc.server);
-    match way.take(intake, kind, request, move |_, bytes| received(kind, bytes, false)).await {
-        Ok(()) => grpc::reply(Code::Ok, ""),
-        Err(fault) => grpc::reply(fault.codes().0, &fault.text()),
-    }
+    let begun = Instant::now();
+    let taken = way.take(intake, kind, request, move |_, bytes| received(kind, bytes, false)).await;
+    let (code, text) =
+        taken.map_or_else(|fault| (fault.codes().0, fault.text()), |()| (Code::Ok, String::new()));
+    let calls = intake.push.calls.with_label_values(&[&*(code as u16).to_string()]);
+    calls.observe(begun.elapsed().as_secs_f64() * 1000.0);
+    grpc::reply(code, &text)
 }
 
 /// A request over HTTP.
@@ -233,7 +247,7 @@ async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
 /// A `google.rpc.Status`.
 fn rpc_status(is_json: bool, code: Code, message: &str) -> Vec<u8> {
     if is_json {
-        return format!("{{\"code\":{},\"message\":{message:?}}}", code as u16).into_bytes();
+        return serde_json::json!({ "code": code as u16, "message": message }).to_string().into_bytes();
     }
     let mut status = Vec::new();
     write::number(1, code as u64, &mut status);

@@ -11,7 +11,7 @@ use http::{HeaderMap, Method, Request, StatusCode, header};
 use model::flow::{Consume as _, Downstream as _};
 use net::server::{Peer, ReadError, RequestBody};
 use net::{BodyEncoding, UnpackError};
-use otlp::{Kind, Named, Origin, Otlp, Telemetry};
+use otlp::{Kind, Message, Named, Origin, Otlp, Points, Telemetry};
 use prometheus::IntCounterVec;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -23,6 +23,11 @@ use crate::server::{GrpcServer, HttpServer};
 /// How long a sender that names no limit of its own waits to hear that its telemetry is safe: SDKs give up
 /// after 10 seconds.
 const WAIT: Duration = Duration::from_secs(4);
+
+/// Bytes that the resources and scopes of a request may have if each item has its own, as in lines for Loki and
+/// in traces that wait. 100,000 items with 10 KiB each is more than real senders bring; without a bound, a
+/// request of some kilobytes could ask for terabytes.
+const MAX_REPEATED: usize = 1 << 30;
 
 /// Headers that may differ when a request is sent again.
 const OF_AN_ATTEMPT: [&str; 5] = ["baggage", "grpc-timeout", "traceparent", "tracestate", "x-request-id"];
@@ -79,6 +84,8 @@ impl Door {
 pub(super) enum Fault {
     Unauthenticated(&'static str),
     Refused(Refusal),
+    /// See [`MAX_REPEATED`].
+    Repetitive,
     Late,
     Lost,
 }
@@ -94,6 +101,10 @@ impl Fault {
         match self {
             Self::Unauthenticated(text) => (*text).to_owned(),
             Self::Refused(refusal) => refusal.to_string(),
+            Self::Repetitive => format!(
+                "with resource and scope for each item the request is larger than {MAX_REPEATED} bytes; send fewer \
+                 items at a time"
+            ),
             Self::Late => "the telemetry is on its way, but not yet safe; send it again".to_owned(),
             Self::Lost => "the telemetry got lost on its way; send it again".to_owned(),
         }
@@ -103,7 +114,7 @@ impl Fault {
     pub fn codes(&self) -> (Code, StatusCode) {
         match self {
             Self::Unauthenticated(_) => (Code::Unauthenticated, StatusCode::UNAUTHORIZED),
-            Self::Refused(Refusal::Unread(ReadError::TooLarge { .. })) => {
+            Self::Refused(Refusal::Unread(ReadError::TooLarge { .. })) | Self::Repetitive => {
                 (Code::ResourceExhausted, StatusCode::PAYLOAD_TOO_LARGE)
             }
             Self::Refused(Refusal::Downstream(_) | Refusal::Unread(_)) | Self::Late | Self::Lost => {
@@ -188,6 +199,9 @@ impl<'a> Way<'a> {
         if items == 0 {
             return Ok(()); // SDKs look this way whether somebody is there
         }
+        if repeats_too_much(&telemetry) {
+            return Err(Fault::Repetitive);
+        }
         if let Err(refusal) = intake.ask_for_room(kind) {
             door.refused[kind as usize].with_label_values(&[self.transport]).inc_by(items);
             return Err(refusal.into());
@@ -210,6 +224,25 @@ impl<'a> Way<'a> {
         door.accepted[kind as usize].with_label_values(&[self.transport]).inc_by(items);
         Ok(())
     }
+}
+
+/// See [`MAX_REPEATED`].
+fn repeats_too_much(telemetry: &Telemetry) -> bool {
+    if telemetry.len().saturating_mul(telemetry.items()) <= MAX_REPEATED {
+        return false;
+    }
+    let mut repeated = 0;
+    for resource in telemetry.resources() {
+        let about = resource.about().content().len();
+        for scope in resource.scopes() {
+            let points = |item: Message<'_>| match telemetry.kind() {
+                Kind::Metrics => Points::of(item.content()).map_or(0, |points| points.iter().count()),
+                _ => 1,
+            };
+            repeated += (about + scope.about().content().len()) * scope.items().map(points).sum::<usize>();
+        }
+    }
+    repeated > MAX_REPEATED
 }
 
 /// All headers. They stay in memory: exporters write down what they send on, nothing else.

@@ -349,6 +349,55 @@ fn deltas_add_up() {
 }
 
 #[test]
+fn the_order_of_a_resources_attributes_makes_no_other_series() {
+    let of = |resource: &[(&str, &str)], time: u64| {
+        let sum = sum(1, "a", &[(10, time, r#""asInt":"5""#)]);
+        sum.replace(r#""resource":{}"#, &format!(r#""resource":{{{}}}"#, attributes(resource)))
+    };
+    let requests = [of(&[("a", "1"), ("b", "2")], 20), of(&[("b", "2"), ("a", "1")], 30)];
+    let made = edited_all::<DeltaToCumulative>("", Kind::Metrics, &[&requests[0], &requests[1]]);
+    assert_eq!(points(&made), told(&[("2", "10", "5"), ("2", "10", "10")]));
+}
+
+/// What a processor makes of the second of two histograms with a scale, each as scale, first index and counts.
+fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[u64]); 2]) -> String {
+    let request = |at: usize| {
+        let (scale, offset, counts) = both[at];
+        let (time, count) = (20 + at, counts.iter().sum::<u64>());
+        let positive = format!(r#""positive":{{"offset":{offset},"bucketCounts":{counts:?}}}"#);
+        let point =
+            format!(r#"{{"timeUnixNano":{time},"count":{count},"scale":{scale},"max":{at},{positive}}}"#);
+        metrics(&format!(
+            r#""name":"h","exponentialHistogram":{{"dataPoints":[{point}],"aggregationTemporality":{temporality}}}"#
+        ))
+    };
+    let made = edited_all::<T>("", Kind::Metrics, &[&request(0), &request(1)]);
+    let made: serde_json::Value = serde_json::from_str(&made).unwrap_or_default();
+    let Some(last) = made["resourceMetrics"].as_array().and_then(|all| all.last()) else {
+        return String::new();
+    };
+    let data = &last["scopeMetrics"][0]["metrics"][0]["exponentialHistogram"];
+    assert_eq!(data["aggregationTemporality"], 3 - temporality);
+    let point = &data["dataPoints"][0];
+    let counts = point["positive"]["bucketCounts"].as_array().unwrap().iter().zip(0..);
+    let counts =
+        counts.filter(|(count, _)| *count != "0").map(|(count, at): (_, u32)| format!(" {at}:{count}"));
+    let (scale, offset, max) = (&point["scale"], &point["positive"]["offset"], point["max"].as_f64());
+    format!("scale {scale}, max {max:?}, from {offset}{}", counts.collect::<String>()).replace('"', "")
+}
+
+#[test]
+fn histograms_with_a_scale_are_added_up_and_taken_apart() {
+    let added = |both| second_of::<DeltaToCumulative>(1, both);
+    assert_eq!(added([(3, -3, &[1, 2, 3]), (2, -1, &[4, 5])]), "scale 2, max Some(1.0), from -2 0:1 1:9 2:5");
+    // Far apart, they get wider buckets instead of more.
+    assert_eq!(added([(20, 8, &[1]), (20, 1008, &[1])]), "scale 17, max Some(1.0), from 1 0:1 125:1");
+    let since = |both| second_of::<CumulativeToDelta>(2, both);
+    assert_eq!(since([(3, -3, &[1, 2, 3]), (2, -2, &[1, 9, 5])]), "scale 2, max None, from -1 0:4 1:5");
+    assert_eq!(since([(2, 1, &[7]), (2, 1, &[3])]), "", "it has begun anew");
+}
+
+#[test]
 fn sums_become_deltas() {
     let run = |settings: &str, requests: &[String]| {
         let requests: Vec<&str> = requests.iter().map(String::as_str).collect();

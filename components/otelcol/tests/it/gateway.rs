@@ -122,6 +122,17 @@ async fn http_is_answered_as_the_protocol_says() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_huge_resource_with_very_many_items_is_too_large() {
+    let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
+    let resource = format!(r#"{{"attributes":[{{"key":"{}"}}]}}"#, "k".repeat(1 << 20));
+    for (records, expected) in [(1000, 200), (1100, 413)] {
+        let scope = format!(r#"{{"logRecords":[{}]}}"#, vec!["{}"; records].join(","));
+        let json = format!(r#"{{"resourceLogs":[{{"resource":{resource},"scopeLogs":[{scope}]}}]}}"#);
+        assert_eq!(post(&taking, "/v1/logs", &[JSON], json.into()).await.0, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn who_sends_in_vain_is_told() {
     let taking = Taking::new(&format!("{BOTH}\noutput {{ traces = [to] }}"));
     let (_, headers, _) = post(&taking, LOGS, &[GRPC], framed(&request(Kind::Logs, 1))).await;
@@ -157,6 +168,11 @@ async fn calls_are_answered_as_the_protocol_says() {
     let (_, headers, _) = post(&taking, TRACES, &[GRPC], good).await;
     assert_eq!(headers["grpc-status"], "14");
     assert!(headers.contains_key("grpc-status-details-bin"), "when to come again");
+    let metrics = taking.setup.metrics().text();
+    assert!(
+        metrics.contains("rpc_server_duration_milliseconds_count{rpc_grpc_status_code=\"3\"} 2"),
+        "{metrics}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -180,47 +196,4 @@ async fn json_and_protobuf_say_the_same() {
         assert_eq!(status, 200, "{json}");
         assert_eq!(taking.collected.take()[0].parts()[0].bytes, from_json(kind, json.as_bytes()).unwrap());
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn each_trace_goes_to_one_of_several_receivers() {
-    use component::{Services, Setup};
-    use otelcol_components::exporter::loadbalancing::LoadBalancing;
-    use syntax::{FromValue as _, Scope};
-
-    let receivers = [Taking::new(BOTH), Taking::new(BOTH)];
-    let addresses = receivers.each_ref().map(|taking| taking.addresses()[0].to_string());
-    let folder = tempfile::tempdir().unwrap();
-    let setup = Setup::detached("otelcol.exporter.loadbalancing.x", folder.path(), Services::default());
-    let source = |addresses: &[String]| {
-        let client = "client {\ncompression = \"none\"\ntls { insecure = true }\n}";
-        format!("protocol {{ otlp {{ {client} }} }}\nresolver {{ static {{ hostnames = {addresses:?} }} }}")
-    };
-    let arguments = |text: &str| syntax::decode_str(text, &Scope::new()).unwrap();
-    let instance =
-        setup.part::<LoadBalancing>("x", arguments(&source(&addresses)), Services::default()).unwrap();
-    let Some(syntax::Value::Object(exports)) = instance.exports else { panic!("no exports") };
-    let input = otelcol_components::Consumer::from_value(exports.get("input").unwrap()).unwrap();
-    let running = tokio::spawn(instance.run);
-    until(|| model::flow::Downstream::room(&input, Kind::Traces) == Room::Free).await;
-    let spans: Vec<String> = (1..=64).map(|id| format!(r#"{{"traceId":"{id:032x}","name":"a"}}"#)).collect();
-    let json = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{}]}}]}}]}}"#, spans.join(","));
-    let traces = || {
-        let bytes = from_json(Kind::Traces, json.as_bytes()).unwrap();
-        otlp::Telemetry::received(Kind::Traces, bytes.into()).unwrap()
-    };
-    input.consume(traces());
-    let counts = || receivers.each_ref().map(|taking| taking.collected.items());
-    until(|| counts().iter().sum::<usize>() == 64).await;
-    let first = counts();
-    assert!(first.iter().all(|count| *count > 0), "{first:?}");
-
-    // One is gone: the other one gets all, also what waited for the first.
-    receivers[0].collected.queue().set_room(Room::Full);
-    input.consume(traces());
-    until(|| receivers[1].collected.items() == 2 * first[1]).await;
-    instance.control.update(std::sync::Arc::new(arguments(&source(&addresses[1..]))));
-    until(|| receivers[1].collected.items() == 2 * first[1] + first[0]).await;
-    instance.control.stop(component::Stop::Exit);
-    running.await.unwrap().unwrap();
 }

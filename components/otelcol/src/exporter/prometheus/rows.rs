@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use model::{Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
 use otlp::{Group, Message, Points, Raw, Shape, Value};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Arguments, histogram};
+use crate::identity::attributes_hash;
 use crate::names;
 
 /// Data points that say nothing but that their series ends (`DataPointFlags`).
@@ -78,8 +79,6 @@ pub(super) struct Resource<'a> {
 
 impl<'a> Resource<'a> {
     pub fn new(about: Message<'a>, arguments: &Arguments) -> Self {
-        let mut bytes = Vec::new();
-        about.write(&mut bytes);
         let attributes = about.attributes(1);
         let text = |key: &str| {
             let value = attributes.iter().find(|(other, _)| other == key).map(|(_, value)| value.to_text());
@@ -95,7 +94,7 @@ impl<'a> Resource<'a> {
             };
             labels.extend(attributes.iter().map(label));
         }
-        Self { hash: xxh3_64(&bytes), job, instance, attributes, labels }
+        Self { hash: attributes_hash(&about, 1) as u64, job, instance, attributes, labels }
     }
 
     /// Whether anything is known of it.

@@ -1,0 +1,128 @@
+//! What places telemetry on the ring: byte by byte what OpenTelemetry's collector takes (version 0.158,
+//! `exporter/loadbalancingexporter/*_exporter.go`, `internal/exp/metrics/identity`, `pkg/pdatautil/hash.go`).
+
+use std::borrow::Cow;
+
+use otlp::{Entry, Kind, Level, Message, Shape, Value};
+use xxhash_rust::xxh64::xxh64;
+
+syntax::text_enum! {
+    /// What stays together.
+    pub enum RoutingKey {
+        /// Traces, and logs of a trace; metrics by their service.
+        TraceId = "traceID",
+        /// What a service sends.
+        Service = "service",
+        /// What a resource sends.
+        Resource = "resource",
+        /// Metrics of a name.
+        Metric = "metric",
+        /// Data points of a series.
+        StreamId = "streamID",
+    }
+}
+
+impl RoutingKey {
+    /// What has a key of its own.
+    pub(super) fn level(self, kind: Kind) -> Level {
+        match (self, kind) {
+            (Self::TraceId, Kind::Traces | Kind::Logs) | (Self::StreamId, Kind::Metrics) => Level::Item,
+            (Self::Metric, Kind::Metrics) => Level::Metric,
+            _ => Level::Resource,
+        }
+    }
+
+    /// The key of something at that level.
+    pub(super) fn of<'a>(self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
+        let service = || entry.resource.attribute(1, "service.name").unwrap_or_default();
+        let text = match (self, entry.kind) {
+            (Self::TraceId, Kind::Traces) | (Self::Metric, Kind::Metrics) => return entry.item.bytes(1),
+            (Self::TraceId, Kind::Logs) => match entry.item.bytes(9) {
+                // Those of no trace need not stay together.
+                trace if trace.iter().all(|byte| *byte == 0) => rand::random::<u64>().to_string(),
+                trace => otlp::id(&trace),
+            },
+            (Self::Resource, _) => format!("resource/{:x}", fnv(&[&digest(&entry.resource, 1)])),
+            (Self::StreamId, Kind::Metrics) => format!("stream/{:x}", stream(entry)),
+            (_, Kind::Traces) => format!("service.name={}|", service().to_text()),
+            _ => service().as_text().unwrap_or_default().to_owned(),
+        };
+        text.into_bytes().into()
+    }
+}
+
+/// The hash of a point's series.
+fn stream(entry: &Entry<'_>) -> u64 {
+    let temporality = entry.data.number(2) as u8;
+    // The type as `pmetric.MetricType` counts, whether it only rises, and how it is aggregated.
+    let form = match entry.shape {
+        Shape::Gauge => [1, 0, 0],
+        Shape::Sum => [2, u8::from(entry.data.number(3) != 0), temporality],
+        Shape::Histogram => [3, 1, temporality],
+        Shape::Exponential => [4, 1, temporality],
+        Shape::Summary => [5, 0, 0],
+    };
+    fnv(&[
+        &digest(&entry.resource, 1),
+        &entry.scope.bytes(1),
+        &entry.scope.bytes(2),
+        &digest(&entry.scope, 3),
+        &entry.metric.bytes(1),
+        &entry.metric.bytes(3),
+        &form,
+        &digest(&entry.item, entry.attributes()),
+    ])
+}
+
+/// FNV-1a with 64 bits, as Go's `hash/fnv`.
+fn fnv(parts: &[&[u8]]) -> u64 {
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+    parts.iter().copied().flatten().fold(0xcbf2_9ce4_8422_2325, step)
+}
+
+/// The hash of attributes, in whatever order they are.
+fn digest(of: &Message<'_>, field: u32) -> [u8; 16] {
+    let mut bytes = Vec::new();
+    write_map(of.attributes(field), &mut bytes);
+    if bytes.is_empty() {
+        return [0; 16];
+    }
+    let low = xxh64(&bytes, 0);
+    bytes.push(0xf3);
+    (u128::from(xxh64(&bytes, 0)) << 64 | u128::from(low)).to_le_bytes()
+}
+
+fn write_map(mut pairs: Vec<(Cow<'_, str>, Value<'_>)>, out: &mut Vec<u8>) {
+    pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
+    for (name, value) in pairs {
+        out.push(0xf4);
+        out.extend_from_slice(name.as_bytes());
+        write_value(value, out);
+    }
+}
+
+fn write_value(value: Value<'_>, out: &mut Vec<u8>) {
+    let mut put = |mark: u8, bytes: &[u8]| {
+        out.push(mark);
+        out.extend_from_slice(bytes);
+    };
+    match value {
+        Value::Empty => put(0xf5, &[]),
+        Value::Bytes(bytes) => put(0xf6, &bytes),
+        Value::Text(text) => put(0xf7, text.as_bytes()),
+        Value::Bool(true) => put(0xf8, &[]),
+        Value::Bool(false) => put(0xf9, &[]),
+        Value::Int(number) => put(0xfa, &number.to_le_bytes()),
+        Value::Double(number) => put(0xfb, &number.to_le_bytes()),
+        Value::Map(pairs) => {
+            out.push(0xfc);
+            write_map(pairs, out);
+            out.push(0xfd);
+        }
+        Value::List(values) => {
+            out.push(0xfe);
+            values.into_iter().for_each(|value| write_value(value, out));
+            out.push(0xff);
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Receivers on a ring, at the places where OpenTelemetry's collector has them (version 0.158,
+//! `exporter/loadbalancingexporter/consistent_hashing.go`): while a tier of collectors is replaced, old and
+//! new ones must send a trace to the same place.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const POSITIONS: u32 = 131_071;
+/// Of each receiver.
+const POINTS: u32 = 200;
+/// A point whose position is taken gets the next free one among so many, or none.
+const TRIES: u32 = 10;
+
+/// Receivers by position.
+#[derive(Debug, Default)]
+pub(super) struct Ring(Vec<(u32, Arc<str>)>);
+
+impl Ring {
+    pub fn new<'a>(addresses: impl Iterator<Item = &'a Arc<str>>) -> Self {
+        let mut points = Vec::new();
+        for address in addresses {
+            for point in 0..POINTS {
+                let hash = crc32fast::hash(&[address.as_bytes(), &point.to_le_bytes()].concat());
+                points.push((hash % POSITIONS, hash, address));
+            }
+        }
+        points.sort_unstable();
+        let mut positions = BTreeMap::new();
+        for (wanted, _, address) in points {
+            let mut near = (wanted..wanted + TRIES).map(|position| position % POSITIONS);
+            if let Some(free) = near.find(|position| !positions.contains_key(position)) {
+                positions.insert(free, address.clone());
+            }
+        }
+        Self(positions.into_iter().collect())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// The receiver at or behind the position of a key.
+    pub fn of(&self, key: &[u8]) -> Option<&Arc<str>> {
+        let position = crc32fast::hash(key) % POSITIONS;
+        let at = self.0.partition_point(|(other, _)| *other < position);
+        self.0.get(at).or_else(|| self.0.first()).map(|(_, address)| address)
+    }
+}

@@ -1,0 +1,92 @@
+//! Who gets what. The answers of OpenTelemetry's collector were recorded with version 0.158: its exporter
+//! `loadbalancing` got the requests below, and sent to the same addresses.
+
+use serde_json::{Value, json};
+use testkit::CollectedTelemetry;
+
+use super::*;
+
+const ITEMS: u64 = 60;
+
+/// Items that differ in everything that a key is made of; their time is their number.
+fn request(kind: Kind) -> Telemetry {
+    let pair = |key: &str, value: Value| json!({"key": key, "value": value});
+    let resource = |number: u64| {
+        let attributes = json!([
+            pair("service.name", json!({"stringValue": format!("service-{number}")})),
+            pair("int", json!({"intValue": number})),
+            pair("double", json!({"doubleValue": 0.5})),
+            pair("list", json!({"arrayValue": {"values": [{"boolValue": true}, {"boolValue": false}, {}]}})),
+            pair("map", json!({"kvlistValue": {"values": [pair("b", json!({"bytesValue": "AQI="}))]}})),
+        ]);
+        let (about, trace) = (json!({"attributes": attributes}), format!("{:032x}", number * 7919));
+        let scope = json!({"name": "scope", "version": "1"});
+        let point = json!({"startTimeUnixNano": number, "attributes": [pair("k", json!({"intValue": 1}))]});
+        let shape = ["gauge", "sum", "histogram", "exponentialHistogram", "summary"][number as usize % 5];
+        let data = json!({"dataPoints": [point], "aggregationTemporality": 2, "isMonotonic": true});
+        let (scopes, items, item) = match kind {
+            Kind::Traces => ("scopeSpans", "spans", json!({"traceId": trace, "startTimeUnixNano": number})),
+            Kind::Logs => ("scopeLogs", "logRecords", json!({"traceId": trace, "timeUnixNano": number})),
+            Kind::Metrics => {
+                ("scopeMetrics", "metrics", json!({"name": format!("m{number}"), "unit": "s", shape: data}))
+            }
+        };
+        json!({"resource": about, scopes: [{"scope": scope, items: [item]}]})
+    };
+    let name = ["resourceSpans", "resourceMetrics", "resourceLogs"][kind as usize];
+    let json = json!({name: (1..=ITEMS).map(resource).collect::<Vec<_>>()}).to_string();
+    Telemetry::received(kind, otlp::from_json(kind, json.as_bytes()).unwrap().into()).unwrap()
+}
+
+/// For each item the letter of the receiver that gets it, of so many.
+fn owners(key: RoutingKey, kind: Kind, receivers: u8) -> String {
+    let addresses: Vec<String> = (0..receivers).map(|at| format!("127.0.0.{}:14317", at + 1)).collect();
+    let ends: Vec<CollectedTelemetry> = addresses.iter().map(|_| CollectedTelemetry::default()).collect();
+    let named = addresses.iter().zip(&ends);
+    let named: Vec<(String, Way)> = named
+        .flat_map(|(address, end)| {
+            Kind::ALL.map(|kind| (endpoint_name(kind, address), Arc::new(end.clone()) as Way))
+        })
+        .collect();
+    let router = Router::default();
+    assert!(!router.has_room_everywhere(kind));
+    router.set(key, &addresses, &named.iter().map(|(name, way)| (&**name, way.clone())).collect::<Vec<_>>());
+    router.consume(request(kind));
+    let mut owners = vec!['-'; ITEMS as usize];
+    for (letter, end) in ('a'..).zip(&ends) {
+        for telemetry in end.take() {
+            Otlp::settle(telemetry.rewrite(otlp::Level::Item, &mut |entry| {
+                let number = entry.item.number([7, 2, 1][kind as usize]) as usize;
+                assert_eq!(std::mem::replace(&mut owners[number - 1], letter), '-', "it comes once");
+                true
+            }));
+        }
+    }
+    owners.into_iter().collect()
+}
+
+#[test]
+fn receivers_are_those_that_opentelemetrys_collector_picks() {
+    #[rustfmt::skip]
+    let recorded = [
+        (RoutingKey::TraceId, Kind::Traces, "spfcmmbpkcrforjegjladafdkriltqdpkegrbafnkkjlpidrqihbnreaofaj"),
+        (RoutingKey::TraceId, Kind::Logs, "artfrnhdqeepfqdofgmsdebriokigieggockcbqsfhakdlcndbkclngtbgrn"),
+        (RoutingKey::Service, Kind::Traces, "qiifcfsqcgpfalibrmoasmeqtifkispksggbkblkqbogahllkmeaekpmfdih"),
+        (RoutingKey::Service, Kind::Logs, "edfnrhbpabelaiarhqcimrshptntpgcstfnpcrbgbpssfaefprgmajfoeqhp"),
+        (RoutingKey::Service, Kind::Metrics, "edfnrhbpabelaiarhqcimrshptntpgcstfnpcrbgbpssfaefprgmajfoeqhp"),
+        (RoutingKey::Resource, Kind::Metrics, "dpkfdtheiedtrtgffptgafphndlcsdnbtdfdkkhnnehbomnfbeddligcends"),
+        (RoutingKey::Resource, Kind::Logs, "dpkfdtheiedtrtgffptgafphndlcsdnbtdfdkkhnnehbomnfbeddligcends"),
+        (RoutingKey::Metric, Kind::Metrics, "raldenrqldncgsqkpmonrfhliieqleeolfmncocnejsejakqdnglildsehhr"),
+        (RoutingKey::StreamId, Kind::Metrics, "dgoshgttcdnglhstakisqaooksoqjqfcijsinhffajmiondgajrjttscjqep"),
+    ];
+    for (key, kind, expected) in recorded {
+        assert_eq!(owners(key, kind, 20), expected, "{key:?} of {kind:?}");
+    }
+}
+
+#[test]
+fn only_the_traces_of_a_receiver_that_comes_or_goes_move() {
+    let [few, more] = [3, 4].map(|receivers| owners(RoutingKey::TraceId, Kind::Traces, receivers));
+    assert!(more.contains('d'), "{more}");
+    assert!(few.chars().zip(more.chars()).all(|(one, other)| one == other || other == 'd'), "{few} {more}");
+}

@@ -1,0 +1,231 @@
+//! What points of sums and histograms say, as far as it can be added up or taken away.
+
+use std::collections::BTreeMap;
+
+use otlp::{Entry, Message, Raw, Shape};
+use proto::wire::signed;
+use proto::write::{self, zigzag};
+
+/// Fields of `NumberDataPoint`.
+const DOUBLE: u32 = 4;
+const INT: u32 = 6;
+/// Of both kinds of histograms.
+const COUNT: u32 = 4;
+const SUM: u32 = 5;
+/// Of `HistogramDataPoint`.
+const COUNTS: u32 = 6;
+const BOUNDS: u32 = 7;
+const EXTREMES: [u32; 2] = [11, 12];
+/// Of `ExponentialHistogramDataPoint`.
+const SCALE: u32 = 6;
+const ZERO_COUNT: u32 = 7;
+const SIDES: [u32; 2] = [8, 9];
+const SCALED_EXTREMES: [u32; 2] = [12, 13];
+const ZERO_THRESHOLD: u32 = 14;
+
+/// A sum of histograms gets wider buckets rather than more on a side: the default of SDKs, and the limit of
+/// OpenTelemetry's collector (`processor/deltatocumulativeprocessor/internal/data/add.go`).
+const MAX_BUCKETS: i64 = 160;
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Amount {
+    Int(i64),
+    Double(f64),
+    Histogram(Box<Histogram>),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Histogram {
+    count: u64,
+    sum: Option<f64>,
+    /// The least and the greatest value.
+    extremes: [Option<f64>; 2],
+    buckets: Buckets,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+enum Buckets {
+    Bounded { counts: Vec<u64>, bounds: Vec<u64> },
+    Scaled { scale: i64, zero_threshold: u64, zero_count: u64, sides: [Side; 2] },
+}
+
+/// Counts above 0 by the index of their bucket.
+type Side = BTreeMap<i64, u64>;
+/// Adds or takes away; none if that can't be done.
+type Operation = fn(u64, u64) -> Option<u64>;
+
+impl Amount {
+    /// None of points without a value.
+    pub fn of(entry: &Entry<'_>) -> Option<Self> {
+        let item = &entry.item;
+        let (buckets, extremes) = match entry.shape {
+            Shape::Summary => return None,
+            Shape::Sum | Shape::Gauge => {
+                return match (item.double(DOUBLE), item.get(INT)) {
+                    (_, Some(Raw::Fixed64(bits))) => Some(Self::Int(bits as i64)),
+                    (number, _) => number.filter(|number| !number.is_nan()).map(Self::Double),
+                };
+            }
+            Shape::Histogram => {
+                (Buckets::Bounded { counts: item.longs(COUNTS), bounds: item.longs(BOUNDS) }, EXTREMES)
+            }
+            Shape::Exponential => {
+                let buckets = Buckets::Scaled {
+                    scale: i64::from(signed(item.number(SCALE)) as i32),
+                    zero_threshold: item.number(ZERO_THRESHOLD),
+                    zero_count: item.number(ZERO_COUNT),
+                    sides: SIDES.map(|field| read_side(&Message::new(&item.bytes(field)))),
+                };
+                (buckets, SCALED_EXTREMES)
+            }
+        };
+        let (count, sum) = (item.number(COUNT), item.double(SUM));
+        let extremes = extremes.map(|field| item.double(field));
+        Some(Self::Histogram(Box::new(Histogram { count, sum, extremes, buckets })))
+    }
+
+    pub fn write(&self, item: &mut Message<'_>) {
+        match self {
+            Self::Int(number) => item.replace(INT, [Raw::Fixed64(*number as u64)]),
+            Self::Double(number) => item.replace(DOUBLE, [Raw::Fixed64(number.to_bits())]),
+            Self::Histogram(histogram) => histogram.write(item),
+        }
+    }
+
+    /// Both together; none if they don't belong together.
+    pub fn plus(&self, other: &Self) -> Option<Self> {
+        match (self, other) {
+            (Self::Int(one), Self::Int(other)) => one.checked_add(*other).map(Self::Int),
+            (Self::Double(one), Self::Double(other)) => Some(Self::Double(one + other)),
+            (Self::Histogram(one), Self::Histogram(other)) => {
+                let mut both = one.with(other, u64::checked_add, 1.0)?;
+                let extreme = |at: usize| one.extremes[at].zip(other.extremes[at]);
+                both.extremes = [extreme(0).map(|(a, b)| a.min(b)), extreme(1).map(|(a, b)| a.max(b))];
+                both.buckets.limit()?;
+                Some(Self::Histogram(Box::new(both)))
+            }
+            _ => None,
+        }
+    }
+
+    /// What has come since `before`; none if it has begun anew.
+    pub fn since(&self, before: &Self) -> Option<Self> {
+        match (self, before) {
+            (Self::Int(now), Self::Int(before)) if now >= before => now.checked_sub(*before).map(Self::Int),
+            (Self::Double(now), Self::Double(before)) if now >= before => Some(Self::Double(now - before)),
+            (Self::Histogram(now), Self::Histogram(before)) => {
+                Some(Self::Histogram(Box::new(now.with(before, u64::checked_sub, -1.0)?)))
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Histogram {
+    /// With another one added or taken away, as `operation` and `sign` say, and without extremes.
+    fn with(&self, other: &Self, operation: Operation, sign: f64) -> Option<Self> {
+        Some(Self {
+            count: operation(self.count, other.count)?,
+            sum: self.sum.zip(other.sum).map(|(one, other)| one + sign * other),
+            extremes: [None; 2],
+            buckets: self.buckets.with(&other.buckets, operation)?,
+        })
+    }
+
+    fn write(&self, item: &mut Message<'_>) {
+        let double = |number: f64| Raw::Fixed64(number.to_bits());
+        item.set(COUNT, Some(Raw::Fixed64(self.count)));
+        item.replace(SUM, self.sum.map(double));
+        let fields = match &self.buckets {
+            Buckets::Bounded { counts, .. } => {
+                let packed: Vec<u8> = counts.iter().flat_map(|count| count.to_le_bytes()).collect();
+                item.set(COUNTS, Some(Raw::Bytes(packed.into())));
+                EXTREMES
+            }
+            Buckets::Scaled { scale, zero_count, sides, .. } => {
+                item.set(SCALE, Some(Raw::Number(zigzag(*scale))));
+                item.set(ZERO_COUNT, Some(Raw::Fixed64(*zero_count)));
+                for (field, side) in SIDES.into_iter().zip(sides) {
+                    item.set(field, Some(Raw::Bytes(written_side(side).into())));
+                }
+                SCALED_EXTREMES
+            }
+        };
+        for (field, extreme) in fields.into_iter().zip(self.extremes) {
+            item.replace(field, extreme.map(double));
+        }
+    }
+}
+
+impl Buckets {
+    /// Of two scales the result has that with the wider buckets.
+    fn with(&self, other: &Self, operation: Operation) -> Option<Self> {
+        match (self, other) {
+            (Self::Bounded { counts, bounds }, Self::Bounded { counts: others, bounds: theirs })
+                if bounds == theirs && counts.len() == others.len() =>
+            {
+                let counts = counts.iter().zip(others).map(|(one, other)| operation(*one, *other));
+                Some(Self::Bounded { counts: counts.collect::<Option<_>>()?, bounds: bounds.clone() })
+            }
+            (
+                Self::Scaled { scale, zero_threshold, zero_count, sides },
+                Self::Scaled { scale: their_scale, zero_threshold: theirs, zero_count: zeros, sides: others },
+            ) if zero_threshold == theirs => {
+                let common = *scale.min(their_scale);
+                let side = |at: usize| {
+                    let own = merged(Side::new(), &sides[at], scale - common, u64::checked_add)?;
+                    merged(own, &others[at], their_scale - common, operation)
+                };
+                let (zero_count, sides) = (operation(*zero_count, *zeros)?, [side(0)?, side(1)?]);
+                Some(Self::Scaled { scale: common, zero_threshold: *zero_threshold, zero_count, sides })
+            }
+            _ => None,
+        }
+    }
+
+    /// Makes buckets wider until there are no more than [`MAX_BUCKETS`] on a side.
+    fn limit(&mut self) -> Option<()> {
+        let Self::Scaled { scale, sides, .. } = self else { return Some(()) };
+        let fits = |side: &Side, steps: i64| {
+            range(side).is_none_or(|(first, last)| (last >> steps) - (first >> steps) < MAX_BUCKETS)
+        };
+        let steps = (0..64).find(|steps| sides.iter().all(|side| fits(side, *steps)))?;
+        for side in sides.iter_mut().filter(|_| steps > 0) {
+            *side = merged(Side::new(), side, steps, u64::checked_add)?;
+        }
+        *scale -= steps;
+        Some(())
+    }
+}
+
+/// `into` with the counts of `side`, whose scale is higher by `steps`: each step makes one bucket of two.
+fn merged(mut into: Side, side: &Side, steps: i64, operation: Operation) -> Option<Side> {
+    for (index, count) in side {
+        let known = into.entry(index >> steps.min(63)).or_default();
+        *known = operation(*known, *count)?;
+    }
+    into.retain(|_, count| *count > 0);
+    Some(into)
+}
+
+fn range(side: &Side) -> Option<(i64, i64)> {
+    side.keys().next().copied().zip(side.keys().next_back().copied())
+}
+
+/// Of the message `Buckets`: the first index, and the counts from there on.
+fn read_side(buckets: &Message<'_>) -> Side {
+    let first = i64::from(signed(buckets.number(1)) as i32);
+    (first..).zip(buckets.varints(2)).filter(|(_, count)| *count > 0).collect()
+}
+
+fn written_side(side: &Side) -> Vec<u8> {
+    let mut out = Vec::new();
+    if let Some((first, last)) = range(side) {
+        write::number(1, zigzag(first), &mut out);
+        write::message(2, &mut out, |out| {
+            (first..=last).for_each(|index| write::varint(side.get(&index).copied().unwrap_or(0), out));
+        });
+    }
+    out
+}

@@ -1,0 +1,101 @@
+//! Traces among receivers that come and go.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::Arc;
+
+use component::{InstanceControl, RunError, Services, Setup, Stop};
+use model::flow::{Consume as _, Downstream as _, Room};
+use otelcol_components::Consumer;
+use otelcol_components::exporter::loadbalancing::{Arguments, LoadBalancing};
+use otlp::{Kind, Telemetry, from_json};
+use syntax::{FromValue as _, Scope};
+use tokio::task::JoinHandle;
+
+use crate::stage::{BOTH, Taking, until};
+
+const TRACES: usize = 64;
+
+struct Balancer {
+    input: Consumer,
+    control: InstanceControl,
+    running: JoinHandle<Result<(), RunError>>,
+}
+
+fn arguments(receivers: &[Taking]) -> Arguments {
+    let addresses: Vec<String> = receivers.iter().map(|taking| taking.addresses()[0].to_string()).collect();
+    let protocol = "protocol { otlp { client { tls { insecure = true } } } }";
+    let source = format!("{protocol}\nresolver {{ static {{ hostnames = {addresses:?} }} }}");
+    syntax::decode_str(&source, &Scope::new()).unwrap()
+}
+
+impl Balancer {
+    async fn start(folder: &Path, receivers: &[Taking]) -> Self {
+        let setup = Setup::detached("otelcol.exporter.loadbalancing.x", folder, Services::default());
+        let instance = setup.part::<LoadBalancing>("x", arguments(receivers), Services::default()).unwrap();
+        let Some(syntax::Value::Object(exports)) = instance.exports else { panic!("no exports") };
+        let input = Consumer::from_value(exports.get("input").unwrap()).unwrap();
+        let running = tokio::spawn(instance.run);
+        until(|| input.room(Kind::Traces) == Room::Free).await;
+        Self { input, control: instance.control, running }
+    }
+
+    /// A span of each trace.
+    fn send(&self) {
+        let spans: Vec<String> = (1..=TRACES).map(|id| format!(r#"{{"traceId":"{id:032x}"}}"#)).collect();
+        let json = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{}]}}]}}]}}"#, spans.join(","));
+        let bytes = from_json(Kind::Traces, json.as_bytes()).unwrap();
+        self.input.consume(Telemetry::received(Kind::Traces, bytes.into()).unwrap());
+    }
+
+    async fn stop(self) {
+        self.control.stop(Stop::Exit);
+        self.running.await.unwrap().unwrap();
+    }
+}
+
+/// Waits for a span of each trace; the traces of each receiver.
+async fn shares(receivers: &[Taking]) -> Vec<BTreeSet<Vec<u8>>> {
+    until(|| receivers.iter().map(|taking| taking.collected.items()).sum::<usize>() == TRACES).await;
+    let share = |taking: &Taking| {
+        let all = taking.collected.take();
+        let scopes = all.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
+        scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
+    };
+    receivers.iter().map(share).collect()
+}
+
+/// Two that take nothing, and two that do.
+fn old_and_new() -> ([Taking; 2], [Taking; 2]) {
+    let [old, new] = [(); 2].map(|()| [Taking::new(BOTH), Taking::new(BOTH)]);
+    old.iter().for_each(|taking| taking.collected.queue().set_room(Room::Full));
+    (old, new)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_waited_for_receivers_that_are_replaced_goes_where_the_rest_of_its_traces_goes() {
+    let (old, new) = old_and_new();
+    let folder = tempfile::tempdir().unwrap();
+    let balancer = Balancer::start(folder.path(), &old).await;
+    balancer.send();
+    balancer.control.update(Arc::new(arguments(&new)));
+    let waited = shares(&new).await;
+    assert!(waited.iter().all(|share| !share.is_empty()), "{waited:?}");
+    balancer.send();
+    assert_eq!(shares(&new).await, waited);
+    balancer.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn so_it_does_if_they_are_replaced_while_nothing_runs() {
+    let (old, new) = old_and_new();
+    let folder = tempfile::tempdir().unwrap();
+    let balancer = Balancer::start(folder.path(), &old).await;
+    balancer.send();
+    balancer.stop().await;
+    let balancer = Balancer::start(folder.path(), &new).await;
+    let waited = shares(&new).await;
+    balancer.send();
+    assert_eq!(shares(&new).await, waited);
+    balancer.stop().await;
+}
