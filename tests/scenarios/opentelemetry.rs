@@ -1,29 +1,40 @@
-//! OpenTelemetry's SDK for Python sends traces, metrics and logs through the collector, over gRPC and HTTP,
-//! to receivers in every form and compression; the receiver goes away, and the collector is killed.
+//! OpenTelemetry's SDK for Python sends traces, metrics and logs through the collector: to receivers in every
+//! form and compression, while they go away and the collector is killed (`sdk.py`); and in containers, as a
+//! stack of Docker Compose has it (`stack/`).
 
-use std::net::TcpListener;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::process::Command;
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-/// What the script needs, in the versions that it was written with.
-const PACKAGES: [&str; 4] = [
+use crate::support::{collector, debian_file, free_port};
+
+/// What the scripts need, in the versions that they were written with.
+const PACKAGES: [&str; 5] = [
     "opentelemetry-sdk==1.46.1",
     "opentelemetry-exporter-otlp==1.46.1",
+    "prometheus-client==0.27.0",
     "zstandard==0.26.0",
     "python-snappy==0.7.3",
 ];
-/// The script takes 90 seconds by itself, and shares two cores here.
+const VICTORIA_LOGS: &str = "github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2";
+/// A script takes 90 seconds by itself, and shares two cores here.
 const PATIENCE: Duration = Duration::from_secs(600);
 
 /// Python with the SDK, installed once; none if there is no Python on the machine.
-async fn python() -> Option<std::path::PathBuf> {
+async fn python() -> Option<PathBuf> {
+    static PYTHON: OnceCell<Option<PathBuf>> = OnceCell::const_new();
+    PYTHON.get_or_init(install_python).await.clone()
+}
+
+async fn install_python() -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("opentelemetry-sdk");
     let (python, is_complete) = (folder.join("bin/python"), folder.join("complete"));
-    if is_complete.exists() {
+    if std::fs::read_to_string(&is_complete).is_ok_and(|installed| installed == PACKAGES.join(" ")) {
         return Some(python);
     }
     let made = Command::new("python3").args(["-m", "venv"]).arg(&folder).output().await;
@@ -36,27 +47,64 @@ async fn python() -> Option<std::path::PathBuf> {
     let pip = Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PACKAGES).output().await;
     let pip = pip.unwrap();
     assert!(pip.status.success(), "{}", String::from_utf8_lossy(&pip.stderr));
-    std::fs::write(is_complete, "").unwrap();
+    std::fs::write(is_complete, PACKAGES.join(" ")).unwrap();
     Some(python)
+}
+
+/// VictoriaLogs, built once; none if there is no Go on the machine.
+async fn victoria_logs() -> Option<PathBuf> {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let program = folder.join("victoria-logs");
+    if program.exists() {
+        return Some(program);
+    }
+    // A minute of CPU, which other scenarios need more.
+    let mut go = Command::new("nice");
+    let built =
+        go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", folder).output().await.unwrap();
+    if built.status.code() == Some(127) {
+        eprintln!("SKIPPED: there is no Go on this machine, which builds VictoriaLogs");
+        return None;
+    }
+    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    Some(program)
+}
+
+fn script(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios").join(name)
+}
+
+/// Runs a script; if it fails, shows what it has said and the end of a log.
+async fn succeed(mut script: Command, log: &Path) {
+    let script = script.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null()).kill_on_drop(true).output();
+    let done = timeout(PATIENCE, script).await.expect("the script has no end").unwrap();
+    let log = std::fs::read_to_string(log).unwrap_or_default();
+    let log = &log[log.floor_char_boundary(log.len().saturating_sub(3000))..];
+    let said = [&done.stdout, &done.stderr].map(|text| String::from_utf8_lossy(text).into_owned()).concat();
+    assert!(done.status.success(), "{said}\n{log}");
 }
 
 #[tokio::test]
 async fn nothing_of_a_real_sdk_is_lost_or_changed() {
     let Some(python) = python().await else { return };
     let folder = tempfile::tempdir().unwrap();
-    let ports: Vec<TcpListener> = (0..6).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    let mut script = Command::new(python);
-    script.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/sdk.py"));
-    script.arg(crate::support::collector()).arg(folder.path());
-    script.args(ports.iter().map(|port| port.local_addr().unwrap().port().to_string()));
-    drop(ports); // free until the script has them
-    let script = script.stdin(Stdio::null()).kill_on_drop(true).output();
-    let done = timeout(PATIENCE, script).await.expect("the script has no end").unwrap();
-    let log = std::fs::read_to_string(folder.path().join("log")).unwrap_or_default();
-    let said = [&done.stdout, &done.stderr].map(|text| String::from_utf8_lossy(text).into_owned()).concat();
-    assert!(
-        done.status.success(),
-        "{said}\n{}",
-        &log[log.floor_char_boundary(log.len().saturating_sub(3000))..]
-    );
+    let mut command = Command::new(python);
+    command.arg(script("sdk.py")).arg(collector()).arg(folder.path());
+    command.args([(); 6].map(|()| free_port().to_string()));
+    succeed(command, &folder.path().join("log")).await;
+}
+
+#[tokio::test]
+async fn a_stack_in_containers_has_the_trace_the_line_and_the_exemplar_of_a_request() {
+    if std::fs::metadata("/proc/self").unwrap().uid() != 0 {
+        return eprintln!("SKIPPED: Docker Engine runs only as root");
+    }
+    let (Some(python), Some(logs)) = (python().await, victoria_logs().await) else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let dockerd = debian_file("usr/sbin/dockerd");
+    let mut command = Command::new("unshare");
+    command.args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]).arg(python);
+    command.arg(script("stack/stack.py")).args([collector(), logs]);
+    command.arg(dockerd.ancestors().nth(3).unwrap()).arg(folder.path());
+    succeed(command, &folder.path().join("dockerd.log")).await;
 }

@@ -11,6 +11,7 @@ COLLECTOR is the program, FOLDER an empty one, and the ports are six free ones.
 import base64
 import gzip
 import json
+import math
 import subprocess
 import sys
 import threading
@@ -144,13 +145,15 @@ def output(inputs):
 
 def exporter(name, form, packing, port, mark):
     # A machine with other things to do takes its time, and what is late comes twice.
-    encoding = 'timeout = "60s"' if form == "grpc" else f'encoding = "{form}"'
+    timeout = 'timeout = "300s"'
+    outside, inside = (timeout, "") if form == "grpc" else (f'encoding = "{form}"', timeout)
     return f"""
 {component(form)} "{name}" {{
-    {encoding}
+    {outside}
     client {{
         endpoint    = "http://127.0.0.1:{port}"
         compression = "{packing}"
+        {inside}
         {mark}
     }}
     sending_queue {{ storage = otelcol.storage.file.default.handler }}
@@ -317,7 +320,7 @@ def send(protocol, compression):
     traces, logs = TracerProvider(resource=resource), LoggerProvider(resource=resource)
     traces.add_span_processor(BatchSpanProcessor(noted(protocol, "traces", compression)))
     logs.add_log_record_processor(BatchLogRecordProcessor(noted(protocol, "logs", compression)))
-    reader = PeriodicExportingMetricReader(noted(protocol, "metrics", compression), 500)
+    reader = PeriodicExportingMetricReader(noted(protocol, "metrics", compression), math.inf)
     metrics = MeterProvider([reader], resource)
 
     tracer, logger, meter = traces.get_tracer("a", "1"), logs.get_logger("a"), metrics.get_meter("a")
@@ -335,7 +338,8 @@ def send(protocol, compression):
         counter.add(number, {"of": number % 50})
         histogram.record(number / 7, {"of": number % 50})
         gauge.set(-number / 3, {"of": number % 50})
-        time.sleep(0.001)  # so that it takes several requests
+        if number % 100 == 50:  # several requests, and no more of them on a slow machine
+            metrics.force_flush(60_000)
     for provider in (traces, metrics, logs):
         provider.shutdown()
 
