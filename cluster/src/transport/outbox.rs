@@ -15,15 +15,12 @@ use crate::metrics::Metrics;
 /// Rounds of gossip that may wait. At three peers per round and 500 ms this is seconds old already.
 const MAX_GOSSIP: usize = 16;
 
-/// News and pings that may wait; they are small. There is room for news of each node of the largest cluster:
-/// more means that the peer takes nothing.
-const MAX_CONTROL: usize = crate::membership::table::MAX_NODES;
+/// Messages that may wait in a lane. There is room for news of each node of the largest cluster: more means
+/// that the peer takes nothing.
+const MAX_MESSAGES: usize = crate::membership::table::MAX_NODES;
 
-/// Bulk messages that may wait.
-const MAX_BULK: usize = 4096;
-
-/// Bytes of bulk that may wait.
-const MAX_BULK_BYTES: usize = 128 * 1024 * 1024;
+/// Bytes that may wait in a lane. News need the bound too: a short probe is answered with a whole list.
+const MAX_BYTES: usize = 128 * 1024 * 1024;
 
 /// What happened to a message that was to be queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,17 +49,18 @@ struct Shared {
 
 #[derive(Default)]
 struct Queues {
-    control: VecDeque<(Kind, Bytes)>,
+    /// News, probes and pings.
+    control: Lane,
     gossip: VecDeque<Bytes>,
     /// What this node begins, and its responses. They take turns, so that no long answer holds up a handover.
-    bulk: [Bulk; 2],
+    bulk: [Lane; 2],
     /// Whose turn it is.
     next_lane: usize,
     end: Option<End>,
 }
 
 #[derive(Default)]
-struct Bulk {
+struct Lane {
     messages: VecDeque<(Kind, Bytes)>,
     bytes: usize,
 }
@@ -162,7 +160,7 @@ impl Drop for Shared {
     fn drop(&mut self) {
         let queues = self.queues.get_mut();
         let messages =
-            queues.control.len() + queues.bulk.iter().map(|bulk| bulk.messages.len()).sum::<usize>();
+            queues.bulk.iter().chain([&queues.control]).map(|lane| lane.messages.len()).sum::<usize>();
         self.metrics.unsent(Kind::Gossip).inc_by(queues.gossip.len() as u64);
         self.metrics.unsent(Kind::Ownership).inc_by(messages as u64);
         self.metrics.tx_queue_length.sub((messages + queues.gossip.len()) as i64);
@@ -174,30 +172,25 @@ impl Queues {
         if self.end.is_some() {
             return Pushed::Closed;
         }
-        match kind {
-            Kind::Gossip => {
-                self.gossip.push_back(payload);
-                if self.gossip.len() > MAX_GOSSIP {
-                    self.gossip.pop_front();
-                    return Pushed::DroppedOldest;
-                }
-            }
-            Kind::Ownership | Kind::Dated | Kind::Request | Kind::Response => {
-                let bulk = &mut self.bulk[lane(kind)];
-                if bulk.messages.len() >= MAX_BULK || bulk.bytes + payload.len() > MAX_BULK_BYTES {
-                    self.end = Some(End::Overflow);
-                    return Pushed::Overflow;
-                }
-                bulk.bytes += payload.len();
-                bulk.messages.push_back((kind, payload));
-            }
-            _ => {
-                if self.control.len() >= MAX_CONTROL {
-                    self.end = Some(End::Overflow);
-                    return Pushed::Overflow;
-                }
-                self.control.push_back((kind, payload));
-            }
+        let lane = match kind {
+            Kind::Gossip => return self.push_gossip(payload),
+            Kind::Ownership | Kind::Dated | Kind::Request | Kind::Response => &mut self.bulk[lane(kind)],
+            _ => &mut self.control,
+        };
+        if lane.messages.len() >= MAX_MESSAGES || lane.bytes + payload.len() > MAX_BYTES {
+            self.end = Some(End::Overflow);
+            return Pushed::Overflow;
+        }
+        lane.bytes += payload.len();
+        lane.messages.push_back((kind, payload));
+        Pushed::Queued
+    }
+
+    fn push_gossip(&mut self, payload: Bytes) -> Pushed {
+        self.gossip.push_back(payload);
+        if self.gossip.len() > MAX_GOSSIP {
+            self.gossip.pop_front();
+            return Pushed::DroppedOldest;
         }
         Pushed::Queued
     }
@@ -206,7 +199,8 @@ impl Queues {
         if let Some(end @ (End::Overflow | End::Closed)) = self.end {
             return Next::End(end);
         }
-        if let Some((kind, payload)) = self.control.pop_front() {
+        if let Some((kind, payload)) = self.control.messages.pop_front() {
+            self.control.bytes -= payload.len();
             return Next::Whole(kind, payload);
         }
         if let Some(payload) = self.gossip.pop_front() {
@@ -288,7 +282,7 @@ mod tests {
     #[tokio::test]
     async fn an_ownership_message_without_room_gives_the_stream_up() {
         let outbox = outbox();
-        let big = Bytes::from(vec![0; MAX_BULK_BYTES / 2]);
+        let big = Bytes::from(vec![0; MAX_BYTES / 2]);
         assert_eq!(outbox.push(Kind::Ownership, big.clone()), Pushed::Queued);
         assert_eq!(outbox.push(Kind::Ownership, big), Pushed::Queued);
         assert_eq!(outbox.push(Kind::Ownership, Bytes::from_static(b"one more")), Pushed::Overflow);
@@ -303,6 +297,14 @@ mod tests {
             (4, 0),
             "two were lost with their stream"
         );
+    }
+
+    #[tokio::test]
+    async fn lists_of_nodes_that_a_peer_asks_for_and_does_not_take_give_the_stream_up() {
+        let outbox = outbox();
+        let list = Bytes::from(vec![0; 1 << 20]);
+        let queued = (0..1_000).take_while(|_| outbox.push(Kind::Nodes, list.clone()) == Pushed::Queued);
+        assert_eq!(queued.count(), 128);
     }
 
     #[tokio::test(start_paused = true)]
