@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use prost::Message;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Table, Version};
 use crate::Name;
@@ -55,6 +56,9 @@ impl Report {
         };
         if others.len() > limit {
             others.sort_unstable_by_key(|key| (std::cmp::Reverse(key.weight.unwrap_or(0)), key.key));
+            // Other ones with each table, or those that can't go to their zones would hide the rest.
+            let epoch = table.version().epoch;
+            others[limit..].sort_by_cached_key(|key| xxh3_64_with_seed(&key.key.to_le_bytes(), epoch));
             let is_misplaced =
                 |key: &mut Weighed| key.weight.is_some() && key.zone.is_some() && key.zone.as_deref() != zone;
             listed.extend(others.extract_if(limit.., is_misplaced).take(limit));

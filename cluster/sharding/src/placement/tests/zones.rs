@@ -47,6 +47,23 @@ fn even_loads_go_before_zones() {
 }
 
 #[test]
+fn keys_that_their_zone_has_no_room_for_hide_no_others_from_the_author() {
+    let mut cluster = zoned(3, equal(18_000), &["a", "a", "a", "a", "a", "a", "a", "a", "b", "c"]);
+    let rests = (0..40).any(|_| {
+        let reports = cluster.reports(HEAVIEST);
+        let plan = plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.memory).unwrap();
+        cluster.table = plan.table;
+        plan.moved == 0
+    });
+    let owners = cluster.owners();
+    let of_small_zones = owners.iter().filter(|(key, _)| *key % 10 >= 8);
+    let away =
+        of_small_zones.filter(|(key, node)| cluster.zone_of(**key).as_ref() != cluster.zones.get(*node));
+    let away = away.count();
+    assert!(rests && away < 36 && cluster.worst() <= 1.0, "{away} of 3,600 are away");
+}
+
+#[test]
 fn with_keys_of_all_weights_a_cluster_comes_to_rest_and_a_newcomer_moves_little() {
     for seed in 0..40 {
         let nodes = 3 * (1 + seed as usize % 4);
