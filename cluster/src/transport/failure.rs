@@ -150,9 +150,7 @@ impl Reason {
     /// What an operator can do, told from the side of the node that was refused.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
-            Self::Version => {
-                "run the same release on all nodes; while upgrading, nodes of both releases form clusters of their own"
-            }
+            Self::Version => "run the same release on all nodes, or upgrade to a release in between first",
             Self::Name => "give all nodes the same --cluster.name",
             Self::Key => "give all nodes the same --cluster.key-file",
             Self::Conflict => "give this node another --cluster.node-name, or stop the other process",

@@ -11,8 +11,7 @@ use super::view::{Name, Node, NodeState};
 const ACQUAINTANCE_MS: u64 = 4_000;
 /// How long it is remembered that a life has ended.
 const DEPARTED_MS: u64 = 300_000;
-/// Most acquaintances, and most ended lives remembered: a multiple of the largest cluster that gossip
-/// carries.
+/// Most acquaintances, and most ended lives remembered: as many as the names that a node remembers.
 const MAX_STRANGERS: usize = 4_096;
 /// Names of how many ended lives are kept, to tell after whose end a key was claimed.
 const MAX_GRAVES: usize = 256;
