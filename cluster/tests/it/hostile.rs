@@ -11,7 +11,8 @@ use crate::harness::{
 };
 use crate::relay::Relay;
 use crate::stranger::{
-    Intent, NodeRecord, NodeRecords, Question, Stranger, ask, gossip, hello, kind, nobody, pose_as, want,
+    Heard, Hello, Intent, NodeRecord, NodeRecords, Probe, Question, Stranger, ask, gossip, hello, kind,
+    nobody, pose_as, want,
 };
 use bytes::Bytes;
 use prost::Message;
@@ -123,18 +124,12 @@ async fn foreign_versions_names_and_keys_get_their_reasons() {
     let node = keyed("a", &[]).await;
     let good = hello(CLUSTER, nobody("x"), Intent::Check, true);
     let cases = [
-        ("version", crate::stranger::Hello { protocol: 99, ..good.clone() }, SECRET, 1, "99"),
-        (
-            "name",
-            crate::stranger::Hello { cluster: "\u{1b}[31mgreen".into(), ..good.clone() },
-            SECRET,
-            2,
-            "\"[31mgreen\"",
-        ),
+        ("version", Hello { protocol: 99, ..good.clone() }, SECRET, 1, "99"),
+        ("name", Hello { cluster: "\u{1b}[31mgreen".into(), ..good.clone() }, SECRET, 2, "\"[31mgreen\""),
         ("key", good.clone(), "another key that is long enough", 3, "differs"),
-        ("key", crate::stranger::Hello { keyed: false, ..good.clone() }, SECRET, 3, "requires"),
-        ("protocol", crate::stranger::Hello { nonce: vec![1; 7], ..good.clone() }, SECRET, 8, "nonce"),
-        ("protocol", crate::stranger::Hello { sender: None, ..good }, SECRET, 8, "name and address"),
+        ("key", Hello { keyed: false, ..good.clone() }, SECRET, 3, "requires"),
+        ("protocol", Hello { nonce: vec![1; 7], ..good.clone() }, SECRET, 8, "nonce"),
+        ("protocol", Hello { sender: None, ..good }, SECRET, 8, "name and address"),
     ];
     for (reason, hello, secret, number, said) in cases {
         let before = rejected(&node, reason);
@@ -203,6 +198,43 @@ async fn a_node_may_not_open_streams_without_end() {
     for stream in &mut taken[..37] {
         timeout(BOUND, stream.ended()).await.unwrap();
     }
+    others_go_on(&nodes).await;
+}
+
+#[tokio::test]
+async fn of_streams_for_both_directions_a_node_keeps_one_and_its_true_owner_gets_it_back() {
+    let nodes = cluster_of_three().await;
+    let rogue = ask(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    let hello = Hello { dialled: nodes[0].addr.to_string(), ..hello(CLUSTER, rogue, Intent::Link, true) };
+    let mut taken = Vec::new();
+    for _ in 0..40 {
+        let mut stream = Stranger::dial(nodes[0].addr).await;
+        stream.shake(&hello, Some(SECRET)).await.unwrap();
+        taken.push(stream);
+    }
+    for stream in &mut taken {
+        assert!(timeout(BOUND, stream.ended()).await.is_ok());
+    }
+    within(BOUND, "each pair has one stream", || nodes.iter().all(|node| streams(node) == 4.0)).await;
+    others_go_on(&nodes).await;
+}
+
+#[tokio::test]
+async fn absurd_probes_cost_nobody_its_place_and_one_that_cannot_be_read_ends_its_stream() {
+    let nodes = cluster_of_three().await;
+    let (b, rogue) =
+        (ask(nodes[1].addr, CLUSTER, Some(SECRET)).await, ask(nodes[2].addr, CLUSTER, Some(SECRET)).await);
+    let mut stream = pose_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    for time in [0, 1 << 40, u64::MAX] {
+        let heard = [None, Some(b.clone())].map(|node| Heard { node, ago_ms: time }).into();
+        let probe = Probe { asked_ms: time, silent: vec![b.clone(); 8_000], heard, members_hash: Some(time) };
+        assert!(stream.send(kind::PROBE, &probe.encode_to_vec()).await);
+    }
+    let before = rejected(&nodes[0], "protocol");
+    let countless = Probe { silent: vec![NodeRecord::default(); 100_000], ..Probe::default() };
+    stream.send(kind::PROBE, &countless.encode_to_vec()).await;
+    timeout(BOUND, stream.ended()).await.unwrap();
+    refused(&nodes[0], "protocol", before + 1.0).await;
     others_go_on(&nodes).await;
 }
 

@@ -11,6 +11,7 @@ mod placement;
 mod relay;
 mod scale;
 mod slots;
+mod storms;
 mod stranger;
 mod strangers;
 mod tls;

@@ -31,6 +31,7 @@ pub mod kind {
     pub const OWNERSHIP: u8 = 6;
     pub const NODES: u8 = 7;
     pub const REQUEST: u8 = 8;
+    pub const PROBE: u8 = 12;
 }
 
 /// What a stream is for.
@@ -72,6 +73,9 @@ pub struct Hello {
     pub keyed: bool,
     #[prost(uint32, tag = "6")]
     pub intent: u32,
+    /// Who says it offers a stream for both directions.
+    #[prost(string, tag = "10")]
+    pub dialled: String,
 }
 
 /// A challenge, a proof, an acceptance: bytes first, whatever they are.
@@ -105,6 +109,27 @@ pub struct Question {
     pub kind: String,
 }
 
+/// A process is named by the first three fields of its record.
+#[derive(Clone, PartialEq, Message)]
+pub struct Probe {
+    #[prost(uint64, tag = "1")]
+    pub asked_ms: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub silent: Vec<NodeRecord>,
+    #[prost(message, repeated, tag = "3")]
+    pub heard: Vec<Heard>,
+    #[prost(fixed64, optional, tag = "4")]
+    pub members_hash: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Heard {
+    #[prost(message, optional, tag = "1")]
+    pub node: Option<NodeRecord>,
+    #[prost(uint64, tag = "2")]
+    pub ago_ms: u64,
+}
+
 /// A node that does not exist.
 pub fn nobody(name: &str) -> NodeRecord {
     NodeRecord {
@@ -125,6 +150,7 @@ pub fn hello(cluster: &str, sender: NodeRecord, intent: Intent, keyed: bool) -> 
         nonce: vec![7; 32],
         keyed,
         intent: intent as u32,
+        dialled: String::new(),
     }
 }
 

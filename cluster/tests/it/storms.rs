@@ -1,0 +1,215 @@
+//! Seeded histories of whole nodes on the in-memory network, some of them of the released protocol: streams
+//! break while they open, nodes come back at each other's addresses. The simulation in `sharding` has the
+//! rules about keys; here are the streams under them. `SIM_SEEDS=500` tries more.
+
+use std::time::Duration;
+
+use cluster::{Clock, PartitionPolicy, memory::Network};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
+use tokio::{task::JoinHandle, time::sleep};
+
+use crate::harness::{Component, MemoryNode, clock, each_held_once, memory_addr as addr, participants};
+
+const NODES: usize = 6;
+
+/// Two more than nodes, so that an address is taken by another name now and then.
+const ADDRESSES: u8 = 8;
+
+const KEYS: u64 = 48;
+const EVENTS: usize = 80;
+
+/// Pause between two looks at who holds what.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// What happens beside broken streams and planned restarts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Faults {
+    None,
+    CrashesAndCuts,
+}
+
+struct Process {
+    node: MemoryNode,
+    component: Component,
+    duplex: bool,
+    leaving: Option<JoinHandle<()>>,
+}
+
+struct Storm {
+    seed: u64,
+    rng: StdRng,
+    network: Network,
+    clock: Clock,
+    policy: PartitionPolicy,
+    faults: Faults,
+    processes: Vec<Process>,
+}
+
+impl Storm {
+    async fn run(seed: u64, policy: PartitionPolicy, faults: Faults) {
+        let (rng, network) = (StdRng::seed_from_u64(seed), Network::new());
+        let mut storm = Self { seed, rng, network, clock: clock(), policy, faults, processes: Vec::new() };
+        for index in 0..NODES {
+            let process = storm.start(index);
+            storm.processes.push(process);
+        }
+        storm.comes_to_rest().await;
+        for _ in 0..EVENTS {
+            storm.strike();
+            let longest = [1, 5, 25, 150][storm.rng.random_range(0..4)];
+            let looks = storm.rng.random_range(0..=longest);
+            storm.pass(looks).await;
+        }
+        storm.heal();
+        storm.comes_to_rest().await;
+        storm.processes.iter().for_each(|process| process.node.crash());
+    }
+
+    /// Odd seeds have nodes of the released protocol; with the others gossip rests.
+    fn start(&mut self, index: usize) -> Process {
+        let is_mixed = self.seed % 2 == 1;
+        let duplex = !is_mixed || self.rng.random_bool(0.6);
+        let all: Vec<_> = (1..=ADDRESSES).map(addr).collect();
+        let free = all.iter().filter(|at| self.processes.iter().all(|process| process.node.addr != **at));
+        let free: Vec<_> = free.copied().collect();
+        let at = free[self.rng.random_range(0..free.len())];
+        let name = format!("n{index}");
+        let node = MemoryNode::start_with(&self.network, &self.clock, &name, at, &all, |config| {
+            config.duplex = duplex;
+            config.partition_policy = self.policy;
+            config.max_gossip_nodes = if is_mixed { NODES } else { 0 };
+        });
+        let component = Component::claim(&node.cluster, "scrape", &keys(), 1_000);
+        Process { node, component, duplex, leaving: None }
+    }
+
+    fn restart(&mut self, index: usize) {
+        self.processes.remove(index).node.crash();
+        let process = self.start(index);
+        self.processes.insert(index, process);
+    }
+
+    fn strike(&mut self) {
+        let index = self.rng.random_range(0..NODES);
+        let one = self.processes[index].node.addr;
+        let other = self.processes[(index + self.rng.random_range(1..NODES)) % NODES].node.addr;
+        // Without any node that stays, the next ones would rightly begin a cluster of their own.
+        let may_go = self.processes.iter().all(|process| process.leaving.is_none())
+            && self.processes.iter().all(|process| participants(&process.node.cluster).len() > NODES / 2);
+        match self.rng.random_range(0..if self.faults == Faults::None { 6 } else { 12 }) {
+            0 => self.network.delay(Duration::from_millis(self.rng.random_range(0..30))),
+            1 => (1..=ADDRESSES).for_each(|last| self.network.reset(one, addr(last))),
+            2 if may_go => {
+                let cluster = self.processes[index].node.cluster.clone();
+                self.processes[index].leaving = Some(tokio::spawn(async move {
+                    cluster.leave(Duration::from_secs(10)).await;
+                }));
+            }
+            6 if may_go => self.restart(index),
+            7 | 8 => self.network.cut(one, other),
+            9 => self.network.stall(one),
+            10 | 11 => self.heal(),
+            _ => self.network.reset(one, other),
+        }
+    }
+
+    fn heal(&self) {
+        for one in (1..=ADDRESSES).map(addr) {
+            self.network.resume(one);
+            (1..=ADDRESSES).for_each(|last| self.network.heal(one, addr(last)));
+        }
+    }
+
+    /// Nodes that have left start again meanwhile.
+    async fn pass(&mut self, looks: u32) {
+        for _ in 0..looks {
+            sleep(LOOK).await;
+            let has_left = |process: &Process| process.leaving.as_ref().is_some_and(JoinHandle::is_finished);
+            if let Some(index) = self.processes.iter().position(has_left) {
+                self.restart(index);
+            }
+            if self.policy == PartitionPolicy::Majority || self.faults == Faults::None {
+                let mut held: Vec<_> = self.processes.iter().flat_map(|one| one.component.keys()).collect();
+                held.sort_unstable();
+                assert!(held.is_sorted_by(|a, b| a < b), "a key has two owners; {}", self.describe());
+            }
+        }
+    }
+
+    /// Within half a minute, and to stay for longer than any stream takes to be given up.
+    async fn comes_to_rest(&mut self) {
+        let mut calm_seconds = 0;
+        for _ in 0..42 {
+            self.pass(50).await;
+            calm_seconds = if self.is_whole() { calm_seconds + 1 } else { 0 };
+            if calm_seconds == 12 {
+                return;
+            }
+        }
+        panic!("the cluster does not come to rest; {}", self.describe());
+    }
+
+    /// All see all, over no more connections than it takes, and each key has one owner.
+    fn is_whole(&self) -> bool {
+        let duplex = self.processes.iter().filter(|process| process.duplex).count();
+        let is_in_touch = |process: &Process| {
+            let shared = if process.duplex { duplex - 1 } else { 0 };
+            process.leaving.is_none()
+                && participants(&process.node.cluster).len() == NODES
+                && process.connections() == (2 * (NODES - 1) - shared) as f64
+        };
+        let components: Vec<_> = self.processes.iter().map(|process| &process.component).collect();
+        self.processes.iter().all(is_in_touch) && each_held_once(&components, &keys())
+    }
+
+    fn describe(&self) -> String {
+        let lines: Vec<_> = self.processes.iter().map(Process::describe).collect();
+        format!("seed {}:\n{}", self.seed, lines.join("\n"))
+    }
+}
+
+impl Process {
+    fn connections(&self) -> f64 {
+        self.node.metric("collector_cluster_connections").unwrap()
+    }
+
+    fn describe(&self) -> String {
+        format!(
+            "{}: duplex {}, {} connections, sees {:?}, holds {:?}, trouble {:?}",
+            self.node.addr,
+            self.duplex,
+            self.connections(),
+            participants(&self.node.cluster),
+            self.component.keys(),
+            self.node.cluster.trouble()
+        )
+    }
+}
+
+fn keys() -> Vec<u64> {
+    (0..KEYS).collect()
+}
+
+/// `SIM_SEED` names a single one. Nodes have chance of their own, so it may take several runs to fail again.
+async fn storms(policy: PartitionPolicy, faults: Faults) {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let seeds = number("SIM_SEED").map_or(0..number("SIM_SEEDS").unwrap_or(4), |seed| seed..seed + 1);
+    for seed in seeds {
+        Storm::run(seed, policy, faults).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn broken_streams_and_planned_restarts_never_make_two_owners() {
+    storms(PartitionPolicy::Both, Faults::None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn after_crashes_and_cuts_each_pair_has_its_connection_and_each_key_its_owner() {
+    storms(PartitionPolicy::Both, Faults::CrashesAndCuts).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_majority_not_even_crashes_and_cuts_make_two_owners() {
+    storms(PartitionPolicy::Majority, Faults::CrashesAndCuts).await;
+}
