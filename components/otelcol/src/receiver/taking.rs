@@ -24,9 +24,9 @@ use crate::server::{GrpcServer, HttpServer};
 /// after 10 seconds.
 const WAIT: Duration = Duration::from_secs(4);
 
-/// Bytes that the resources and scopes of a request may have if each item has its own, as in lines for Loki and
-/// in traces that wait. 100,000 items with 10 KiB each is more than real senders bring; without a bound, a
-/// request of some kilobytes could ask for terabytes.
+/// Bytes that the resources and scopes of a request may have if each item has its own, as in lines for Loki
+/// and in traces that wait. 100,000 items with 10 KiB each is more than real senders bring; without a bound,
+/// a request of some kilobytes could ask for terabytes.
 const MAX_REPEATED: usize = 1 << 30;
 
 /// Headers that may differ when a request is sent again.

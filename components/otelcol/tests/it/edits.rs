@@ -359,7 +359,7 @@ fn the_order_of_a_resources_attributes_makes_no_other_series() {
     assert_eq!(points(&made), told(&[("2", "10", "5"), ("2", "10", "10")]));
 }
 
-/// What a processor makes of the second of two histograms with a scale, each as scale, first index and counts.
+/// What a processor makes of the second of two histograms, each given as scale, first index and counts.
 fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[u64]); 2]) -> String {
     let request = |at: usize| {
         let (scale, offset, counts) = both[at];
