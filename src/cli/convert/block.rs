@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use component::Registration;
-use syntax::{Field, FieldKind, Schema, Stability, Statement, StdlibOptions, quoted, stdlib};
+use syntax::{Diagnostics, Field, FieldKind, Schema, Stability, Statement, StdlibOptions, quoted, stdlib};
 
 use super::Report;
 use super::expression::{expression, label_of};
@@ -28,6 +28,8 @@ pub struct Dialect {
 #[derive(Clone, Debug, Default)]
 pub struct Body {
     label: Option<String>,
+    /// Where it begins in the file; 0 if that is not known.
+    line: usize,
     parts: Vec<Part>,
 }
 
@@ -41,14 +43,34 @@ struct Part {
 
 #[derive(Clone, Debug)]
 enum Written {
-    Expression(String),
+    /// With its line in the file, or 0.
+    Expression(String, usize),
     Block(Body),
 }
 
+/// Lines that are written, each with the line of the file that it comes from, or 0.
+#[derive(Default)]
+struct Text {
+    text: String,
+    origins: Vec<usize>,
+}
+
+impl Text {
+    fn add(&mut self, lines: &str, origin: usize) {
+        self.text += lines;
+        self.origins.extend(lines.matches('\n').map(|_| origin));
+    }
+}
+
 impl Body {
+    /// An empty one for what begins in this line of the file.
+    pub fn at(line: usize) -> Self {
+        Self { line, ..Self::default() }
+    }
+
     /// Adds an attribute in the language's own spelling, which stays there.
     pub fn set(&mut self, name: &str, expression: impl Into<String>) -> &mut Self {
-        self.push(name, Written::Expression(expression.into()), true)
+        self.push(name, Written::Expression(expression.into(), 0), true)
     }
 
     /// Adds a nested block that stays there.
@@ -76,7 +98,10 @@ impl Body {
         report: &mut Report,
     ) -> &mut Self {
         let mut deeper = HashMap::<&str, Section>::new();
-        let mut section = with_authorization(section, schema);
+        let mut section = with_small_action(with_authorization(section, schema), schema);
+        if self.line == 0 {
+            self.line = section.0.iter().map(|(_, node)| node.line).find(|line| *line > 0).unwrap_or(0);
+        }
         if schema.label().is_some() {
             self.label = section.take_text("name").map(|name| label_of(&name));
         }
@@ -111,7 +136,7 @@ impl Body {
                 let text = expression(&node, &field.type_name);
                 // What a variable holds may be the default here, and something else where it runs.
                 let is_open = text.contains("sys.env(");
-                self.push(&field.name, Written::Expression(text), is_open);
+                self.push(&field.name, Written::Expression(text, node.line), is_open);
             }
             return;
         };
@@ -121,9 +146,9 @@ impl Body {
             true => named_items(node, nested()),
         };
         for item in items {
+            let mut inner = Self::at(item.line);
             let section = report.section(place, item);
             let is_empty = section.0.is_empty();
-            let mut inner = Self::default();
             inner.fill(nested(), section, dialect, place, report);
             // Whoever asks for an empty block means it.
             self.push(&field.name, Written::Block(inner), is_empty);
@@ -135,7 +160,7 @@ impl Body {
         if block.is_empty() {
             for (name, text) in arguments {
                 let said = self.parts.iter_mut().find(|part| part.name == *name);
-                if let Some(Part { written: Written::Expression(own), stays, .. }) = said {
+                if let Some(Part { written: Written::Expression(own, _), stays, .. }) = said {
                     *stays |= own == text || *text == IF_SAID;
                 } else if *text != IF_SAID {
                     self.set(name, *text);
@@ -157,12 +182,12 @@ impl Body {
 
     /// As text, in Alloy's order. `wanted` are the statements without defaults; without them, the schema says
     /// what is one.
-    fn text(&self, path: &str, schema: Option<&Schema>, wanted: Option<&[Statement]>) -> String {
+    fn text(&self, path: &str, schema: Option<&Schema>, wanted: Option<&[Statement]>) -> Text {
         let mut parts: Vec<&Part> = self.parts.iter().collect();
         let in_schema = |name| schema.and_then(|schema| place_of(schema, name));
         parts.sort_by_key(|part| (spelling::rank(path, &part.name), in_schema(&part.name)));
         let mut seen = HashMap::<&str, usize>::new();
-        let mut out = String::new();
+        let mut out = Text::default();
         for part in parts {
             let nth = seen.entry(&part.name).or_default();
             let statement = wanted.and_then(|all| all.iter().filter(|one| one.name() == part.name).nth(*nth));
@@ -172,8 +197,8 @@ impl Body {
             }
             let (name, written) = (&part.name, &part.written);
             match written {
-                Written::Expression(text) if !part.stays && is_default(schema, name, text) => {}
-                Written::Expression(text) => out += &format!("{name} = {text}\n"),
+                Written::Expression(text, _) if !part.stays && is_default(schema, name, text) => {}
+                Written::Expression(text, line) => out.add(&format!("{name} = {text}\n"), *line),
                 Written::Block(body) => {
                     let nested = schema.and_then(|schema| Some(schema.field(name)?.nested?()));
                     let inner = match statement {
@@ -182,10 +207,14 @@ impl Body {
                     };
                     let label = body.label.as_ref().map(|label| quoted(label)).unwrap_or_default();
                     let text = body.text(&format!("{path} {name}"), nested, inner);
-                    out += &format!("\n{name} {label} {{\n{text}}}\n");
+                    out.add(&format!("\n{name} {label} {{\n"), body.line);
+                    out.text += &text.text;
+                    out.origins.extend(text.origins);
+                    out.add("}\n", body.line);
                 }
             }
         }
+        out.origins.iter_mut().filter(|line| **line == 0).for_each(|line| *line = self.line);
         out
     }
 }
@@ -238,6 +267,18 @@ fn with_authorization(mut section: Section, schema: &Schema) -> Section {
     section
 }
 
+/// Prometheus reads the action of a relabelling rule in any case: `Action.UnmarshalYAML` in
+/// <https://github.com/prometheus/prometheus/blob/main/model/relabel/relabel.go>.
+fn with_small_action(mut section: Section, schema: &Schema) -> Section {
+    if schema.field("source_labels").is_some()
+        && let Some((_, node)) = section.0.iter_mut().find(|(key, _)| key == "action")
+        && let Value::Scalar(action, _) = &mut node.value
+    {
+        action.make_ascii_lowercase();
+    }
+    section
+}
+
 /// The blocks of a list; they may have their names as keys: `{ requests: { description: … } }`.
 fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
     let Value::Map(section) = &node.value else { return node.items() };
@@ -273,13 +314,20 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     let mut body = body.clone();
     spelling::unsaid(name).for_each(|(block, arguments)| body.complete(block, arguments));
     let whole = |body: &str| format!("{name} {} {{\n{body}}}\n", quoted(label));
-    let everything = whole(&body.text(name, schema, None));
+    let Text { text, origins } = body.text(name, schema, None);
+    let everything = whole(&text);
     match decoded(registration, &everything) {
-        Ok(wanted) => Some(whole(&body.text(name, schema, Some(&wanted)))),
+        Ok(wanted) => Some(whole(&body.text(name, schema, Some(&wanted)).text)),
         // What variables hold is known where it runs.
         Err(_) if everything.contains("sys.env(") => Some(everything),
-        Err(error) => {
-            report.error(format!("{name}.{label}: {error}"));
+        Err(findings) => {
+            for finding in findings.split().0.iter() {
+                // The first line is the component's own.
+                let at = (finding.start().line as usize).checked_sub(2);
+                let line = at.and_then(|at| origins.get(at)).unwrap_or(&body.line);
+                let place = if *line == 0 { String::new() } else { format!("line {line}: ") };
+                report.error(format!("{place}{name}.{label}: {}", finding.message));
+            }
             Some(everything)
         }
     }
@@ -303,7 +351,7 @@ pub fn filled(
 
 /// A block without a label, as it is.
 pub fn setting(name: &str, body: &Body) -> String {
-    format!("{name} {{\n{}}}\n", body.text(name, None, None))
+    format!("{name} {{\n{}}}\n", body.text(name, None, None).text)
 }
 
 /// The block `logging`, unless it would say what is so without it.
@@ -324,13 +372,12 @@ pub fn logging(level: Option<Node>, format: Option<Node>) -> Option<String> {
     (!body.parts.is_empty()).then(|| setting("logging", &body))
 }
 
-fn decoded(registration: &Registration, text: &str) -> Result<Vec<Statement>, String> {
+fn decoded(registration: &Registration, text: &str) -> Result<Vec<Statement>, Diagnostics> {
     let (file, findings) = syntax::parse("", text);
-    let block =
-        file.body.blocks().next().filter(|_| !findings.has_errors()).ok_or_else(|| findings.to_string())?;
+    let block = file.body.blocks().next().filter(|_| !findings.has_errors()).ok_or(findings)?;
     let library =
         StdlibOptions { version: super::super::VERSION.to_owned(), stability: Stability::Experimental };
     let scope = stdlib::root(&library).child().awaiting(FAMILIES.map(Arc::from));
     let arguments = registration.decode(block, &scope, Stability::Experimental);
-    Ok(arguments.map_err(|error| error.to_string())?.to_body())
+    Ok(arguments?.to_body())
 }

@@ -26,6 +26,7 @@ pub fn discoveries(
                 report.unsupported(&format!("{kind} service discovery"), node.line);
                 continue;
             };
+            let mut body = Body::at(node.line);
             let (label, mut config) = (numbered(label, at), report.section(&key, node));
             match &*kind {
                 "azure" => azure(&mut config, report),
@@ -34,7 +35,6 @@ pub fn discoveries(
                 "digitalocean" => digitalocean(&mut config, report),
                 _ => {}
             }
-            let mut body = Body::default();
             body.fill(schema, config, &DIALECT, &key, report);
             out.extend(block::component(&name, &label, &body, report));
             targets.push(format!("{name}.{label}.targets"));

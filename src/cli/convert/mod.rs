@@ -3,6 +3,7 @@
 
 mod agent;
 mod block;
+mod differences;
 mod discoveries;
 mod expression;
 mod extra;
@@ -49,6 +50,9 @@ pub struct Convert {
         allow_hyphen_values = true
     )]
     extra_args: String,
+    /// Let the nodes of a cluster share the targets of each job, by a `clustering` block
+    #[arg(long)]
+    clustering: bool,
     /// The file; without it or as `-`, standard input
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
@@ -80,6 +84,16 @@ impl Format {
         }
     }
 
+    /// The keys under which Prometheus' jobs stand; `*` is any. Integrations are each node's own.
+    const fn way_to_jobs(self) -> &'static [&'static str] {
+        match self {
+            Self::Prometheus => &["scrape_configs"],
+            Self::Otelcol => &["receivers", "*", "config", "scrape_configs"],
+            Self::Static => &["metrics", "configs", "scrape_configs"],
+            Self::Promtail => &[],
+        }
+    }
+
     fn convert(self, config: Section, extra: Extra, report: &mut Report) -> String {
         let blocks = match self {
             Self::Prometheus => prometheus::convert(config, report),
@@ -100,15 +114,25 @@ impl Format {
 ///
 /// # Errors
 /// It is no YAML, or not of keys and values.
-fn convert(text: &str, format: Option<Format>, flags: &str, report: &mut Report) -> Result<String, String> {
+fn convert(
+    text: &str,
+    format: Option<Format>,
+    flags: &str,
+    clustering: bool,
+    report: &mut Report,
+) -> Result<String, String> {
     let extra = Extra::read(flags, report);
     let expanded = || variables::expanded(text, |name| std::env::var(name).ok());
     let format = match format {
         Some(format) => format,
         None => Format::of(&yaml::read(text).or_else(|_| yaml::read(&expanded()))?),
     };
-    let node =
+    let mut node =
         if format == Format::Static && extra.expands { yaml::read(&expanded()) } else { yaml::read(text) }?;
+    let way = format.way_to_jobs();
+    if clustering && (way.is_empty() || prometheus::share(&mut node, way) == 0) {
+        report.note("--clustering has no effect: the file has no job that scrapes metrics");
+    }
     match node.value {
         Value::Map(config) => Ok(format.convert(config, extra, report)),
         _ => {
@@ -191,13 +215,14 @@ impl Convert {
     pub fn execute(self) -> Result<ExitCode> {
         let text = self.read()?;
         let mut report = Report::default();
-        let converted = match convert(&text, self.source_format, &self.extra_args, &mut report) {
-            Ok(converted) => converted,
-            Err(error) => {
-                eprintln!("(Critical) failed to parse the file: {error}");
-                return Ok(ExitCode::FAILURE);
-            }
-        };
+        let converted =
+            match convert(&text, self.source_format, &self.extra_args, self.clustering, &mut report) {
+                Ok(converted) => converted,
+                Err(error) => {
+                    eprintln!("(Critical) failed to parse the file: {error}");
+                    return Ok(ExitCode::FAILURE);
+                }
+            };
         let told: String = report.lines.iter().map(|line| format!("{line}\n")).collect();
         match &self.report {
             Some(file) => std::fs::write(file, &told).with_context(|| file.display().to_string())?,

@@ -8,6 +8,7 @@ use syntax::quoted;
 
 use super::Report;
 use super::block::{self, Body, Dialect};
+use super::differences;
 use super::discoveries::{discoveries, static_targets};
 use super::expression::{distinct, expression, joined, label_of, list};
 use super::variables::with_variables;
@@ -51,6 +52,7 @@ const ALWAYS: [&str; 2] = ["queue_config", "metadata_config"];
 /// Blocks in the order in which they are written.
 #[derive(Default)]
 struct Blocks {
+    names: HashSet<String>,
     labels: HashSet<String>,
     discoveries: Vec<String>,
     relabelled: Vec<String>,
@@ -82,6 +84,22 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
     blocks
 }
 
+/// Gives a `clustering` block to the jobs that these keys lead to; how many they are.
+pub fn share(node: &mut Node, way: &[&str]) -> usize {
+    match (&mut node.value, way) {
+        (Value::List(items), _) => items.iter_mut().map(|item| share(item, way)).sum(),
+        (Value::Map(job), []) => {
+            job.inherit(Section::of([("clustering", Value::map([("enabled", Value::plain("true"))]))]));
+            1
+        }
+        (Value::Map(section), [next, rest @ ..]) => {
+            let inner = section.0.iter_mut().filter(|(key, _)| key == next || *next == "*");
+            inner.map(|(_, node)| share(node, rest)).sum()
+        }
+        _ => 0,
+    }
+}
+
 /// A job's label.
 pub fn label_in(prefix: &str, name: &str) -> String {
     if prefix.is_empty() { label_of(name) } else { label_of(&format!("{prefix}_{name}")) }
@@ -97,7 +115,7 @@ pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Repo
     }
     report.rest("global", global);
     report.rest("", config);
-    let Blocks { discoveries, relabelled, scrapes, metrics, labels: _ } = blocks;
+    let Blocks { discoveries, relabelled, scrapes, metrics, .. } = blocks;
     [discoveries, relabelled, scrapes, metrics].concat()
 }
 
@@ -118,13 +136,13 @@ fn write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut 
     }
     let endpoint = schema.field("endpoint").and_then(|field| field.nested);
     for node in endpoints {
+        let mut inner = Body::at(node.line);
         let mut section = report.section("remote_write", node);
         for block in ALWAYS {
             if !section.has(block) {
                 section.put(block, Value::Map(Section::default()));
             }
         }
-        let mut inner = Body::default();
         if let Some(endpoint) = endpoint {
             inner.fill(endpoint(), section, &DIALECT, "remote_write", report);
             inner.keep(&ALWAYS);
@@ -141,8 +159,9 @@ fn scrape(
     blocks: &mut Blocks,
     report: &mut Report,
 ) {
+    let line = job.line;
     let mut job = report.section("scrape_configs", job);
-    let name = job.take_text("job_name").unwrap_or_default();
+    let name = name_of(&job, line, &mut blocks.names, report);
     // An integration is called by its kind alone.
     let own = name.strip_prefix("integrations/").filter(|_| prefix == "integrations");
     let label = distinct(label_in(prefix, own.unwrap_or(&name)), &mut blocks.labels);
@@ -152,6 +171,11 @@ fn scrape(
     if !has_timeout {
         shorten_timeout(&mut job);
     }
+    differences::warn(&job, report);
+    let job_name = match job.take("job_name").map(|node| node.value) {
+        Some(Value::Expression(text)) => text,
+        _ => quoted(&name),
+    };
     let mut forward_to = receiver.to_owned();
     let rules = job.take_list("metric_relabel_configs");
     if !rules.is_empty() {
@@ -173,12 +197,26 @@ fn scrape(
         blocks.relabelled.extend(block::component("discovery.relabel", &label, &body, report));
         targets = format!("discovery.relabel.{label}.output");
     }
-    let mut body = Body::default();
-    body.set("targets", targets).set("forward_to", forward_to).set("job_name", quoted(&name));
+    let mut body = Body::at(line);
+    body.set("targets", targets).set("forward_to", forward_to).set("job_name", job_name);
     if let Some(schema) = block::schema("prometheus.scrape") {
         body.fill(schema, job, &DIALECT, "scrape_configs", report);
     }
     blocks.scrapes.extend(block::component("prometheus.scrape", &label, &body, report));
+}
+
+/// Prometheus refuses a job without a name of its own: its series could be another's.
+fn name_of(job: &Section, line: usize, taken: &mut HashSet<String>, report: &mut Report) -> String {
+    let (line, name) =
+        job.get("job_name").map_or((line, Some(String::new())), |node| (node.line, node.clone().text()));
+    // What a variable holds is known where it runs.
+    let Some(name) = name else { return String::new() };
+    if name.is_empty() {
+        report.error(format!("line {line}: a job has no job_name: give it one"));
+    } else if !taken.insert(name.clone()) {
+        report.error(format!("line {line}: job_name {name:?} is there twice: rename one job, or join them"));
+    }
+    name
 }
 
 /// A timeout that the job does not name itself is no longer than its interval, as in Prometheus.

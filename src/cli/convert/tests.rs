@@ -18,7 +18,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 
 fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<String>) {
     let mut report = Report::default();
-    let text = convert(text, Some(format), flags, &mut report).unwrap();
+    let text = convert(text, Some(format), flags, false, &mut report).unwrap();
     let source = runtime::Source::text("converted.alloy", &*text);
     let found = runtime::validate(&source, crate::registry::FAMILIES, syntax::Stability::Experimental, "");
     assert!(!found.diagnostics.has_errors(), "{text}\n{}", found.diagnostics);
@@ -70,11 +70,69 @@ fn names_that_become_one_label_stay_apart() {
 }
 
 #[test]
+fn actions_are_read_in_any_case_and_differences_are_warnings() {
+    let (text, report) = converted(
+        Format::Prometheus,
+        "remote_write: [{url: http://m, write_relabel_configs: [{action: LabelDrop, regex: a}]}]\n\
+         scrape_configs:\n- job_name: k\n  relabel_configs:\n  \
+         - {source_labels: [job], regex: '', target_label: job, replacement: k}\n  \
+         - {source_labels: [job, __scheme__], action: UpperCase, target_label: b}",
+    );
+    assert_has(&text, &["action = \"labeldrop\"", "action = \"uppercase\"", "regex = \"\""]);
+    assert_eq!(report.len(), 1, "{report:?}");
+    assert!(report[0].starts_with("(Warning) line 6: job \"k\": this rule reads __scheme__"), "{report:?}");
+}
+
+#[test]
+fn what_is_refused_is_named_with_its_line_of_the_file() {
+    let file = "remote_write:\n- url: http://m\n  queue_config:\n    capacity: x\nscrape_configs:\n\
+                - job_name: a\n  static_configs: [{targets: [a, b]}]\n  relabel_configs:\n  \
+                - {target_label: a}\n  - {regex: '(', action: keep}\n  scrape_interval: soon\n\
+                - job_name: a\n  file_sd_configs:\n  - {}\n- scheme: http";
+    let mut report = Report::default();
+    convert(file, None, "", false, &mut report).unwrap();
+    for wanted in [
+        "4: prometheus.remote_write.default: \"x\" should be number",
+        "10: discovery.relabel.a: error parsing regexp",
+        "11: prometheus.scrape.a: \"soon\"",
+        "12: job_name \"a\" is there twice",
+        "14: discovery.file.a_2: missing required attribute",
+        "15: a job has no job_name",
+    ] {
+        let wanted = format!("(Error) line {wanted}");
+        assert!(report.lines.iter().any(|line| line.starts_with(&wanted)), "{wanted}\n{:#?}", report.lines);
+    }
+}
+
+#[test]
+fn with_clustering_jobs_are_shared_and_integrations_are_not() {
+    let jobs = "scrape_configs: [{job_name: a}, {job_name: b}]";
+    let pipeline = "service: {pipelines: {metrics: {receivers: [prometheus], exporters: [debug]}}}";
+    for (file, shared) in [
+        (jobs.to_owned(), 2),
+        (
+            format!(
+                "metrics: {{configs: [{{name: m, {jobs}}}]}}\nintegrations: {{agent: {{enabled: true}}}}"
+            ),
+            2,
+        ),
+        (format!("receivers: {{prometheus: {{config: {{{jobs}}}}}}}\nexporters: {{debug: }}\n{pipeline}"), 2),
+        ("clients: [{url: http://l}]\nscrape_configs: [{job_name: a, journal: {}}]".to_owned(), 0),
+    ] {
+        let mut report = Report::default();
+        let text = convert(&file, None, "", true, &mut report).unwrap();
+        assert_eq!(text.matches("clustering {\n\t\tenabled = true").count(), shared, "{text}");
+        assert!(!report.has_errors, "{:?}", report.lines);
+        assert_eq!(report.lines.concat().contains("--clustering has no effect"), shared == 0);
+    }
+}
+
+#[test]
 fn a_result_that_can_not_be_loaded_is_no_success() {
     let mut report = Report::default();
     let file = "receivers: {otlp: {protocols: {grpc: }}}\nprocessors: {batch/a-b: , batch/a_b: }\nexporters: {debug: }\n\
                 service: {pipelines: {traces: {receivers: [otlp], processors: [batch/a-b, batch/a_b], exporters: [debug]}}}";
-    convert(file, None, "", &mut report).unwrap();
+    convert(file, None, "", false, &mut report).unwrap();
     assert!(report.has_errors && report.lines[0].contains("a_b"), "{:?}", report.lines);
 }
 
@@ -188,7 +246,7 @@ fn every_key_that_is_left_out_is_named_with_its_line() {
             "{file}\n{report:?}"
         );
     }
-    let alloys = convert("loki.echo \"a\" { }", None, "", &mut Report::default());
+    let alloys = convert("loki.echo \"a\" { }", None, "", false, &mut Report::default());
     assert!(alloys.unwrap_err().contains("needs no conversion"));
 }
 
@@ -305,7 +363,7 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         let flags =
             format!("-config.expand-env={} -enable-features={features}", format == Some(Format::Static));
         let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
-        let found = convert(&file, format, &flags, &mut Report::default()).unwrap();
+        let found = convert(&file, format, &flags, false, &mut Report::default()).unwrap();
         if found == wanted {
             same += 1;
         } else {
