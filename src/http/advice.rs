@@ -3,7 +3,7 @@
 /// Parts of errors in lower case, and what to do about them. The first one that fits counts. A status alone
 /// might be a port or a label's value, and words such as "no space left" those of a receiver: errors of this
 /// machine have Linux' numbers (`errno.h`).
-const ADVICE: [(&[&str], &str); 14] = [
+const ADVICE: [(&[&str], &str); 16] = [
     (
         &["os error 111"],
         "Nothing listens there: look whether the service runs, and whether address and port are right.",
@@ -12,6 +12,19 @@ const ADVICE: [(&[&str], &str); 14] = [
     (
         &["no such host", "failed to lookup address"],
         "The name is not known: look for a slip, and ask this machine's DNS for it.",
+    ),
+    (
+        // Alerts come from the other side, so these are about the certificate that it was shown.
+        &["alert: certificate", "alert: badcertificate", "alert: unsupportedcertificate", "alert: unknownca"],
+        "The other side wants a client certificate that it trusts: look at cert_file and key_file in tls_config.",
+    ),
+    (
+        &[
+            "connection closed before message completed",
+            "connection error: connection reset",
+            "invalid http version parsed",
+        ],
+        "The other side gave no answer in HTTP: if it speaks TLS at this port, use https as the scheme; else look at its log.",
     ),
     (
         &["certificate"],
@@ -61,6 +74,16 @@ mod tests {
         ));
         assert!(begins("server returned HTTP status 404 Not Found", "The path does not exist"));
         assert!(begins("429 Too Many Requests: ingestion rate limit exceeded", "The receiver takes no more"));
+        for alert in ["CertificateRequired", "BadCertificate", "UnknownCA", "CertificateExpired"] {
+            let advice = on(&format!("exchange: connection error: received fatal alert: {alert}"));
+            assert!(advice.unwrap().contains("cert_file and key_file"), "{alert}");
+        }
+        assert!(on("tls: invalid peer certificate: UnknownIssuer").unwrap().contains("ca_file"));
+        for error in
+            ["connection closed before message completed", "connection error: Connection reset by peer"]
+        {
+            assert!(on(&format!("exchange: {error}")).unwrap().contains("scheme"), "{error}");
+        }
         assert_eq!(on("500 Internal Server Error: no space left on device"), None);
         assert_eq!(on("status 400: series a{code=\"404\"} is strange"), None);
     }

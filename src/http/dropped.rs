@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use component::{RuleBlock, Target};
 use discovery_components::relabel::Arguments as Relabel;
 use model::Labels;
+use prometheus_components::scrape::Arguments as Scrape;
 use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,7 +21,7 @@ const ADDRESS: &str = "__address__";
 const SHOWN: usize = 100;
 const MAX_SHOWN: usize = 10_000;
 
-/// A target that nobody scrapes.
+/// A target that a component has dropped.
 #[derive(Debug, Serialize)]
 pub(super) struct Dropped {
     /// The component that has dropped it.
@@ -30,6 +31,9 @@ pub(super) struct Dropped {
     /// Why, for people.
     pub why: String,
     pub address: String,
+    /// Whether the very same target is scraped by way of another component.
+    #[serde(rename = "scrapedElsewhere")]
+    pub is_scraped: bool,
     #[serde(skip)]
     pub labels: Labels,
 }
@@ -55,7 +59,7 @@ impl Default for Question {
 pub(super) async fn list(State(api): State<Api>, Query(question): Query<Question>) -> Response {
     let data = api.data.clone();
     let answer = async move {
-        let (count, dropped) = all(&api, &question);
+        let (count, dropped) = page(&api, &question, true);
         let shown: Vec<_> = dropped.iter().map(to_json).collect();
         Json(json!({ "status": "success", "data": { "count": count, "dropped": shown } })).into_response()
     };
@@ -73,52 +77,81 @@ fn to_json(dropped: &Dropped) -> serde_json::Value {
     json
 }
 
-/// How many were dropped, and the first of them. All nodes discover the same ones.
+/// How many nobody scrapes, and the first of them. Whoever searches also finds what only some jobs drop.
 pub(super) fn all(api: &Api, question: &Question) -> (usize, Vec<Dropped>) {
-    let (mut count, mut shown) = (0, Vec::new());
+    page(api, question, !question.q.is_empty())
+}
+
+fn page(api: &Api, question: &Question, with_scraped: bool) -> (usize, Vec<Dropped>) {
+    let (mut all, unlisted) = listed(api);
+    let wanted = &question.q;
+    let fits = |one: &Dropped| has_words(&format!("{} {} {}", one.component, one.why, one.labels), wanted);
+    all.retain(|one| (with_scraped || !one.is_scraped) && (wanted.is_empty() || fits(one)));
+    // Of those that are not remembered one by one, nobody knows whether they are wanted.
+    let count = if wanted.is_empty() { all.len() + unlisted } else { all.len() };
+    (count, all.into_iter().skip(question.after).take(question.limit.min(MAX_SHOWN)).collect())
+}
+
+/// What was dropped, first what nobody scrapes, and how many more there are. All nodes discover the same.
+fn listed(api: &Api) -> (Vec<Dropped>, usize) {
     let pools = api.targets.pools();
     let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
-    let limit = question.limit.min(MAX_SHOWN);
-    let wanted = &question.q;
-    let mut add = |dropped: Dropped| {
-        let text = || format!("{} {} {}", dropped.component, dropped.why, dropped.labels);
-        let is_wanted = wanted.is_empty() || has_words(&text(), wanted);
-        if is_wanted {
-            count += 1;
-            if count > question.after && shown.len() < limit {
-                shown.push(dropped);
-            }
-        }
-    };
-    Relabelled::of(&api.controller).unscraped(scraped.collect()).for_each(&mut add);
+    let mut all = Relabelled::of(&api.controller).marked(scraped.collect());
     let mut unlisted = 0;
     for pool in &pools {
         unlisted += pool.dropped_count.saturating_sub(pool.dropped.len());
-        pool.dropped.iter().for_each(|dropped| {
-            add(Dropped {
-                component: pool.pool.clone(),
-                rule: None,
-                why: dropped.reason.to_string(),
-                address: address(&dropped.discovered),
-                labels: dropped.discovered.clone(),
-            });
-        });
+        all.extend(pool.dropped.iter().map(|dropped| Dropped {
+            component: pool.pool.clone(),
+            rule: None,
+            why: dropped.reason.to_string(),
+            address: address(&dropped.discovered),
+            is_scraped: false,
+            labels: dropped.discovered.clone(),
+        }));
     }
-    // Of those that are not remembered one by one, nobody knows whether they are wanted.
-    (if wanted.is_empty() { count + unlisted } else { count }, shown)
+    all.sort_by_key(|one| one.is_scraped);
+    (all, unlisted)
 }
 
-/// Which rule drops the target with this address or URL, if one does: it was discovered and is scraped by
-/// nobody.
-pub(super) fn find(controller: &Controller, wanted: &str) -> Option<String> {
+/// Where a target with this address, URL or instance is dropped, or one of this job.
+pub(super) fn find(api: &Api, wanted: &str) -> Vec<Dropped> {
     let place = wanted.split_once("://").map_or(wanted, |(_, place)| place);
     let address = place.split('/').next().unwrap_or_default();
     // With or without its port.
     let is_it =
         |known: &str| known == address || known.rsplit_once(':').is_some_and(|(host, _)| host == address);
-    let fits = |one: &Dropped| is_it(&one.address) || one.labels.get("instance") == Some(wanted);
-    let Dropped { component, rule, why, .. } = Relabelled::of(controller).dropped.into_iter().find(fits)?;
-    Some(format!("{component} drops {address}: rule {}, {why}", rule?))
+    let of_job = components_of(&api.controller, wanted);
+    let fits = |one: &Dropped| {
+        let is_named = ["instance", "job"].iter().any(|label| one.labels.get(label) == Some(wanted));
+        (!address.is_empty() && is_it(&one.address)) || is_named || of_job.contains(&one.component)
+    };
+    listed(api).0.into_iter().filter(fits).collect()
+}
+
+/// The scrapes with this `job_name` or ID, and the components that their targets come through.
+fn components_of(controller: &Controller, job: &str) -> HashSet<String> {
+    let components = controller.components();
+    let is_job = |id: &str| {
+        let scrape = controller.arguments(id).and_then(|any| any.as_any().downcast::<Scrape>().ok());
+        scrape.is_some_and(|scrape| id == job || scrape.job_name == job)
+    };
+    let mut next: Vec<String> = components.iter().map(|one| one.id.clone()).filter(|id| is_job(id)).collect();
+    let mut found = HashSet::new();
+    while let Some(id) = next.pop() {
+        let component = components.iter().find(|one| one.id == id);
+        if found.insert(id) {
+            next.extend(component.into_iter().flat_map(|one| one.references_to.iter().cloned()));
+        }
+    }
+    found
+}
+
+impl Dropped {
+    /// Who drops what, and why.
+    pub(super) fn in_words(&self) -> String {
+        let rule = self.rule.map(|rule| format!("rule {rule}, ")).unwrap_or_default();
+        format!("{} drops {}: {rule}{}", self.component, self.address, self.why)
+    }
 }
 
 /// What the rules of each `discovery.relabel` do.
@@ -162,20 +195,25 @@ impl Relabelled {
                     config.regex
                 ),
                 address: address(target),
+                is_scraped: false,
                 labels: target.clone(),
             });
         }
     }
 
     /// Several components may share out what one has discovered: what one drops may be scraped by way of
-    /// another.
-    fn unscraped(mut self, mut next: Vec<Labels>) -> impl Iterator<Item = Dropped> {
+    /// another. Those are marked.
+    fn marked(mut self, mut next: Vec<Labels>) -> Vec<Dropped> {
         let mut scraped = HashSet::new();
         while let Some(target) = next.pop() {
             next.extend(self.made_of.remove(&target).into_iter().flatten());
             scraped.insert(target);
         }
-        self.dropped.into_iter().filter(move |one| !scraped.contains(&one.labels))
+        for one in self.dropped.iter_mut().filter(|one| scraped.contains(&one.labels)) {
+            one.is_scraped = true;
+            one.why += "; it is scraped by way of another component";
+        }
+        self.dropped
     }
 }
 
@@ -206,8 +244,9 @@ mod tests {
             )
         };
         let scraped = ["x", "y"].map(|env| Labels::from_iter([(ADDRESS, "a:1"), ("env", env), ("job", "j")]));
-        let left: Vec<_> = relabelled(&[&keeps("x"), &keeps("y")]).unscraped(scraped.into()).collect();
-        assert_eq!(left.iter().map(|one| one.labels.get("env")).collect::<Vec<_>>(), [Some("z"); 2]);
+        let all = relabelled(&[&keeps("x"), &keeps("y")]).marked(scraped.into());
+        let all: Vec<_> = all.iter().map(|one| (one.labels.get("env").unwrap(), one.is_scraped)).collect();
+        assert_eq!(all, [("y", true), ("z", false), ("x", true), ("z", false)]);
     }
 
     #[test]

@@ -14,6 +14,7 @@ use scrape::Target;
 use scrape::TargetBoard;
 use serde_json::{Value, json};
 
+use super::dropped::Dropped;
 use super::{Api, answered, asking, bad_request, dropped, failed, holding, origin, success, targets};
 
 /// The question to other nodes: how do these keys stand with you?
@@ -24,7 +25,8 @@ const MAX_MATCHES: usize = 10;
 /// The query of a request.
 #[derive(serde::Deserialize)]
 pub(super) struct Question {
-    /// A URL, address, `instance` or key, or a part of a URL.
+    /// A URL, address, `instance`, key or job, or a part of a URL.
+    #[serde(default)]
     target: String,
 }
 
@@ -83,13 +85,23 @@ pub(super) async fn explain(State(api): State<Api>, Query(question): Query<Quest
 
 async fn answer(api: &Api, wanted: &str) -> Response {
     if wanted.is_empty() {
-        return bad_request("name a target: ?target= a URL, an address, an instance, or a part of a URL");
+        return bad_request(
+            "name a target: ?target= a URL, an address, an instance, a job, or a part of a URL",
+        );
     }
     let mut matches = find(api, wanted);
     let found = matches.len();
+    let dropped = dropped::find(api, wanted);
+    let mut drops: Vec<String> = dropped.iter().take(MAX_MATCHES).map(Dropped::in_words).collect();
+    if dropped.len() > MAX_MATCHES {
+        drops.push(format!("{} more are dropped: /api/v1/dropped lists all", dropped.len() - MAX_MATCHES));
+    }
     if found == 0 {
-        let why = dropped::find(&api.controller, wanted);
-        let why = why.unwrap_or_else(|| "/api/v1/targets?scope=cluster lists all".to_owned());
+        let why = if drops.is_empty() {
+            "/api/v1/targets?scope=cluster lists all".to_owned()
+        } else {
+            drops.join("\n")
+        };
         let error = format!("this node knows no target like {wanted:?}; {why}");
         return failed(StatusCode::NOT_FOUND, "not_found", &error);
     }
@@ -106,7 +118,7 @@ async fn answer(api: &Api, wanted: &str) -> Response {
             .collect();
         explained.push(one(api, found, views).await);
     }
-    Json(success(json!({ "targets": explained, "found": found }), warnings)).into_response()
+    Json(success(json!({ "targets": explained, "found": found, "dropped": drops }), warnings)).into_response()
 }
 
 /// What is known of the target of a component with this key.
@@ -119,8 +131,8 @@ pub(super) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
     Some(one(api, &Match { pool: pool.to_owned(), target }, views).await)
 }
 
-/// Targets whose URL, address, instance or key is what was asked for; if there are none, those whose URL
-/// contains it.
+/// Targets whose URL, address, instance or key is what was asked for; if there are none, those of a job
+/// or component of that name, or else those whose URL contains it.
 fn find(api: &Api, wanted: &str) -> Vec<Match> {
     let all = || {
         let pools = api.targets.pools();
@@ -140,8 +152,17 @@ fn find(api: &Api, wanted: &str) -> Vec<Match> {
             || target.labels.get("instance") == Some(wanted)
             || target.discovered.get("__address__") == Some(wanted)
     };
-    let exact: Vec<Match> = all().filter(|found| is_it(&found.target)).collect();
-    if exact.is_empty() { all().filter(|found| found.target.url.contains(wanted)).collect() } else { exact }
+    let is_job = |found: &Match| {
+        found.target.labels.get("job") == Some(wanted) || cluster::domain_without_rank(&found.pool) == wanted
+    };
+    let mut matches: Vec<Match> = all().filter(|found| is_it(&found.target)).collect();
+    if matches.is_empty() {
+        matches.extend(all().filter(is_job));
+    }
+    if matches.is_empty() {
+        matches.extend(all().filter(|found| found.target.url.contains(wanted)));
+    }
+    matches
 }
 
 /// How all nodes, this node included, see the keys.

@@ -6,6 +6,7 @@ mod asking;
 mod components;
 mod delivery;
 mod dropped;
+mod errors;
 mod explain;
 mod flows;
 pub mod gate;
@@ -137,8 +138,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/peers", get(components::peers));
     let prefix = prefix.trim_matches('/');
     let base = if prefix.is_empty() { String::new() } else { format!("/{prefix}") };
-    let prefixed = ui::routes(&base)
-        .nest("/api/v0/web", web)
+    let v1 = Router::new()
         .route("/api/v1/debug/{*id}", watch::as_json())
         .route("/api/v1/log/{*id}", get(components::log))
         .route("/api/v1/value/{*path}", get(ui::value_as_json))
@@ -151,7 +151,9 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/api/v1/cluster/delivery", get(delivery::list))
         .route("/api/v1/cluster/flows", get(flows::list))
         .route("/api/v1/cluster/scale", get(scale::show))
-        .route("/api/v1/cluster/simulate", get(simulate::simulate));
+        .route("/api/v1/cluster/simulate", get(simulate::simulate))
+        .route_layer(axum::middleware::map_response(errors::as_json));
+    let prefixed = ui::routes(&base).nest("/api/v0/web", web).merge(v1);
     let unprefixed = Router::new()
         .route("/metrics", get(metrics::exposition))
         .route("/-/ready", get(ready))

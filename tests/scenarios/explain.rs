@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::support::node::node_of_folder;
 use crate::support::{PATIENCE, collector, get, until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
 use loadtest::targets::{TargetOptions, Targets};
@@ -89,6 +90,51 @@ async fn a_cluster_explains_its_targets_and_foretells_its_moves() {
     ] {
         let error = ask(&cluster, question).await.unwrap_err();
         assert!(error.contains(part), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_target_that_one_job_drops_and_another_scrapes_is_told_of_both() {
+    let targets =
+        Targets::start(TargetOptions { targets: 1, series: 1, ..TargetOptions::default() }).await.unwrap();
+    let url = targets.sd_url();
+    let target = url.split('/').nth(2).unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let jobs = format!(
+        "scrape_configs:\n- job_name: job-a\n  static_configs: [{{targets: ['{target}']}}]\n  \
+         relabel_configs: [{{source_labels: [__address__], action: drop}}]\n\
+         - job_name: job-b\n  static_configs: [{{targets: ['{target}']}}]"
+    );
+    std::fs::write(folder.path().join("prometheus.yml"), jobs).unwrap();
+    let mut convert = Command::new(collector());
+    convert.args(["convert", "--clustering", "-o", "config.alloy", "prometheus.yml"]).current_dir(&folder);
+    assert!(convert.output().await.unwrap().status.success());
+    let (_node, address) = node_of_folder(folder.path(), "n", None, &[], &[]);
+    let ask = async |path: &str| {
+        let (status, text) = get(&format!("http://{address}/api/v1/{path}")).await;
+        (status, serde_json::from_str::<Value>(&text).unwrap_or_default())
+    };
+    until("a job is found by its name", PATIENCE, async || {
+        ask("cluster/explain?target=job-b").await.0 == 200
+    })
+    .await;
+    let drops = format!("discovery.relabel.job_a drops {target}: rule 1");
+    let (_, both) = ask(&format!("cluster/explain?target={target}")).await;
+    assert!(both["data"]["found"] == 1 && both["data"]["dropped"][0].to_string().contains(&drops), "{both}");
+    let (status, none) = ask("cluster/explain?target=job-a").await;
+    assert!(status == 404 && none["error"].to_string().contains(&drops), "{none}");
+    let (_, listed) = ask("dropped").await;
+    assert_eq!(listed["data"]["dropped"][0]["scrapedElsewhere"], true, "{listed}");
+    for (path, wanted, kind, part) in [
+        ("targets?limit=-1", 400, "bad_data", "limit"),
+        ("dropped?after=x", 400, "bad_data", "after"),
+        ("cluster/explain", 400, "bad_data", "name a target"),
+        ("log/%ff", 400, "bad_data", "UTF-8"),
+        ("debug/nothing", 404, "not_found", "no such component"),
+    ] {
+        let (status, answer) = ask(path).await;
+        assert_eq!((status, answer["errorType"].as_str()), (wanted, Some(kind)), "{path}: {answer}");
+        assert!(answer["error"].to_string().contains(part), "{path}: {answer}");
     }
 }
 

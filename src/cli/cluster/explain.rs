@@ -13,7 +13,7 @@ use super::table::printable;
 /// Everything about a target
 #[derive(Args)]
 pub(super) struct Explain {
-    /// Its URL, address or instance, or a part of its URL
+    /// Its URL, address, instance or job, or a part of its URL
     target: String,
     #[command(flatten)]
     asked: Asked,
@@ -39,6 +39,9 @@ fn told(data: &Value) -> Result<String, fmt::Error> {
     let rest = data["found"].as_u64().unwrap_or_default().saturating_sub(targets.len() as u64);
     if rest > 0 {
         writeln!(text, "\n{rest} more targets fit; name one of them more closely")?;
+    }
+    for (index, dropped) in data["dropped"].as_array().into_iter().flatten().enumerate() {
+        writeln!(text, "{}{}", if index == 0 { "\n" } else { "" }, printable(word(dropped)))?;
     }
     Ok(text)
 }
@@ -234,7 +237,10 @@ http://a:1/metrics  (prometheus.scrape.pods)
   differs   n2 proposes n2
 
 4 more targets fit; name one of them more closely
+
+discovery.relabel.c drops a:1: rule 1
 ";
-        assert_eq!(told(&json!({ "targets": [target], "found": 5 })).unwrap(), expected);
+        let dropped = ["discovery.relabel.c drops a:1: rule 1"];
+        assert_eq!(told(&json!({ "targets": [target], "found": 5, "dropped": dropped })).unwrap(), expected);
     }
 }

@@ -1,0 +1,31 @@
+//! Errors below `/api/v1` have one shape, also those that a route's extractors give as plain text.
+
+use axum::http::{StatusCode, header};
+use axum::response::Response;
+
+use super::failed;
+
+/// Such a text is a sentence, and at worst repeats the request's address.
+const MAX_TEXT: usize = 1 << 20;
+/// With this axum begins what it says of a query that does not fit.
+const OF_QUERY: &str = "Failed to deserialize query string: ";
+
+/// The same answer; an error in plain text becomes one of Prometheus' API, with the same status.
+pub(super) async fn as_json(answer: Response) -> Response {
+    let status = answer.status();
+    let kind = answer.headers().get(header::CONTENT_TYPE);
+    let is_text = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
+    if !is_text || !(status.is_client_error() || status.is_server_error()) {
+        return answer;
+    }
+    let text = axum::body::to_bytes(answer.into_body(), MAX_TEXT).await.unwrap_or_default();
+    let error = String::from_utf8_lossy(&text).trim().replacen(OF_QUERY, "the query can't be read: ", 1);
+    let kind = match status {
+        StatusCode::FORBIDDEN => "forbidden",
+        StatusCode::NOT_FOUND => "not_found",
+        StatusCode::SERVICE_UNAVAILABLE => "unavailable",
+        status if status.is_server_error() => "internal",
+        _ => "bad_data",
+    };
+    failed(status, kind, &error)
+}
