@@ -100,6 +100,8 @@ impl<P: Payload> Opened<P> {
         let log = config.buffer.disk.as_ref().map(open_log).transpose()?;
         let url: Box<str> = without_credentials(&config.url).into();
         let counters = counters(&url);
+        let max_bytes = log.as_ref().map_or(0, Log::max_bytes);
+        counters.disk_max_bytes.set(i64::try_from(max_bytes).unwrap_or(i64::MAX));
         counters.shards_desired.set(config.queue.min_shards as i64);
         counters.shards.set(config.queue.min_shards as i64);
         let queue = Queue::new(limits(config), config.queue.min_shards, config.queue.max_samples_per_send);

@@ -176,10 +176,12 @@ impl<P: Payload> Endpoint<P> {
         }
     }
 
-    /// Whether so much waits on disk that the oldest data will soon have to go.
-    fn disk_is_full(&self) -> bool {
-        let (used, max) = (self.counters.disk_bytes.get(), self.counters.disk_max_bytes.get());
-        self.counters.disk_rows.get() > 0 && used > max / 10 * 9
+    /// Whether so much waits that the oldest data on disk will soon have to go. What is in memory counts: a
+    /// burst comes faster than it is written.
+    fn disk_is_full(&self, queue: &Queue<P>) -> bool {
+        let on_disk = if self.counters.disk_rows.get() > 0 { self.counters.disk_bytes.get() } else { 0 };
+        let waiting = on_disk + queue.usage().bytes as i64;
+        queue.has_disk() && waiting > self.counters.disk_max_bytes.get() / 10 * 9
     }
 
     /// How the endpoint is doing.
@@ -202,7 +204,7 @@ impl<P: Payload> Endpoint<P> {
 impl<P: Payload> QueueControl for Endpoint<P> {
     fn room(&self) -> Room {
         let waits = self.when_full != WhenFull::DropOldest;
-        match self.with(|queue| queue.takes_more()) && !(waits && self.disk_is_full()) {
+        match self.with(|queue| queue.takes_more() && !(waits && self.disk_is_full(queue))) {
             true => Room::Free,
             false if self.when_full == WhenFull::StopAll => Room::Blocked,
             false => Room::Full,

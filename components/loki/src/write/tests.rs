@@ -242,6 +242,22 @@ async fn when_the_disk_is_full_sources_are_asked_to_wait() {
 }
 
 #[tokio::test]
+async fn a_burst_is_stopped_before_it_is_more_than_the_disk_takes() {
+    let folder = tempfile::tempdir().unwrap();
+    let (component, to, _) =
+        write(folder.path(), "http://127.0.0.1:1/push", "disk_queue {\nmax_bytes = 2097152\n}");
+    let (mut seed, mut sent) = (1, 0);
+    // Without a pause, so that nothing is written meanwhile.
+    while to.room(()) == Room::Free {
+        assert!(sent < 32, "there is room for more than the disk takes");
+        send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
+        sent += 1;
+    }
+    let left = component.shutdown(Duration::ZERO).await;
+    assert_eq!((left[0].1.lost, left[0].1.on_disk), (0, sent));
+}
+
+#[tokio::test]
 async fn a_tenant_that_is_refused_does_not_stop_the_others() {
     // Ten attempts for the tenant's first lines, one for its next.
     let (_server, receiver, url) = receiver(&[403; 11]);

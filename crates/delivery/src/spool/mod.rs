@@ -229,7 +229,6 @@ impl<P: Payload> Spool<P> {
     fn show(&self) {
         if let Some(log) = &self.log {
             self.endpoint.counters.disk_bytes.set(log.bytes() as i64);
-            self.endpoint.counters.disk_max_bytes.set(i64::try_from(log.max_bytes()).unwrap_or(i64::MAX));
             self.endpoint.counters.disk_rows.set(log.unread_samples() as i64);
         }
     }
