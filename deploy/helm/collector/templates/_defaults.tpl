@@ -191,8 +191,9 @@ rbac.rules:
 {{- if and .Values.ingress.enabled (not $isServed) (not .Values.ingress.extraPaths) -}}
 {{- fail (printf "ingress.faroPort: the Service has no port %d; add it to alloy.extraPorts, or set faroPort to alloy.listenPort" $wanted) -}}
 {{- end -}}
-{{- if and (eq (upper .Values.alloy.listenScheme) "HTTPS") (not (contains "--cluster.enable-tls" (join " " .Values.alloy.extraArgs))) -}}
-{{- fail "alloy.listenScheme: the port speaks HTTPS only with --cluster.enable-tls in alloy.extraArgs; add it with its certificates, or leave HTTP" -}}
+{{- $mayHaveTLS := or (not .Values.alloy.configMap.create) (contains "cert_" (toString .Values.alloy.configMap.content)) -}}
+{{- if and (eq (upper .Values.alloy.listenScheme) "HTTPS") (not $mayHaveTLS) (not (contains "--cluster.enable-tls" (join " " .Values.alloy.extraArgs))) -}}
+{{- fail "alloy.listenScheme: the port speaks HTTPS only with --cluster.enable-tls in alloy.extraArgs, or with the block http > tls; add one with its certificates, or leave HTTP" -}}
 {{- end -}}
 {{- if $budget.enabled -}}
 {{- if eq $controller.type "daemonset" -}}
