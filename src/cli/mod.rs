@@ -2,6 +2,7 @@
 //! code: 0 for success, 1 for a failure, 2 for wrong usage.
 
 mod cluster;
+#[cfg(feature = "all")]
 mod convert;
 mod demo;
 mod diff;
@@ -16,6 +17,7 @@ mod manual;
 mod rbac;
 mod run;
 mod spelling;
+#[cfg(feature = "all")]
 mod test;
 mod tools;
 mod validate;
@@ -71,9 +73,11 @@ enum Command {
     #[command(alias = "check")]
     Validate(validate::Validate),
     /// Try a configuration on data that is written down beside it
+    #[cfg(feature = "all")]
     Test(test::Test),
     /// Turn a configuration of Prometheus, Promtail, the OpenTelemetry Collector or Grafana Agent into one of
     /// the collector
+    #[cfg(feature = "all")]
     Convert(convert::Convert),
     /// Print the rights that a configuration needs in Kubernetes
     Rbac(rbac::Rbac),
@@ -142,7 +146,9 @@ pub fn main() -> ExitCode {
         Command::Loadtest(loadtest) => loadtest.execute(),
         Command::Fmt(fmt) => fmt.execute(),
         Command::Validate(validate) => validate.execute(),
+        #[cfg(feature = "all")]
         Command::Test(test) => test.execute(),
+        #[cfg(feature = "all")]
         Command::Convert(convert) => convert.execute(),
         Command::Rbac(rbac) => rbac.execute(),
         Command::LogLevel(level) => level.execute(),

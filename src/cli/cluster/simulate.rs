@@ -57,7 +57,8 @@ fn told(data: &Value) -> String {
     let total: u64 = list("nodes").iter().filter_map(|node| node["before"]["load"].as_u64()).sum();
     let moved = data["movedLoad"].as_u64().unwrap_or_default();
     let percent = (moved * 100).checked_div(total).unwrap_or_default();
-    text.push_str(&format!("\n{} targets with {percent} % of the load would move\n", moves.len()));
+    let targets = if moves.len() == 1 { "target" } else { "targets" };
+    text.push_str(&format!("\n{} {targets} with {percent} % of the load would move\n", moves.len()));
     if !moves.is_empty() {
         let rows = moves.iter().take(MAX_LISTED).map(|step| {
             let target = if word(&step["scrapeUrl"]).is_empty() { &step["key"] } else { &step["scrapeUrl"] };
@@ -106,7 +107,7 @@ NODE  TARGETS NOW  THEN  WORK/S NOW  THEN
 n0    3            2     100.0       60.0
 n1    -            1     -           40.0
 
-1 targets with 40 % of the load would move
+1 target with 40 % of the load would move
 
 TARGET    FROM  TO  WORK/S
 http://a  n0    n1  40.0
