@@ -33,7 +33,7 @@ fn main() -> Result<()> {
         arguments.split_first().map_or(("", &[][..]), |(first, rest)| (first.as_str(), rest));
     match command {
         "test" => tests::run(rest),
-        "debian" if rest.is_empty() => debian::fetch(&debian::TEST_PACKAGES).map(|_| ()),
+        "debian" if rest.is_empty() => debian::fetch(debian::TEST_PACKAGES).map(|_| ()),
         "debian" => debian::fetch(&rest.iter().map(String::as_str).collect::<Vec<_>>()).map(|_| ()),
         "check" => [arrows::check, imports::check, dependencies::check, style::check]
             .iter()
