@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::logs::{Entry, Lines, Logs};
-use syntax::{Block, Stability};
+use syntax::Block;
 
 use crate::LogsReceiver;
 
@@ -27,7 +27,6 @@ pub struct Echo {
 
 impl Transform for Echo {
     const NAME: &'static str = "loki.echo";
-    const STABILITY: Stability = Stability::Experimental;
     const ACTIVITY: &'static str = "writing to the log";
     type Signal = Logs;
     type Arguments = Arguments;

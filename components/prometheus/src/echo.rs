@@ -58,7 +58,6 @@ pub struct Echo {
 
 impl Component for Echo {
     const NAME: &'static str = "prometheus.echo";
-    const STABILITY: syntax::Stability = syntax::Stability::Experimental;
     type Arguments = Arguments;
     type Exports = Exports;
 
