@@ -2,7 +2,6 @@
 //! form and compression, while they go away and the collector is killed (`sdk.py`); and in containers, as a
 //! stack of Docker Compose has it (`stack/`).
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -96,8 +95,9 @@ async fn nothing_of_a_real_sdk_is_lost_or_changed() {
 
 #[tokio::test]
 async fn a_stack_in_containers_has_the_trace_the_line_and_the_exemplar_of_a_request() {
-    if std::fs::metadata("/proc/self").unwrap().uid() != 0 {
-        return eprintln!("SKIPPED: Docker Engine runs only as root");
+    let may = Command::new("unshare").args(["--net", "--mount", "true"]).output().await;
+    if !may.is_ok_and(|output| output.status.success()) {
+        return eprintln!("SKIPPED: Docker Engine runs only as root, in namespaces of its own");
     }
     let (Some(python), Some(logs)) = (python().await, victoria_logs().await) else { return };
     let folder = tempfile::tempdir().unwrap();

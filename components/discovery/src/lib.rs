@@ -53,7 +53,7 @@ pub mod puppetdb;
 pub mod relabel;
 #[cfg(feature = "all")]
 pub mod scaleway;
-#[cfg(test)]
+#[cfg(all(test, feature = "all"))]
 mod tried;
 #[cfg(feature = "all")]
 pub mod triton;

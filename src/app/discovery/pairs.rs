@@ -50,6 +50,7 @@ impl Pairs {
     ///
     /// # Errors
     /// Names the place of the first, and those that are known.
+    #[cfg(any(test, feature = "all"))]
     pub fn only(&self, known: &[&str]) -> Result<()> {
         match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
             None => Ok(()),

@@ -81,10 +81,11 @@ impl Exporter for Postgres {
         let start = Instant::now();
         let (mut reached, mut has_failed) = (Vec::new(), false);
         for (at, connector) in self.sources.iter().enumerate() {
-            // A server that hangs takes its share of the time, and leaves the others theirs.
-            let now = Instant::now();
-            let until =
-                now + scrape.deadline.saturating_duration_since(now) / (self.sources.len() - at) as u32;
+            // A server that hangs takes its share of the time, and leaves the others theirs. The first one is
+            // asked the most.
+            let (now, left) = (Instant::now(), self.sources.len() - at);
+            let shares = if at == 0 { left.min(2) } else { left };
+            let until = now + scrape.deadline.saturating_duration_since(now) / shares as u32;
             let place = connector.source.place();
             let turn =
                 Turn { is_first: at == 0, is_of_new_server: !reached.contains(&place), until: until.into() };
