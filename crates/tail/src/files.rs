@@ -167,7 +167,6 @@ impl Files {
 
     /// Looks at the files whose time has come, and hands on what is new in them. Says when to come again.
     pub fn round(&mut self, now: Instant, next: &dyn Consume<Logs>, observer: &mut dyn Observer) -> Duration {
-        self.look(now);
         let Self { known, options, followers, leaving, buffer, bundle, .. } = self;
         let time = nanoseconds(SystemTime::now());
         let path_label = options.path_label;
@@ -176,7 +175,7 @@ impl Files {
         let mut pause = options.min_pause;
         let leaving_now = leaving.values_mut().filter(|leaving| !leaving.is_finished);
         let leaving_now = leaving_now.map(|leaving| (&mut leaving.follower, leaving.until <= now));
-        for (follower, is_last) in followers.iter_mut().map(|follower| (follower, false)).chain(leaving_now) {
+        for (follower, is_last) in due(followers, now).map(|follower| (follower, false)).chain(leaving_now) {
             if follower.next_look <= now {
                 follower.look(known, options, now);
             } else if !follower.has_more && !is_last {
@@ -206,20 +205,6 @@ impl Files {
         self.unsaved = round.unsaved;
         self.end_round(now, observer);
         pause
-    }
-
-    /// Looks at the paths whose time has come, the shorter first if one is new: `app.log` knows `app.log.1`
-    /// as its copy, which by itself would seem to be a new file.
-    fn look(&mut self, now: Instant) {
-        let mut due: Vec<_> =
-            self.followers.iter_mut().filter(|follower| follower.next_look <= now).collect();
-        if due.iter().any(|follower| follower.readers.is_empty()) {
-            due.sort_unstable_by_key(|follower| follower.path.len());
-        }
-        for follower in due {
-            follower.look(&mut self.known, &self.options, now);
-            follower.has_more = !follower.readers.is_empty();
-        }
     }
 
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {
@@ -287,6 +272,17 @@ impl Files {
     pub fn take_cut(&mut self) -> u64 {
         std::mem::take(&mut self.cut)
     }
+}
+
+/// Those whose time has come, the shorter paths first if one is new: `app.log` knows `app.log.1` as its copy,
+/// which by itself would seem to be a new file.
+fn due(followers: &mut HashTable<Box<Follower>>, now: Instant) -> impl Iterator<Item = &mut Box<Follower>> {
+    let mut due: Vec<_> =
+        followers.iter_mut().filter(|follower| follower.has_more || follower.next_look <= now).collect();
+    if due.iter().any(|follower| follower.readers.is_empty()) {
+        due.sort_unstable_by_key(|follower| follower.path.len());
+    }
+    due.into_iter()
 }
 
 fn target(follower: &Follower) -> Target {

@@ -2,7 +2,7 @@
 //! quotes with Go's escapes if it has spaces, quotes or backslashes in it. Errors name a pair by its place
 //! and show nothing of it.
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 
 /// The pairs, in the order in which they were written.
 pub struct Pairs(Vec<(String, String)>);
@@ -54,7 +54,7 @@ impl Pairs {
     pub fn only(&self, known: &[&str]) -> Result<()> {
         match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
             None => Ok(()),
-            Some(at) => bail!(
+            Some(at) => anyhow::bail!(
                 "--cluster.discover-peers: pair {} has an unknown key; there are {}",
                 at + 1,
                 known.join(", ")
