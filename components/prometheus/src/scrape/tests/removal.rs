@@ -99,7 +99,8 @@ async fn a_block_that_is_removed_node_by_node_ends_its_series_with_the_last() {
     let (first, last) = if is_owner(&b).await { (b, a) } else { (a, b) };
 
     let (_still_there, of_first) = first.remove().await;
-    let before = of_m(&[&of_first]).0.into_iter().max().unwrap();
+    // An owner that has just taken the target over has no sample of its own yet.
+    let before = of_m(&[&of_first, &last.collected]).0.into_iter().max().unwrap();
     until(|| of_m(&[&last.collected]).0.iter().filter(|at| **at > before).count() > 3).await;
     let of_both = [&of_first, &last.collected.clone()];
     let (samples, ends) = of_m(&of_both);
