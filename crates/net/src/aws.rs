@@ -9,6 +9,7 @@ mod sts;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use http::Request;
 use http::request::Parts;
 use http_body_util::{BodyExt, Full};
 use jiff::Timestamp;
@@ -75,6 +76,22 @@ pub async fn region(config: &SigV4Config) -> Result<String, String> {
         Ok(region) => Ok(region),
         Err(_) => chain.own_region().await.map_err(|error| format!("no region is given: {}", own(error))),
     }
+}
+
+/// Signs one request that no client of ours sends, such as a proof that another server passes on to AWS.
+/// Keys are looked for anew each time; a client with `sigv4` keeps them.
+///
+/// # Errors
+/// There are no credentials or no region, or they can't be had now.
+pub async fn signed(
+    request: Request<Full<Bytes>>,
+    config: &SigV4Config,
+    options: &ClientOptions,
+) -> Result<Request<Full<Bytes>>, String> {
+    let signer = Signer::new(config, options).map_err(|error| error.to_string())?;
+    let (mut parts, body) = request.into_parts();
+    signer.sign(&mut parts, &body).await.map_err(|error| error.cause)?;
+    Ok(Request::from_parts(parts, body))
 }
 
 /// Signs the requests of a client.

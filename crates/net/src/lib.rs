@@ -52,7 +52,7 @@ pub mod xml;
 
 pub use api::{Api, Missing, with_parameter};
 pub use ask::{Answer, NoAnswer};
-pub use aws::{endpoint as aws_endpoint, region as aws_region};
+pub use aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_signed};
 pub use body::{BodyError, read_body};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use config::{
