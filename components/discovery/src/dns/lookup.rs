@@ -3,7 +3,9 @@
 use component::Target;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::config::ResolveHosts;
+use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
+use hickory_resolver::system_conf::read_system_conf;
 use model::{Labels, LabelsBuilder};
 
 /// The kinds of records that targets are made of.
@@ -40,38 +42,80 @@ impl Kind {
     }
 }
 
+/// Servers, and the domains in which names are looked for.
+#[derive(Clone)]
+pub(super) struct Resolver {
+    pub(super) servers: TokioResolver,
+    /// Gone through here: hickory tells the outcome of the last name only, so that a failure before it looks
+    /// like a name that does not exist.
+    pub(super) search: Vec<Name>,
+}
+
+impl Resolver {
+    /// The full names that a name may stand for, in the order of resolv.conf(5).
+    fn names(&self, name: &Name) -> Vec<Name> {
+        if name.is_fqdn() {
+            return vec![name.clone()];
+        }
+        // One that gets too long is none.
+        let mut names: Vec<Name> =
+            self.search.iter().filter_map(|domain| name.clone().append_domain(domain).ok()).collect();
+        let mut itself = name.clone();
+        itself.set_fqdn(true);
+        let is_first = usize::from(name.num_labels()) > self.servers.options().ndots;
+        names.insert(if is_first { 0 } else { names.len() }, itself);
+        names
+    }
+}
+
 /// A resolver with the system's servers and search list. It remembers nothing: refresh_interval says how old
 /// an answer may be.
-pub(super) fn system_resolver() -> Result<TokioResolver, String> {
+pub(super) fn system_resolver() -> Result<Resolver, String> {
     let failed = |error: &dyn std::fmt::Display| {
         format!("cannot use the system's DNS configuration (/etc/resolv.conf): {error}")
     };
-    let mut builder = TokioResolver::builder_tokio().map_err(|error| failed(&error))?;
-    builder.options_mut().cache_size = 0;
-    builder.options_mut().use_hosts_file = ResolveHosts::Never;
-    builder.build().map_err(|error| failed(&error))
+    let (config, mut options) = read_system_conf().map_err(|error| failed(&error))?;
+    options.cache_size = 0;
+    options.use_hosts_file = ResolveHosts::Never;
+    let mut search = config.search().to_vec();
+    if search.is_empty() {
+        search.extend(config.domain().cloned());
+    }
+    let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+    let servers = builder.with_options(options).build().map_err(|error| failed(&error))?;
+    Ok(Resolver { servers, search })
 }
 
 /// The targets of `name`; none if it does not exist or has no such records.
 ///
 /// # Errors
-/// No server gave an answer that tells.
+/// Nothing is found, and for one of the domains no server gave an answer that tells (`lookupWithSearchPath`
+/// in Prometheus).
 pub(super) async fn targets(
-    resolver: &TokioResolver,
+    resolver: &Resolver,
     name: &str,
     kind: Kind,
     port: u16,
 ) -> Result<Vec<Target>, String> {
-    let found = match resolver.lookup(name, kind.record_type()).await {
-        Ok(found) => found,
-        Err(error) if error.is_no_records_found() => return Ok(Vec::new()),
-        Err(error) => return Err(format!("could not resolve {name:?}: {error}")),
-    };
-    let mut targets: Vec<Labels> =
-        found.answers().iter().filter_map(|record| target(name, &record.data, port)).collect();
-    // Servers rotate their answers; that is no change.
-    targets.sort_unstable();
-    Ok(targets.into_iter().map(Target).collect())
+    let failed = |error: &dyn std::fmt::Display| format!("could not resolve {name:?}: {error}");
+    // Otherwise hickory refuses underscores within a label, as in Docker's `tasks.stack_service`.
+    let parsed = Name::from_str_relaxed(name).map_err(|error| failed(&error))?;
+    let mut failure = None;
+    for full in resolver.names(&parsed) {
+        match resolver.servers.lookup(full, kind.record_type()).await {
+            Ok(found) if found.answers().is_empty() => {}
+            Ok(found) => {
+                let mut targets: Vec<Labels> =
+                    found.answers().iter().filter_map(|record| target(name, &record.data, port)).collect();
+                // Servers rotate their answers; that is no change.
+                targets.sort_unstable();
+                return Ok(targets.into_iter().map(Target).collect());
+            }
+            Err(error) if error.is_no_records_found() => {}
+            Err(error) => failure = Some(failed(&error)),
+        }
+    }
+    failure.map_or_else(|| Ok(Vec::new()), Err)
 }
 
 /// One record; `None` for those on the way to it (CNAME).

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use component::Target;
 use futures_util::future::join_all;
-use hickory_resolver::TokioResolver;
 use prometheus::{IntCounter, Registry};
 use syntax::Block;
 
@@ -54,7 +53,7 @@ pub struct Dns {
     arguments: Arguments,
     kind: lookup::Kind,
     /// Instead of the system's servers, in tests.
-    resolver: Option<TokioResolver>,
+    resolver: Option<lookup::Resolver>,
     /// The last good targets of each name.
     known: BTreeMap<String, Vec<Target>>,
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{ConnectionConfig, NameServerConfig, ResolverConfig};
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::op::{Message, ResponseCode};
@@ -46,7 +47,7 @@ async fn server() -> (SocketAddr, Zone) {
     (address, zone)
 }
 
-fn resolver(address: SocketAddr) -> TokioResolver {
+fn resolver(address: SocketAddr) -> lookup::Resolver {
     let mut connection = ConnectionConfig::udp();
     connection.port = address.port();
     let server = NameServerConfig::new(address.ip(), true, vec![connection]);
@@ -54,7 +55,7 @@ fn resolver(address: SocketAddr) -> TokioResolver {
     let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
     builder.options_mut().cache_size = 0;
     builder.options_mut().attempts = 0;
-    builder.build().unwrap()
+    lookup::Resolver { servers: builder.build().unwrap(), search: vec![name("one."), name("two.")] }
 }
 
 fn name(text: &str) -> Name {
@@ -162,6 +163,33 @@ async fn a_failing_name_keeps_its_targets_and_a_vanished_one_loses_them() {
             && text.contains("prometheus_sd_dns_lookup_failures_total 1"),
         "{text}"
     );
+}
+
+#[tokio::test]
+async fn a_name_may_have_underscores_anywhere() {
+    let (mut dns, zone, metrics, _) = dns("names = [\"tasks.shop_web\"]\ntype = \"A\"\nport = 80").await;
+    let records = vec![RData::A(A(Ipv4Addr::new(10, 0, 0, 1)))];
+    zone.lock().insert(("tasks.shop_web.".into(), RecordType::A), Ok(records));
+    let expected = [r#"{__address__="10.0.0.1:80", __meta_dns_name="tasks.shop_web"}"#];
+    assert_eq!(shown(&dns.refresh(&metrics).await), expected);
+}
+
+#[tokio::test]
+async fn a_failure_in_one_domain_is_not_hidden_by_the_others() {
+    let (mut dns, zone, metrics, _) = dns("names = [\"h\"]\ntype = \"A\"\nport = 80").await;
+    let address = |last| Ok(vec![RData::A(A(Ipv4Addr::new(10, 0, 0, last)))]);
+    let key = |name: &str| (name.to_owned(), RecordType::A);
+    zone.lock().insert(key("h.one."), address(1));
+    zone.lock().insert(key("h."), address(3));
+    let expected = [r#"{__address__="10.0.0.1:80", __meta_dns_name="h"}"#];
+    assert_eq!(shown(&dns.refresh(&metrics).await), expected, "a short name is tried as it is at last");
+    zone.lock().remove(&key("h."));
+    zone.lock().insert(key("h.one."), Err(ResponseCode::ServFail));
+    let failed = dns.refresh(&metrics).await;
+    assert_eq!(shown(&failed), expected);
+    assert_eq!(failed.failures.len(), 1);
+    zone.lock().insert(key("h.two."), address(2));
+    assert_eq!(shown(&dns.refresh(&metrics).await), [r#"{__address__="10.0.0.2:80", __meta_dns_name="h"}"#]);
 }
 
 #[test]
