@@ -12,7 +12,19 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
     with_options(text, serde_saphyr::options! { with_snippet: false })
 }
 
-pub(crate) fn with_options<T: DeserializeOwned>(text: &str, options: Options) -> Result<Option<T>, String> {
+pub(crate) fn with_options<T: DeserializeOwned>(
+    text: &str,
+    mut options: Options,
+) -> Result<Option<T>, String> {
+    // The library's bounds suit small files: they refuse some 20,000 groups of targets, or 100 that share
+    // their labels by an anchor. Callers bound the text, and `alias_limits` what aliases make of it.
+    options.budget = serde_saphyr::budget! {
+        max_events: usize::MAX,
+        max_nodes: usize::MAX,
+        max_aliases: usize::MAX,
+        max_merge_keys: usize::MAX,
+        enforce_alias_anchor_ratio: false,
+    };
     let mut rest = text.as_bytes();
     let first = read_with_options::<_, T>(&mut rest, options).next();
     first.transpose().map_err(|error| described(&error))
@@ -66,5 +78,13 @@ mod tests {
                 "{broken:?}: {error}"
             );
         }
+    }
+
+    #[test]
+    fn long_lists_and_many_uses_of_an_anchor_are_read() {
+        let shared = format!("- &first {{a: b}}\n{}", "- *first\n".repeat(200));
+        assert_eq!(from_yaml::<Vec<Map>>(&shared).unwrap().unwrap().len(), 201);
+        let long = "- a\n".repeat(260_000);
+        assert_eq!(from_yaml::<Vec<String>>(&long).unwrap().unwrap().len(), 260_000);
     }
 }
