@@ -50,6 +50,8 @@ impl TokenSource {
         if !config.scopes.is_empty() {
             parameters.push(("scope".to_owned(), config.scopes.join(" ")));
         }
+        // As in Go (`clientcredentials.go`), `grant_type` may be replaced: servers refuse two of them.
+        parameters.retain(|(name, _)| !config.endpoint_params.contains_key(name));
         parameters.extend(config.endpoint_params.clone());
         let options = ClientOptions {
             timeout: Some(token::TIMEOUT),

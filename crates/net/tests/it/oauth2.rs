@@ -145,3 +145,12 @@ async fn a_refusal_is_told_without_secrets() {
     assert_eq!(&*error.cause, "oauth2: cannot fetch token: 400 Bad Request: invalid_client");
     assert_eq!(server.count(), 0);
 }
+
+#[tokio::test]
+async fn a_parameter_may_name_another_grant_type() {
+    let tokens = Server::plain(numbered(3600)).await;
+    let server = Server::plain(|_| ok("")).await;
+    let source = source(&tokens).replace("audience = \"us\"", "grant_type = \"password\"");
+    fetch(&client(&source), &server.url("/")).await.unwrap();
+    assert_eq!(&tokens.last().body[..], b"scope=a+b&grant_type=password");
+}
