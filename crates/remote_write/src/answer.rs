@@ -45,13 +45,22 @@ pub struct Asked {
 }
 
 /// Texts of answers with 400 that mean 413: VictoriaMetrics (`lib/protoparser/promremotewrite/stream`),
-/// Cortex (`pkg/util/http.go`), and whoever reads by Go's `http.MaxBytesReader`.
-const TOO_LARGE: [&str; 4] = [
+/// Cortex (`pkg/util/http.go`), Mimir (`pkg/distributor/push.go`), and whoever reads by Go's
+/// `http.MaxBytesReader`.
+const TOO_LARGE: [&str; 5] = [
     "too big packed request",
     "too big unpacked request",
     "received message larger than max",
+    "err-mimir-distributor-max-write-message-size",
     "request body too large",
 ];
+
+/// What Mimir says with 429 of a request that has more samples than its tenant may ever send at once, so that
+/// waiting does not help (`pkg/distributor/errors.go`).
+const ABOVE_BURST: [&str; 1] = ["exceeded the ingestion burst size limit"];
+
+/// What Mimir says with 202 to the replica that it has not elected; it has the other's samples (same file).
+const OTHER_REPLICA: [&str; 1] = ["replicas did not match"];
 /// Texts of answers with 400 that mean 404: VictoriaMetrics (`lib/httpserver`), vmauth (`app/vmauth`), and
 /// Go's `net/http` if a TLS port is spoken to without TLS.
 const ELSEWHERE: [&str; 3] =
@@ -80,6 +89,8 @@ pub fn judge(answer: &Result<Response, PostError>, asked: Asked, now: SystemTime
     match response.status {
         413 => Verdict::TooLarge,
         400 if response.says(&TOO_LARGE) => Verdict::TooLarge,
+        429 if response.says(&ABOVE_BURST) => Verdict::TooLarge,
+        202 if response.says(&OTHER_REPLICA) => Verdict::Delivered { lost: Tally::default() },
         415 if v2 || zstd => Verdict::Foreign(Foreign::Unknown),
         // Receivers that can't read a request find it malformed. One that knows 2.0 must say what it wrote,
         // and may have been replaced by one that does not.
@@ -313,5 +324,16 @@ mod tests {
         assert!(
             told(200, "<html>…").starts_with("status 200: a web page (the samples are kept: check `url`")
         );
+    }
+
+    #[test]
+    fn mimir_says_some_things_in_words_only() {
+        let size = "its message size is larger (err-mimir-distributor-max-write-message-size).";
+        assert_eq!(verdict(400, size, plain()), Verdict::TooLarge);
+        let burst = "the tenant exceeded the ingestion burst size limit, set to 1000, with 2000 items";
+        assert_eq!(verdict(429, burst, plain()), Verdict::TooLarge);
+        assert_eq!(verdict(429, "the tenant exceeded the ingestion rate limit", plain()), AGAIN);
+        let replica = "replicas did not match, rejecting sample: replica=b, elected=a";
+        assert_eq!(verdict(202, replica, asked(Message::V2, Compression::Snappy)), ALL);
     }
 }
