@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use component::Target;
 use component::discovery::check_interval;
+use http::StatusCode;
 use net::{
     Api, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, ClientOptions, CloudAuthConfig, HttpClientConfig,
-    ManagedIdentity,
+    ManagedIdentity, Missing, NoAnswer,
 };
 use serde_json::Value;
 use syntax::Block;
@@ -146,13 +147,12 @@ impl Polled for Azure {
     }
 
     async fn find(&mut self) -> Answered {
-        let (compute, network) = ("Microsoft.Compute", "Microsoft.Network");
+        let compute = "Microsoft.Compute";
         let machines = self.group(compute, "virtualMachines", COMPUTE).await?;
         let sets = self.group(compute, "virtualMachineScaleSets", COMPUTE).await?;
         let mut networks = Networks::default();
-        // Interfaces may be in other groups than their machines.
-        networks.add(&self.list(&self.all(network, "networkInterfaces"), NETWORK).await?);
-        networks.add_public(&self.list(&self.all(network, "publicIPAddresses"), NETWORK).await?);
+        networks.add(&self.network("networkInterfaces").await?);
+        networks.add_public(&if_allowed(self.network("publicIPAddresses").await)?);
         let mut targets: Vec<Target> =
             machines.iter().filter_map(|machine| self.target(machine, None, &networks)).collect();
         // The machines of flexible sets are in the first list already.
@@ -160,7 +160,8 @@ impl Polled for Azure {
             let id = at(set, "/id");
             let mut networks = Networks::default();
             networks.add(&self.list(&format!("{id}/networkInterfaces"), SCALE_SET_NETWORK).await?);
-            networks.add_public(&self.list(&format!("{id}/publicipaddresses"), SCALE_SET_NETWORK).await?);
+            let public = self.list(&format!("{id}/publicipaddresses"), SCALE_SET_NETWORK).await;
+            networks.add_public(&if_allowed(public)?);
             let machines = self.list(&format!("{id}/virtualMachines"), COMPUTE).await?;
             let name = at(set, "/name");
             targets.extend(machines.iter().filter_map(|one| self.target(one, Some(&name), &networks)));
@@ -191,6 +192,19 @@ fn id(resource: &Value) -> String {
     at(resource, "/id").to_lowercase()
 }
 
+/// The items of a list, or why there are none to be had.
+type Listed = Result<Vec<Value>, Missing>;
+
+fn is_forbidden(list: &Listed) -> bool {
+    matches!(list, Err(Missing::NoAnswer(NoAnswer::Refused { status: StatusCode::FORBIDDEN, .. })))
+}
+
+/// Public addresses are only a label, and the permissions that Prometheus asks for (`azure_sd_config` in its
+/// manual) do not allow to list them.
+fn if_allowed(list: Listed) -> Listed {
+    if is_forbidden(&list) { Ok(Vec::new()) } else { list }
+}
+
 impl Azure {
     /// The path of a list of the whole subscription.
     fn all(&self, provider: &str, what: &str) -> String {
@@ -198,7 +212,7 @@ impl Azure {
     }
 
     /// A list of the resource group, if one is given.
-    async fn group(&self, provider: &str, what: &str, version: &str) -> Result<Vec<Value>, String> {
+    async fn group(&self, provider: &str, what: &str, version: &str) -> Listed {
         let Arguments { subscription_id, resource_group, .. } = &self.arguments;
         let path = match &**resource_group {
             "" => self.all(provider, what),
@@ -209,12 +223,21 @@ impl Azure {
         self.list(&path, version).await
     }
 
-    async fn list(&self, path: &str, version: &str) -> Result<Vec<Value>, String> {
+    /// Interfaces and addresses may be in other groups than their machines, but a role may be for one only.
+    async fn network(&self, what: &str) -> Listed {
+        let provider = "Microsoft.Network";
+        let everywhere = self.list(&self.all(provider, what), NETWORK).await;
+        if is_forbidden(&everywhere) && !self.arguments.resource_group.is_empty() {
+            return self.group(provider, what, NETWORK).await;
+        }
+        everywhere
+    }
+
+    async fn list(&self, path: &str, version: &str) -> Listed {
         let path: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
         let next = |_: &_, _: &_, page: &Value| at(page, "/nextLink").parse().ok();
-        let pages = self.api.pages(self.api.below(&path, version), patience(self.interval()), next).await;
-        let pages = pages.map_err(|error| error.to_string())?;
-        Ok(all(&pages, "value")?.into_iter().cloned().collect())
+        let pages = self.api.pages(self.api.below(&path, version), patience(self.interval()), next).await?;
+        Ok(all(&pages, "value").map_err(Missing::NoJson)?.into_iter().cloned().collect())
     }
 
     /// Nothing while a machine is off, when its interface is the primary one no longer.
@@ -257,6 +280,7 @@ impl Azure {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use testkit::server::{Server, answer};
 
     use super::*;
     use crate::tried::{arguments, served, shown};
@@ -296,5 +320,30 @@ mod tests {
                 r#"{__address__="10.0.0.2:80", __meta_azure_machine_id="/vm", __meta_azure_machine_name="m", __meta_azure_machine_private_ip="10.0.0.2", __meta_azure_machine_scale_set="pool", __meta_azure_machine_tag_a_b="c", __meta_azure_subscription_id="s", __meta_azure_tenant_id="t"}"#
             ]
         );
+    }
+
+    #[tokio::test]
+    async fn a_role_for_one_group_and_without_public_addresses_is_enough() {
+        let server = Server::start(|request| {
+            let path = request.uri().path().strip_prefix("/subscriptions/s/resourceGroups/g/providers/");
+            let found = match path {
+                Some("Microsoft.Compute/virtualMachines") => {
+                    json!([{"properties": {"networkProfile": {"networkInterfaces": [{"id": "/nic"}]}}}])
+                }
+                Some("Microsoft.Compute/virtualMachineScaleSets") => json!([]),
+                Some("Microsoft.Network/networkInterfaces") => {
+                    let address = json!({"properties": {"privateIPAddress": "10.0.0.1"}});
+                    json!([{"id": "/nic", "properties": {"primary": true, "ipConfigurations": [address]}}])
+                }
+                _ => return answer(403, "AuthorizationFailed"),
+            };
+            answer(200, json!({"value": found}).to_string())
+        })
+        .await;
+        let text = "subscription_id = \"s\"\nresource_group = \"g\"\nworkload_identity {\n}";
+        let mut azure = Azure::new(arguments(text)).unwrap();
+        azure.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
+        let found = shown(azure.find().await);
+        assert!(found.len() == 1 && found[0].contains("10.0.0.1:80"), "{found:?}");
     }
 }
