@@ -40,8 +40,8 @@ impl<'a> Key<'a> {
 }
 
 impl Held {
-    /// Reads all of them, each once.
-    pub async fn read(access: &Access, objects: &[Arc<AlertmanagerConfig>]) -> Self {
+    /// Reads all of them, each once. An error says that it is not known now what one of them holds.
+    pub async fn read(access: &Access, objects: &[Arc<AlertmanagerConfig>]) -> Result<Self, String> {
         let mut wanted = Vec::new();
         for object in objects {
             find(&object.spec["receivers"], &object.metadata.namespace, &mut wanted);
@@ -51,7 +51,7 @@ impl Held {
         let api = Watches::shared().api(access);
         let mut held = Self::default();
         for (kind, namespace, name) in wanted {
-            let values = if kind == "secret" {
+            let values: Result<BTreeMap<String, String>, _> = if kind == "secret" {
                 let secret = api.object::<Secret>(&namespace, &name).await;
                 secret.map(|secret| {
                     secret.data.into_iter().map(|(key, value)| (key, value.expose().to_owned())).collect()
@@ -59,9 +59,14 @@ impl Held {
             } else {
                 api.object::<ConfigMap>(&namespace, &name).await.map(|map| map.data)
             };
+            if let Err(refusal) = &values
+                && matches!(refusal.status, None | Some(401 | 408 | 429 | 500..))
+            {
+                return Err(format!("the {kind} {namespace}/{name}: {refusal}"));
+            }
             held.0.insert((kind, namespace, name), values.map_err(|refusal| refusal.to_string()));
         }
-        held
+        Ok(held)
     }
 
     /// The value of a key.

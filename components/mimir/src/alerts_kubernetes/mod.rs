@@ -190,7 +190,11 @@ impl Mirror for Alerts {
     }
 
     async fn apply(&self, arguments: &Arguments, objects: &[Arc<AlertmanagerConfig>]) -> Applied<DebugInfo> {
-        let held = Held::read(&Self::source(arguments).access(), objects).await;
+        let held = match Held::read(&Self::source(arguments).access(), objects).await {
+            Ok(held) => held,
+            // Sent without those who need it, the configuration would take their routes away.
+            Err(error) => return Applied { failures: vec![Failure::passing(error)], ..Applied::default() },
+        };
         let global = arguments.global().unwrap_or_default();
         let (config, mut failures) =
             config::merged(global, objects, &arguments.alertmanagerconfig_matcher, &held);

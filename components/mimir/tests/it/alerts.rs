@@ -8,7 +8,7 @@ use axum::routing::post;
 use contract::Running;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testkit::kubernetes::ApiServer;
+use testkit::kubernetes::{ApiServer, Refusal};
 use testkit::until;
 
 use crate::install;
@@ -61,6 +61,12 @@ async fn mimir_gets_what_the_operator_would_write() {
     }
     assert_eq!(found["templates"], json!({"t": "x"}));
     running.until("healthy", "2 AlertmanagerConfigs").await;
+
+    // An API server that is in trouble takes no route away.
+    api.faults(|faults| faults.refuse = Some(("/secrets/s".to_owned(), Refusal::new(503, "", "later"))));
+    running.until("unhealthy", "answers 503").await;
+    assert_eq!(told.lock().clone().unwrap(), found);
+    api.faults(|faults| faults.refuse = None);
 
     // One that can't be used costs no other, and is named.
     api.delete("secrets", "shop", "s");
