@@ -78,7 +78,8 @@ impl Service {
         metrics: &Metrics,
         metric: &str,
     ) -> Result<Self, String> {
-        let options = ClientOptions { timeout: Some(PATIENCE), ..ClientOptions::default() };
+        // A change that a redirect turns into a GET would count as made.
+        let options = ClientOptions { timeout: Some(PATIENCE), keeps_body: true, ..ClientOptions::default() };
         let help = "Duration of requests to the service.";
         let timing = metrics.histograms(metric, help, &["operation", "status_code"], &BUCKETS);
         let tenant = (!tenant.is_empty()).then(|| HeaderValue::from_str(tenant)).transpose();
@@ -140,7 +141,11 @@ impl Service {
         let said = String::from_utf8_lossy(body);
         let said: String = said.trim().chars().filter(|c| !c.is_control()).take(MAX_SHOWN).collect();
         let wants_tenant = status == StatusCode::UNAUTHORIZED && said.contains("org id");
-        let remedy = if wants_tenant { "; set tenant_id" } else { "" };
+        let remedy = match status {
+            _ if wants_tenant => "; set tenant_id",
+            status if status.is_redirection() => "; set address to where it leads",
+            _ => "",
+        };
         Failure {
             message: format!("{} answers {status}: {said}{remedy}", self.address),
             is_final: status.is_client_error() && status != StatusCode::TOO_MANY_REQUESTS,

@@ -217,7 +217,11 @@ impl Inner {
             let response =
                 self.repeat(&parts, &body, is_trusted).await.map_err(|error| error.at(&parts.uri))?;
             let next = match redirect::of(&response, &parts.uri, &parts.method) {
-                Ok(Some(next)) if self.follows_redirects && (next.keeps_body || !self.keeps_body) => next,
+                Ok(Some(next))
+                    if self.follows_redirects && (next.method == parts.method || !self.keeps_body) =>
+                {
+                    next
+                }
                 Err(error) if self.follows_redirects => return Err(error.at(&parts.uri)),
                 _ => return Ok(response),
             };

@@ -9,6 +9,7 @@ use contract::Running;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testkit::kubernetes::{ApiServer, Refusal};
+use testkit::server::{Server, answer};
 use testkit::until;
 
 use crate::install;
@@ -74,5 +75,20 @@ async fn mimir_gets_what_the_operator_would_write() {
     assert!(error.contains("the secret shop/s") && !error.contains("hunter2"), "{error}");
     until("the rest", || told.lock().as_ref().unwrap()["config"]["receivers"].as_array().unwrap().len() == 2)
         .await;
+    running.stop().await;
+}
+
+#[tokio::test]
+async fn a_redirect_that_leaves_the_configuration_behind_is_no_success() {
+    let api = ApiServer::start().await;
+    install(&api, "v1alpha1", "alertmanagerconfigs", "AlertmanagerConfig");
+    let mimir = Server::start(|request| {
+        let mut response = answer(if request.uri().path() == "/there" { 200 } else { 301 }, "");
+        response.headers_mut().insert("location", "/there".parse().unwrap());
+        response
+    })
+    .await;
+    let running = start(&api, &mimir.url(""));
+    running.until("unhealthy", "set address to where it leads").await;
     running.stop().await;
 }
