@@ -32,7 +32,7 @@ fn install(api: &ApiServer, version: &str, plural: &str, kind: &str) {
 }
 
 fn down(for_: &str) -> Value {
-    json!([{"name": "g", "interval": "60s", "rules": [{"alert": "Down", "expr": "up == 0 # gone", "for": for_}]}])
+    json!([{"name": "g", "interval": "60s", "rules": [{"alert": "Down", "expr": "\n up == 0 # gone", "for": for_}]}])
 }
 
 fn start(api: &ApiServer, ruler: &Ruler, body: &str) -> Running {

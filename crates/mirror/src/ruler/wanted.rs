@@ -56,7 +56,9 @@ fn read<R: Ruler>(settings: &Settings<'_>, group: &Value, rule: &PrometheusRule)
     let matchers = matchers(settings, &rule.metadata.labels)?;
     let of_group = std::mem::take(&mut group.labels);
     for rule in &mut group.rules {
-        rule.expr = with_matchers(&rule.expr, &matchers, R::LANGUAGE);
+        // Rulers show a query that begins with white space wrongly indented (`marshalAndSend` in Mimir's
+        // `pkg/ruler/api.go`), so that it would never equal what was sent.
+        rule.expr = with_matchers(rule.expr.trim_start(), &matchers, R::LANGUAGE);
         let own = std::mem::replace(&mut rule.labels, of_group.clone());
         rule.labels.extend(own);
         rule.labels.extend(common.external_labels.clone());
