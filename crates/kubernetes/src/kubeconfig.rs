@@ -131,7 +131,10 @@ fn understood(text: &str, folder: &Path) -> Result<Server, String> {
     if !matches!(url.scheme(), "https" | "http") || url.host_str().is_none() {
         return Err("its cluster's server is no http or https URL".to_owned());
     }
-    let user = match &identity.exec {
+    // client-go runs no program for a user who has credentials (`UpdateTransportConfig` in `auth/exec`).
+    let Identity { token, token_file, username, client_certificate, client_certificate_data, .. } = identity;
+    let own = [token, token_file, username, client_certificate, client_certificate_data];
+    let user = match identity.exec.as_ref().filter(|_| own.iter().all(|given| given.is_empty())) {
         Some(plugin) => User::Plugin(Box::new(plugin.clone().of_file(folder, || cluster.told(folder))?)),
         None => User::Configured,
     };

@@ -139,3 +139,20 @@ async fn what_is_wrong_with_a_kubeconfig_is_told() {
         assert!(!message.contains("hunter2"));
     }
 }
+
+#[tokio::test]
+async fn a_kubeconfig_s_token_goes_before_its_program() {
+    let server = ApiServer::start().await;
+    let folder = tempfile::tempdir().unwrap();
+    let config = folder.path().join("config");
+    let text = format!(
+        "current-context: x\ncontexts: [{{name: x, context: {{cluster: c, user: u}}}}]\n\
+         clusters: [{{name: c, cluster: {{server: '{}'}}}}]\n\
+         users: [{{name: u, user: {{token: t, exec: {{command: ./missing}}}}}}]\n",
+        server.url(),
+    );
+    std::fs::write(&config, text).unwrap();
+    let view = Watches::shared().view::<Pod>(&Access::Kubeconfig(config), Query::default());
+    until("the set", || view.is_complete()).await;
+    assert_eq!(server.asked()[0].headers["authorization"], "Bearer t");
+}
