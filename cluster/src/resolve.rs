@@ -13,7 +13,11 @@ use std::{
 };
 
 use async_trait::async_trait;
-use hickory_resolver::{TokioResolver, net::NetError, proto::rr::RData};
+use hickory_resolver::{
+    TokioResolver,
+    net::NetError,
+    proto::rr::{Name, RData},
+};
 use tokio::time::timeout;
 
 use crate::{
@@ -191,11 +195,16 @@ impl Default for SystemDns {
 #[async_trait]
 impl Dns for SystemDns {
     async fn ips(&self, host: &str) -> Result<Vec<IpAddr>, LookupError> {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            return Ok(vec![address]);
+        }
+        let host = dns_name(host)?;
         let found = self.resolver()?.lookup_ip(host).await.map_err(lookup_error)?;
         Ok(found.iter().collect())
     }
 
     async fn srv_targets(&self, name: &str) -> Result<Vec<String>, LookupError> {
+        let name = dns_name(name)?;
         let found = self.resolver()?.srv_lookup(name).await.map_err(lookup_error)?;
         let targets = found.answers().iter().filter_map(|record| match &record.data {
             RData::SRV(srv) => Some(srv.target.to_utf8()),
@@ -203,6 +212,11 @@ impl Dns for SystemDns {
         });
         Ok(targets.collect())
     }
+}
+
+/// Given a text, hickory refuses underscores within a label, as in Docker's `tasks.stack_service`.
+fn dns_name(text: &str) -> Result<Name, LookupError> {
+    Name::from_str_relaxed(text).map_err(|error| LookupError::Failed(error.to_string()))
 }
 
 fn lookup_error(error: NetError) -> LookupError {
