@@ -63,9 +63,12 @@ impl Arguments {
         }
         if timeout > interval {
             let [shown, interval] = [timeout, interval].map(syntax::format_duration);
-            let default = if timeout == super::arguments::DEFAULT_TIMEOUT { ", the default" } else { "" };
+            // Whether it was written is not known here, and who has not written it wonders where it is from.
+            let is_usual = timeout == super::arguments::DEFAULT_TIMEOUT;
+            let remedy =
+                if is_usual { "; set a shorter one: also without the argument it is 10s" } else { "" };
             return Err(format!(
-                "scrape_timeout ({shown}{default}) greater than scrape_interval ({interval})"
+                "scrape_timeout ({shown}) greater than scrape_interval ({interval}){remedy}"
             ));
         }
         Ok(())
@@ -163,7 +166,11 @@ mod tests {
         for (source, part) in [
             (
                 "scrape_interval = \"5s\"",
-                "scrape_timeout (10s, the default) greater than scrape_interval (5s)",
+                "greater than scrape_interval (5s); set a shorter one: also without the argument it is 10s",
+            ),
+            (
+                "scrape_interval = \"5s\"\nscrape_timeout = \"10s\"",
+                "scrape_timeout (10s) greater than scrape_interval (5s)",
             ),
             ("scrape_protocols = [\"Text\"]", "scrape_protocols: unknown scrape protocol \"Text\""),
             (
