@@ -136,7 +136,12 @@ impl Credentials {
             _ if request.headers.contains_key(AUTHORIZATION) => return Ok(()),
             Self::Basic { username, password } => basic(username, password.secret()?.expose()),
             Self::Scheme { scheme, secret } => {
-                let text = format!("{scheme} {}", secret.secret()?.expose());
+                let secret = secret.secret()?;
+                // `Bearer` alone is malformed (RFC 6750, 2.1). Another `type` alone may be the key itself.
+                if secret.expose().is_empty() && scheme.eq_ignore_ascii_case("Bearer") {
+                    return Ok(());
+                }
+                let text = format!("{scheme} {}", secret.expose());
                 let unusable = || {
                     StepError::new(Step::Credentials, "the secret holds characters that no header can hold")
                 };

@@ -54,6 +54,23 @@ async fn a_rotated_secret_is_used_at_once_and_a_missing_one_is_named() {
 }
 
 #[tokio::test]
+async fn an_empty_token_is_no_header() {
+    let server = Server::plain(|_| ok("")).await;
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("token");
+    std::fs::write(&file, "\n").unwrap();
+    let file = file.to_str().unwrap();
+    for (source, expected) in [
+        (format!("bearer_token_file = \"{file}\""), None),
+        (format!("authorization {{\n credentials_file = \"{file}\"\n}}"), None),
+        (format!("authorization {{\n type = \"key\"\n credentials_file = \"{file}\"\n}}"), Some("key")),
+    ] {
+        fetch(&client(&source), &server.url("/")).await.unwrap();
+        assert_eq!(server.last().header("authorization"), expected, "{source}");
+    }
+}
+
+#[tokio::test]
 async fn a_request_and_its_url_may_bring_their_own_credentials() {
     let server = Server::plain(|_| ok("")).await;
     let client = client("bearer_token = \"configured\"");
