@@ -105,6 +105,9 @@ pub enum Reason {
     /// Braces without a quoted name, and none before them.
     #[error("no metric name")]
     NoName,
+    /// A name that goes on with a character such as `.` or `-`.
+    #[error("a metric name without quotes may only have letters, digits, `_` and `:`")]
+    NameCharacter,
     /// No value after the series.
     #[error("expected a value after the metric")]
     Value,

@@ -77,7 +77,10 @@ fn samples_are_split_as_prometheus_splits_them() {
 #[test]
 fn wrong_lines_are_refused_with_reason_and_number() {
     use crate::number::NumberError::{Range, Syntax, Unsupported};
-    let cases: [(&[u8], Reason, u64); 25] = [
+    let cases: [(&[u8], Reason, u64); 28] = [
+        (b"http.server_ms 1\n", Reason::NameCharacter, 1),
+        (b"a-b{c=\"d\"} 1\n", Reason::NameCharacter, 1),
+        (b"a{c=\"d\"}.x\n", Reason::Number(Syntax), 1),
         (b"a", Reason::Value, 1),
         (b"a \n", Reason::Value, 1),
         (b"a\n", Reason::Value, 1),

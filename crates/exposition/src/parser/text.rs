@@ -90,7 +90,10 @@ impl Parser {
         visitor: &mut V,
     ) -> Result<Option<usize>, Error<V::Error>> {
         let view = self.view(rest);
-        let parts = self.spans.lex(view).and_then(|end| Ok((end, suffix(view, end)?)));
+        let parts = self
+            .spans
+            .lex(view)
+            .and_then(|end| Ok((end, suffix(view, end).map_err(|stop| blame_name(view, end, stop))?)));
         let (end, suffix) = match parts {
             Ok(parts) if parts.1.end <= self.max_line => parts,
             Ok(parts) => return self.complete(rest, Ok(parts.1.end)),
@@ -138,6 +141,16 @@ fn suffix(text: &[u8], at: usize) -> Result<Suffix, Stop> {
         Some(_) if timestamp.is_none() => Err(Reason::TimestampRange.into()),
         Some(b'\n') => Ok(Suffix { value, timestamp, end: skip_spaces(text, end) }),
         Some(_) => Err(Reason::End.into()),
+    }
+}
+
+/// The name in `http.server 1` ends at the dot, and the rest of it is no number: the name is what is wrong.
+fn blame_name(text: &[u8], end: usize, stop: Stop) -> Stop {
+    let has_braces = text[..end].ends_with(b"}");
+    let goes_on = text.get(end).is_some_and(|byte| byte.is_ascii_punctuation() || !byte.is_ascii());
+    match stop {
+        Stop::Bad(Reason::Number(_)) if goes_on && !has_braces => Reason::NameCharacter.into(),
+        _ => stop,
     }
 }
 
