@@ -69,6 +69,7 @@ impl Delivery {
         let mut own = None;
         let opened = Opened::new(&config.of_queue(), |url| {
             let metrics = metrics.endpoint(&config.name, url);
+            metrics.resume();
             let counters = metrics.counters(config.content);
             own = Some(metrics);
             counters

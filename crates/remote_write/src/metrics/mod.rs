@@ -1,15 +1,20 @@
 //! What an endpoint counts, under Prometheus' names where it has one (`storage/remote/queue_manager.go`),
 //! else as `collector_remote_write_*`. Families are registered once per registry; an endpoint's values live
-//! as long as it does.
+//! as long as it does, and one of the same name and URL goes on from them.
 
 mod kind;
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use delivery::Counters;
+use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::{
     Gauge, GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
     IntGaugeVec, Opts, Registry,
 };
+use tokio::time::Instant;
 
 use crate::encode::{Content, Counted, Tally};
 use kind::{KindFamilies, KindMetrics};
@@ -19,6 +24,10 @@ const LABELS: [&str; 2] = ["remote_name", "url"];
 /// Prometheus' default buckets and four more for slow receivers, in seconds.
 const BUCKETS: [f64; 15] =
     [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 60.0, 120.0, 300.0];
+
+/// For so long the values of an endpoint that has ended are kept. A successor starts within a few seconds;
+/// old values that came back later would look like an increase.
+const KEPT_FOR: Duration = Duration::from_secs(10);
 
 /// The metric families, registered.
 #[derive(Clone)]
@@ -31,6 +40,15 @@ pub struct Metrics {
     highest: Gauge,
     gauges: [IntGaugeVec; GAUGES.len()],
     counters: [IntCounterVec; COUNTERS.len()],
+    /// With the time of each end.
+    ended: Arc<Mutex<Vec<(Instant, Lasting)>>>,
+}
+
+/// What an endpoint leaves to its successor. A new secret starts it anew, while Prometheus' counters go on.
+struct Lasting {
+    labels: [Box<str>; 2],
+    counters: Vec<IntCounter>,
+    times: [Gauge; TIMES.len()],
 }
 
 /// Times in seconds; the order is that of the fields of [`EndpointMetrics`].
@@ -204,6 +222,7 @@ impl Metrics {
             )?,
             gauges: families(GAUGES, |name, help| IntGaugeVec::new(Opts::new(name, help), &LABELS))?,
             counters: families(COUNTERS, |name, help| IntCounterVec::new(Opts::new(name, help), &LABELS))?,
+            ended: Arc::default(),
         };
         metrics.collectors().into_iter().try_for_each(|collector| registry.register(collector))?;
         Ok(metrics)
@@ -326,10 +345,36 @@ impl EndpointMetrics {
         }
     }
 
+    fn lasting(&self) -> Lasting {
+        let with = [&*self.labels[0], &*self.labels[1]];
+        let mut counters: Vec<IntCounter> =
+            self.families.counters.iter().map(|family| family.with_label_values(&with)).collect();
+        for kind in [&self.samples, &self.histograms, &self.exemplars] {
+            let own = [&kind.total, &kind.failed, &kind.retried, &kind.dropped_series, &kind.too_old];
+            counters.extend(own.into_iter().cloned());
+        }
+        counters.extend([self.unsupported.clone(), self.disk_full.clone(), self.corrupt.clone()]);
+        let times = [self.highest_sent.clone(), self.highest_in.clone()];
+        Lasting { labels: self.labels.clone(), counters, times }
+    }
+
+    /// Goes on from the values of the endpoint that had this name and URL just now, if there was one.
+    pub fn resume(&self) {
+        let mut ended = self.families.ended.lock();
+        ended.retain(|(when, _)| when.elapsed() < KEPT_FOR);
+        let Some(at) = ended.iter().position(|(_, before)| before.labels == self.labels) else { return };
+        let (_, before) = ended.remove(at);
+        let own = self.lasting();
+        own.counters.iter().zip(&before.counters).for_each(|(own, before)| own.inc_by(before.get()));
+        own.times.iter().zip(&before.times).for_each(|(own, before)| own.set(before.get()));
+    }
+
     /// Takes the endpoint's values out of the families, so that nothing of an endpoint that is gone is shown.
     pub fn remove(&self) {
         let with = [&*self.labels[0], &*self.labels[1]];
         let families = &self.families;
+        let lasting = self.lasting();
+        families.ended.lock().push((Instant::now(), lasting));
         // An error says that there was no such child, which is what is wanted.
         families.counters.iter().for_each(|family| drop(family.remove_label_values(&with)));
         families.gauges.iter().for_each(|family| drop(family.remove_label_values(&with)));

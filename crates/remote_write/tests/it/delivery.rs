@@ -291,6 +291,21 @@ async fn shutting_down_sends_everything_at_once_and_then_takes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn counters_go_on_when_an_endpoint_is_started_anew() {
+    let (receiver, registry) = (Receiver::default(), prometheus::Registry::new());
+    let metrics = remote_write::Metrics::register(&registry).unwrap();
+    let target = Target::new(1, 10);
+    for (scrape, pause, before) in [(0, 0, 0.0), (1, 0, 10.0), (2, 1, 20.0), (3, 60, 0.0)] {
+        tokio::time::sleep(SECOND * pause).await;
+        let handle = tokio::runtime::Handle::current();
+        let delivery = Delivery::start(config(|_| {}), receiver.clone(), &metrics, &handle).unwrap();
+        assert_eq!(metric(&registry, SAMPLES, ""), before);
+        delivery.consumer().consume(target.batch(scrape));
+        assert_eq!(delivery.shutdown(60 * SECOND).await.lost, 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn shutting_down_gives_up_at_the_deadline_and_says_what_is_lost() {
     let receiver = Receiver::default();
     let target = Target::new(1, 10);
