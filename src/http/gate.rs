@@ -262,9 +262,7 @@ impl Component for Http {
             match context.next().await {
                 Event::Update(arguments) => match self.0.set(&arguments) {
                     Ok(()) => context.health().healthy(""),
-                    Err(error) => {
-                        context.health().unhealthy(format!("the last good arguments stay: {error}"))
-                    }
+                    Err(error) => context.health().refused(error),
                 },
                 Event::Debug(reply) => reply.send(&NoExports {}),
                 Event::Stop(reason) => {

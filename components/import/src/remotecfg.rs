@@ -133,7 +133,7 @@ impl RemoteConfig {
                     context.export(Exports::of(vec![], String::new()));
                 }
             }
-            Err(error) => context.health().unhealthy(format!("the last good arguments stay: {error}")),
+            Err(error) => context.health().refused(error),
         }
     }
 

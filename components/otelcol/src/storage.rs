@@ -159,9 +159,7 @@ impl Component for File {
                         context.export(exports);
                         context.health().healthy("ready");
                     }
-                    Err(error) => {
-                        context.health().unhealthy(format!("the last good arguments stay: {error}"))
-                    }
+                    Err(error) => context.health().refused(error),
                 },
                 Event::Debug(_) => {}
                 Event::Stop(_) => return Ok(()),

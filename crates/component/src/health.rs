@@ -102,6 +102,15 @@ impl HealthCell {
         self.0.lock().set(HealthState::Unhealthy, message.into());
     }
 
+    /// New arguments can't be used. The reload has been answered by then, so the log tells it too, once.
+    pub fn refused(&self, error: impl std::fmt::Display) {
+        let message = format!("the last good arguments stay: {error}");
+        if self.get().message != message {
+            tracing::warn!(%error, "the new arguments can't be used, the last good ones stay");
+        }
+        self.unhealthy(message);
+    }
+
     /// The present health.
     #[must_use]
     pub fn get(&self) -> Health {
@@ -125,6 +134,14 @@ mod tests {
         assert_eq!(old.clone().worst(new.clone()).message, "new");
         assert_eq!(new.clone().worst(old).message, "new");
         assert_eq!(fine.worst(new).message, "new");
+    }
+
+    #[test]
+    fn refused_arguments_make_unhealthy_and_name_the_cause() {
+        let cell = HealthCell::default();
+        cell.refused("no certificate");
+        assert_eq!(cell.get().state, HealthState::Unhealthy);
+        assert_eq!(cell.get().message, "the last good arguments stay: no certificate");
     }
 
     #[test]

@@ -211,7 +211,7 @@ impl<T: Transform> Component for Transformer<T> {
                 Event::Update(arguments) => match self.update(&arguments, context.setup()) {
                     Ok(exports) => context.export(exports),
                     Err(error) => {
-                        context.health().unhealthy(format!("the last good arguments stay: {error}"));
+                        context.health().refused(error);
                     }
                 },
                 Event::Debug(_) => {}

@@ -387,6 +387,9 @@ impl<W: Writer> Writing<W> {
                     self.endpoints.push(running);
                 }
                 Err(error) => {
+                    if !known.iter().any(|(known, _)| *known == name) {
+                        tracing::warn!(%error, "an endpoint can't start; its data waits in memory");
+                    }
                     setup.health().unhealthy(error.to_string());
                     self.gaps.push((name, gap)); // until a later attempt succeeds
                 }

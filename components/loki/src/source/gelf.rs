@@ -106,7 +106,7 @@ impl Component for Gelf {
                 event = context.next() => match event {
                     Event::Update(arguments) => match self.update(arguments, context.setup()) {
                         Ok(()) => context.setup().health().healthy(format!("listening on {}", self.arguments.listen_address)),
-                        Err(error) => context.setup().health().unhealthy(format!("the last good arguments stay: {error}")),
+                        Err(error) => context.setup().health().refused(error),
                     },
                     Event::Debug(reply) => reply.send(&NoExports {}),
                     Event::Stop(_) => break,

@@ -113,9 +113,8 @@ impl Scrape {
         let targets = arguments.targets.clone();
         self.refused = None;
         if let Err(error) = self.try_update(arguments, setup).await {
-            let told = format!("the last good arguments stay: {error}");
-            setup.health().unhealthy(told.clone());
-            self.refused = Some(told);
+            setup.health().refused(error);
+            self.refused = Some(setup.health().get().message);
             // Targets come and go all the same.
             self.arguments.targets = targets;
             self.claim();

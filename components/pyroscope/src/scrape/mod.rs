@@ -136,7 +136,8 @@ impl Scrape {
             }
             (Err(error), _) | (_, Err(error)) => {
                 self.arguments.targets = arguments.targets; // they come and go all the same
-                Some(format!("the last good arguments stay: {error}"))
+                setup.health().refused(error);
+                Some(setup.health().get().message)
             }
         };
         self.claim();

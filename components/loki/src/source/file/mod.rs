@@ -168,7 +168,7 @@ impl Reading {
                 self.find();
             }
             (Err(error), _) | (_, Err(error)) => {
-                self.health.unhealthy(format!("the last good arguments stay: {error}"));
+                self.health.refused(error);
             }
         }
     }

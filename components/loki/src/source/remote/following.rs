@@ -175,7 +175,7 @@ impl<R: Remote> Following<R> {
                 self.arguments = arguments;
                 self.follow(is_same, setup);
             }
-            Err(error) => setup.health().unhealthy(format!("the last good arguments stay: {error}")),
+            Err(error) => setup.health().refused(error),
         }
     }
 
