@@ -1,8 +1,10 @@
 //! Files of a journal that can't be read. The library passes over them without a word while it can open
 //! another one.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _};
+use std::os::unix::fs::DirEntryExt as _;
 use std::path::{Path, PathBuf};
 
 /// A file begins with this, four bytes of flags that a reader may ignore, and four that it has to know
@@ -13,18 +15,23 @@ const KNOWN_FLAGS: u32 = 0x1f;
 
 pub(super) const RIGHTS: &str = "may not be read: add the collector's user to the group systemd-journal";
 
-/// Each with its cause. Journals lie in these folders, or in one of their machine below.
-pub(super) fn files(folders: &[PathBuf]) -> Vec<String> {
-    let list = |folder: &Path| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    let near: Vec<PathBuf> = folders.iter().flat_map(|folder| list(folder)).collect();
+/// All files with their inodes. Journals lie in these folders, or in one of their machine below.
+pub(super) fn listing(folders: &[PathBuf]) -> BTreeMap<PathBuf, u64> {
+    let list = |folder: &PathBuf| {
+        fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| (entry.path(), entry.ino()))
+    };
+    let mut all: BTreeMap<PathBuf, u64> = folders.iter().flat_map(list).collect();
     let is_machine = |path: &&PathBuf| path.file_name().is_some_and(|name| name.len() == 32);
-    let below = near.iter().filter(is_machine).flat_map(|folder| list(folder));
+    let below: Vec<_> = all.keys().filter(is_machine).flat_map(list).collect();
+    all.extend(below);
+    all
+}
+
+/// Each with its cause.
+pub(super) fn files(folders: &[PathBuf]) -> Vec<String> {
     let journals =
-        near.iter().cloned().chain(below).filter(|path| path.extension().is_some_and(|end| end == "journal"));
-    let mut told: Vec<_> =
-        journals.filter_map(|path| Some(format!("{} {}", path.display(), cause(&path)?))).collect();
-    told.sort();
-    told
+        listing(folders).into_keys().filter(|path| path.extension().is_some_and(|end| end == "journal"));
+    journals.filter_map(|path| Some(format!("{} {}", path.display(), cause(&path)?))).collect()
 }
 
 fn cause(path: &Path) -> Option<&'static str> {

@@ -2,6 +2,7 @@
 
 mod left_out;
 mod reader;
+mod recent;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

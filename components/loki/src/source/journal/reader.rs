@@ -12,6 +12,7 @@ use prometheus::IntCounterVec;
 use sdjournal::{EntryRef, JournalConfig, SdJournalError};
 use tokio::sync::mpsc::Sender;
 
+use super::recent::Recent;
 use super::{Arguments, Journal, left_out};
 use crate::labels::ruled;
 use crate::source::remote::{Batch, Cursor, Line};
@@ -27,6 +28,9 @@ const MAX_FIELD: usize = 16 << 20;
 /// How long it may take until it is noticed that nobody reads any more.
 const LOOK: Duration = Duration::from_millis(250);
 const MICROS: u64 = 1_000_000;
+/// Deliveries after a change of the files that a query follows too: the library may find a new file only when
+/// something is written to it.
+const DOUBTED: u8 = 2;
 
 /// Entries that are wanted: each field with its alternatives.
 #[derive(Debug, Default, PartialEq)]
@@ -96,60 +100,85 @@ impl Reader {
 
     /// Reads until nobody wants more.
     pub fn read(&self, from: &Cursor, batches: &Sender<Result<Batch, String>>) -> Result<(), String> {
+        self.left_out.lock().clear();
+        let mut files = left_out::listing(&self.folders);
+        // It tells what comes from now on. Files that a crash has left get nothing more, and one of them with
+        // a damaged end would keep it from starting.
+        let mut live = self.open(false)?.live().map_err(|error| self.explained(&error))?;
+        let entries = live.subscribe(live.filter()).map_err(|error| error.to_string())?;
+        let mut pending =
+            Pending { reader: self, batch: Batch::default(), bytes: 0, batches, recent: self.start(from) };
+        let mut is_wanted = self.catch_up(&mut pending)?;
+        let mut doubted = 0;
+        while is_wanted && pending.send() && !batches.is_closed() {
+            live.poll_once().map_err(|error| self.explained(&error))?;
+            let mut newest = None;
+            while let Ok(entry) = entries.try_recv() {
+                let entry = entry.map_err(|error| error.to_string())?;
+                newest = Some(entry.realtime_usec());
+                if !pending.add(&entry) {
+                    return Ok(());
+                }
+            }
+            // When files come or go, sdjournal 0.1.15 reads them and then goes to their ends, past what was
+            // written meanwhile (`refresh_topology_and_dispatch` in its `src/live/mod.rs`).
+            let before = std::mem::replace(&mut files, left_out::listing(&self.folders));
+            match newest {
+                _ if files != before => doubted = DOUBTED,
+                Some(_) if doubted > 0 => doubted -= 1,
+                _ => {
+                    pending.recent.reach(newest.unwrap_or_default());
+                    continue;
+                }
+            }
+            is_wanted = self.catch_up(&mut pending)?;
+        }
+        Ok(())
+    }
+
+    /// `with_unclean`: also the files of a machine that was switched off, whose names end in `~`.
+    fn open(&self, with_unclean: bool) -> Result<sdjournal::Journal, String> {
         let config = JournalConfig {
             max_object_size_bytes: MAX_FIELD as u64,
             max_decompressed_bytes: MAX_FIELD,
             max_fields_per_entry: 4096,
             max_journal_files: 1 << 16,
-            include_journal_tilde: true, // of a machine that was switched off
+            include_journal_tilde: with_unclean,
             poll_interval: LOOK,
             ..JournalConfig::default()
         };
-        self.left_out.lock().clear();
-        let journal = sdjournal::Journal::open_dirs_with_config(&self.folders, config)
-            .map_err(|error| self.explained(&error))?;
-        *self.left_out.lock() = left_out::files(&self.folders);
-        // It tells what comes from now on, while the query below reads what is there.
-        let mut live = journal.live().map_err(|error| error.to_string())?;
-        let entries = live.subscribe(live.filter()).map_err(|error| error.to_string())?;
+        sdjournal::Journal::open_dirs_with_config(&self.folders, config)
+            .map_err(|error| self.explained(&error))
+    }
+
+    /// Where to begin.
+    fn start(&self, from: &Cursor) -> Recent {
         let last = sdjournal::Cursor::parse(&from.mark).ok();
         let since = match (&last, from.since()) {
-            (None, 0) => {
-                (crate::now() / 1000).cast_unsigned().saturating_sub(self.max_age.as_micros() as u64)
-            }
+            (None, 0) => now().saturating_sub(self.max_age.as_micros() as u64),
             (_, second) => second.cast_unsigned() * MICROS,
         };
-        let mut query = journal.query();
-        query.since_realtime(since);
-        if let Some(last) = last {
-            query.after_cursor(last);
-        }
-        let mut pending = Pending { reader: self, batch: Batch::default(), bytes: 0, batches };
+        Recent::new(since, last)
+    }
+
+    /// Takes what is there and was not taken yet; false if nobody wants more.
+    fn catch_up(&self, pending: &mut Pending<'_>) -> Result<bool, String> {
+        let began = now();
+        let mut query = self.open(true)?.query();
+        *self.left_out.lock() = left_out::files(&self.folders);
+        pending.recent.bound(&mut query);
         for entry in query.iter().map_err(|error| error.to_string())? {
             let Ok(entry) = entry else {
                 self.errors.with_label_values(&["unreadable"]).inc();
                 continue;
             };
             if !pending.add(&entry) {
-                return Ok(());
+                return Ok(false);
             }
+            // What is written meanwhile will be told once more.
+            pending.recent.reach(entry.realtime_usec().min(began));
         }
-        if !pending.send() {
-            return Ok(());
-        }
-        while !batches.is_closed() {
-            while let Ok(entry) = entries.try_recv() {
-                let entry = entry.map_err(|error| error.to_string())?;
-                if !pending.add(&entry) {
-                    return Ok(());
-                }
-            }
-            if !pending.send() {
-                return Ok(());
-            }
-            live.poll_once().map_err(|error| error.to_string())?;
-        }
-        Ok(())
+        Ok(true)
     }
 
     fn explained(&self, error: &SdJournalError) -> String {
@@ -160,6 +189,9 @@ impl Reader {
                 format!("there is no journal in {folders}; in a container they have to be mounted")
             }
             SdJournalError::PermissionDenied { path } => format!("{} {}", path.display(), left_out::RIGHTS),
+            SdJournalError::Corrupt { .. } => {
+                format!("{error}; if that lasts, move the file out of its folder")
+            }
             error => format!("the journal in {folders} can't be read: {error}"),
         }
     }
@@ -196,11 +228,15 @@ struct Pending<'a> {
     batch: Batch,
     bytes: usize,
     batches: &'a Sender<Result<Batch, String>>,
+    recent: Recent,
 }
 
 impl Pending<'_> {
     /// Takes an entry; false if nobody wants more.
     fn add(&mut self, entry: &EntryRef) -> bool {
+        if !self.recent.take(entry) {
+            return true;
+        }
         self.batch.mark = entry.cursor().ok().map(|cursor| cursor.to_string().into());
         if self.reader.matches.fit(entry) {
             match self.reader.line(entry) {
@@ -222,6 +258,11 @@ impl Pending<'_> {
         let batch = std::mem::take(&mut self.batch);
         batch.mark.is_none() || self.batches.blocking_send(Ok(batch)).is_ok()
     }
+}
+
+/// In microseconds, as journals have times.
+fn now() -> u64 {
+    (crate::now() / 1000).cast_unsigned()
 }
 
 /// As Alloy calls priorities (`makeJournalPriority` in `loki/source/journal/tailer.go`).

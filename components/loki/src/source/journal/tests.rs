@@ -94,3 +94,31 @@ async fn what_can_not_be_read_is_told_with_its_remedy() {
     assert!(error.contains("there is no journal") && error.contains("mounted"), "{error}");
     assert!(Matches::new("_PID").unwrap_err().contains("_SYSTEMD_UNIT=ssh.service"));
 }
+
+#[tokio::test]
+async fn a_file_that_a_crash_has_damaged_does_not_stop_the_others() {
+    /// Where the last entry of that journal is.
+    const LAST: usize = 3_745_392;
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), BEFORE);
+    let mut damaged = std::fs::read(folder.path().join("system.journal")).unwrap();
+    damaged[24] ^= 1; // another file's ID
+    damaged[LAST..].fill(0);
+    std::fs::write(folder.path().join("system@1-2.journal~"), damaged).unwrap();
+    assert_eq!(read(&mut log(folder.path(), ""), &Cursor::default(), 40).await.0.len(), 40);
+}
+
+#[tokio::test]
+async fn entries_come_once_when_the_files_change() {
+    let (folder, aside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    write(folder.path(), BEFORE);
+    write(aside.path(), AFTER);
+    let mut open = log(folder.path(), "").open(&Cursor::default()).await.unwrap().unwrap();
+    let mut next = async || {
+        timeout(Duration::from_secs(20), JournalLog::read(&mut open)).await.unwrap().unwrap().unwrap().lines
+    };
+    assert_eq!(next().await.len(), 40);
+    std::fs::rename(aside.path().join("system.journal"), folder.path().join("system.journal")).unwrap();
+    let lines = next().await;
+    assert_eq!((lines.len(), lines[0].text.as_str()), (22, "line 40."));
+}
