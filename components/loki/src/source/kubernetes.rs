@@ -22,6 +22,9 @@ const LASTS: std::ops::Range<u64> = 2700..3600;
 const MAX_LINE: usize = 1 << 20;
 /// Lines that are handed on at a time.
 const BATCH: usize = 1000;
+/// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
+/// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
+const REMOVED: &[u8] = b"unable to retrieve container logs";
 /// How soon to look at a container whose log has ended.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -203,7 +206,6 @@ impl Log for ContainerLog {
                     goes_on: None,
                 }))
             }
-            Err(refusal) if refusal.status == Some(404) => Ok(None),
             // So says the API server of a pod without a node, and the kubelet of a container that has not
             // begun.
             Err(refusal)
@@ -213,6 +215,15 @@ impl Log for ContainerLog {
                         .any(|text| refusal.message.contains(text)) =>
             {
                 Err(String::new())
+            }
+            // A kubelet that has not heard of a pod yet, or has just started, answers 404 too; of a container
+            // that was evicted it says 400 for good (`getContainerLogs` in `pkg/kubelet/server/server.go`).
+            Err(refusal) if matches!(refusal.status, Some(400 | 404)) => {
+                if self.lives().await? {
+                    Err(refusal.to_string())
+                } else {
+                    Ok(None)
+                }
             }
             Err(refusal) => Err(refusal.to_string()),
         }
@@ -224,6 +235,9 @@ impl Log for ContainerLog {
             Err(End::Over | End::Late) => return Ok(None),
             Err(End::Broken | End::TooLong) => return Err("the connection broke".to_owned()),
         };
+        if open.goes_on.is_none() && first.starts_with(REMOVED) {
+            return Ok(None);
+        }
         let mut lines = vec![open.line(&first)?];
         while lines.len() < BATCH
             && let Some(next) = open.lines.ready()
@@ -252,7 +266,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// What comes without a time is an error of the kubelet, such as `unable to retrieve container logs`.
+    /// What comes without a time is an error of the kubelet, such as `failed to create fsnotify watcher`.
     fn line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
         let text = String::from_utf8_lossy(bytes);
         let (time, rest) = match self.goes_on {
@@ -274,6 +288,7 @@ impl Reading {
 mod tests {
     use kubernetes::Access;
     use testkit::kubernetes::ApiServer;
+    use testkit::server::{Server, answer};
 
     use super::*;
 
@@ -304,5 +319,29 @@ mod tests {
         assert_eq!((lines.len(), &*lines[3].text, lines[1].text.len()), (4, "b", MAX_LINE));
         assert_eq!(lines[..3].iter().map(|line| &*line.text).collect::<String>(), long);
         assert_eq!(read().await, lines);
+    }
+
+    #[tokio::test]
+    async fn the_pod_decides_whether_a_log_that_is_refused_is_asked_for_again() {
+        let server = Server::start(|request| match request.uri().path().rsplit("/pods/").next().unwrap() {
+            "new" => answer(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Pending"}}"#),
+            "evicted" => answer(200, r#"{"metadata":{"uid":"x"},"status":{"phase":"Failed"}}"#),
+            "evicted/log" => answer(400, r#"{"message":"container x in pod evicted is terminated"}"#),
+            "old/log" => answer(200, "unable to retrieve container logs for containerd://1"),
+            _ => answer(404, "{}"),
+        })
+        .await;
+        let client = Box::default();
+        let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
+        let open = async |pod: &str| {
+            let [namespace, pod, container, uid] = ["x", pod, "x", "x"].map(str::to_owned);
+            let mut log = ContainerLog { api: api.clone(), namespace, pod, container, uid };
+            log.open(&Cursor::default()).await
+        };
+        assert!(open("new").await.is_err_and(|error| error.contains("404")));
+        assert!(matches!(open("gone").await, Ok(None)));
+        assert!(matches!(open("evicted").await, Ok(None)));
+        let mut old = open("old").await.unwrap().unwrap();
+        assert!(matches!(ContainerLog::read(&mut old).await, Ok(None)));
     }
 }
