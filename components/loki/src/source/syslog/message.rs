@@ -9,34 +9,13 @@ use jiff::tz::TimeZone;
 use stages::rfc3339;
 
 /// Names of severities and facilities as Alloy has them in labels (go-syslog, `severityLevels` and
-/// `facilityKeywords`).
+/// `FacilityKeywords`).
 const SEVERITIES: [&str; 8] =
     ["emergency", "alert", "critical", "error", "warning", "notice", "informational", "debug"];
 const FACILITIES: [&str; 24] = [
-    "kern",
-    "user",
-    "mail",
-    "daemon",
-    "auth",
-    "syslog",
-    "lpr",
-    "news",
-    "uucp",
-    "clock daemon",
-    "authpriv",
-    "ftp",
-    "NTP subsystem",
-    "log audit",
-    "log alert",
-    "cron",
-    "local0",
-    "local1",
-    "local2",
-    "local3",
-    "local4",
-    "local5",
-    "local6",
-    "local7",
+    "kern", "user", "mail", "daemon", "auth", "syslog", "lpr", "news", "uucp", "cron", "authpriv", "ftp",
+    "ntp", "security", "console", "cron2", "local0", "local1", "local2", "local3", "local4", "local5",
+    "local6", "local7",
 ];
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -270,6 +249,12 @@ fn value_of(text: &str) -> Option<(Cow<'_, str>, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn facilities_have_the_names_that_alloy_gives_them() {
+        let names = ["<78>", "<96>", "<104>", "<112>", "<120>"].map(|text| Message::raw(text).facility);
+        assert_eq!(names, ["cron", "ntp", "security", "console", "cron2"]);
+    }
     use proptest::prelude::*;
 
     /// 2026-01-15 12:00 UTC
