@@ -10,6 +10,7 @@ mod equal;
 pub mod flow;
 mod histogram;
 mod item;
+mod json;
 pub mod labels;
 mod layout;
 pub mod logs;
@@ -30,6 +31,7 @@ pub use histogram::{
     Span, max_schema,
 };
 pub use item::{Content, Item, ItemRef};
+pub use json::mended_json;
 pub use labels::{Labels, LabelsBuilder};
 pub use layout::{Layout, LayoutBuilder, Repeated};
 pub use metadata::{Metadata, MetricType};

@@ -107,6 +107,14 @@ impl Edit for JsonStage {
             Text::Borrowed(text) => self.read(text),
             Text::Owned(text) => self.read(text).map(owned),
         };
+        let found = found.or_else(|error| {
+            if !input.contains("\\ud") {
+                return Err(error);
+            }
+            let mended = model::mended_json(input.as_bytes());
+            let mended = String::from_utf8_lossy(&mended);
+            self.read(&mended).map(owned)
+        });
         let Ok(found) = found else { return !self.drop_malformed };
         for (name, value) in found {
             row.extract(name, value);
@@ -326,5 +334,11 @@ mod tests {
         assert!(refused("stage.json {}").contains("expressions or regex is required"));
         assert!(refused("stage.json { expressions = {a = \"b[\"} }").contains("is no JMESPath"));
         assert!(refused("stage.json { regex = \"(\" }").contains("missing closing )"));
+    }
+
+    #[test]
+    fn half_of_a_character_costs_no_value() {
+        let stages = "stage.json { expressions = {a = \"\"} }\nstage.output { source = \"a\" }";
+        assert_eq!(run(stages, &[r#"{"a":"cut \ud83d"}"#]).lines(), ["cut \u{fffd}"]);
     }
 }

@@ -83,4 +83,7 @@ fn what_is_broken_is_refused() {
     assert!(zipkin::json::request(b"[]", false).unwrap().items() == 0);
     let clock_set_back = br#"[{"traceId":"1","id":"2","timestamp":1556604172355737,"duration":-1431}]"#;
     assert!(zipkin::json::request(clock_set_back, false).unwrap().items() == 1);
+    let careless =
+        br#"[{"traceId":"a1","id":"a1","parentId":"0000000000000000","tags":{"a":null,"b":"\ud83d"}}]"#;
+    assert_eq!(zipkin::json::request(careless, false).unwrap().items(), 1);
 }

@@ -88,8 +88,9 @@ pub(super) fn unpack(body: &[u8], format: Format, max: usize) -> Result<Cow<'_, 
         Format::Raw => body.into(),
         Format::Json(encoding) => {
             let text = encoding.unpack(body, max).map_err(malformed)?;
-            let is_text = std::str::from_utf8(&text).is_ok();
-            if is_text { text } else { String::from_utf8_lossy(&text).into_owned().into_bytes().into() }
+            let is_text =
+                std::str::from_utf8(&text).is_ok() && memchr::memmem::find(&text, b"\\ud").is_none();
+            if is_text { text } else { model::mended_json(&text).into() }
         }
         Format::Protobuf(encoding) => {
             let packed = encoding.unpack(body, max).map_err(malformed)?;

@@ -96,3 +96,10 @@ async fn without_room_senders_are_told_to_come_again() {
     assert_eq!(stage.push(TWO).await.0, 204);
     assert_eq!(stage.lines.len(), 2);
 }
+
+#[tokio::test]
+async fn half_of_a_character_costs_no_line() {
+    let stage = Stage::new("");
+    assert_eq!(stage.push(&TWO.replacen("\"a\"", r#""cut \ud83d""#, 1)).await, (204, String::new()));
+    assert_eq!(stage.lines.take().len(), 2);
+}

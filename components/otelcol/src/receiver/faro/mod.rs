@@ -295,7 +295,7 @@ fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Refusal
         UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
         other => Refusal::Malformed(other.to_string()),
     })?;
-    serde_json::from_slice(&body).map_err(|error| Refusal::Malformed(error.to_string()))
+    Payload::read(&body).map_err(|error| Refusal::Malformed(error.to_string()))
 }
 
 fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, origin: Origin) {

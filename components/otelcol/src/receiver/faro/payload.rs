@@ -173,7 +173,28 @@ impl Pairs {
     }
 }
 
+/// Leaves out the fields that have no value.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, value| !value.is_null());
+            fields.values_mut().for_each(remove_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}
+
 impl Payload {
+    /// Takes what Go's reader takes: JavaScript writes null for NaN, and cuts texts within characters.
+    pub fn read(json: &[u8]) -> serde_json::Result<Self> {
+        serde_json::from_slice(json).or_else(|_| {
+            let mut value: Value = serde_json::from_slice(&model::mended_json(json))?;
+            remove_nulls(&mut value);
+            serde_json::from_value(value)
+        })
+    }
+
     /// Each log, error, measurement and event as a line, with what the page says of itself.
     pub fn lines(&self) -> impl Iterator<Item = Pairs> {
         let meta = self.meta.pairs();

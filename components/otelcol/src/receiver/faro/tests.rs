@@ -119,3 +119,11 @@ async fn errors_are_shown_where_they_are_in_the_source_code() {
     }
     assert_eq!(server.take().len(), 2, "the map is kept");
 }
+
+#[test]
+fn nulls_and_half_of_a_character_cost_no_request() {
+    let json = br#"{"logs": [{"message": "cut \ud83d", "context": {"a": null}}],
+        "measurements": [{"values": {"lcp": null, "cls": 1}}]}"#;
+    let payload = Payload::read(json).unwrap();
+    assert_eq!((&*payload.logs[0].message, payload.measurements[0].values.len()), ("cut \u{fffd}", 1));
+}

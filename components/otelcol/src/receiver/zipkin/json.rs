@@ -50,6 +50,13 @@ struct Annotation<'a> {
 }
 
 pub(in crate::receiver) fn request(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
+    read(body, parses).or_else(|refusal| match model::mended_json(body) {
+        mended if mended == body => Err(refusal),
+        mended => read(&mended, parses),
+    })
+}
+
+fn read(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
     let mut spans = Spans::default();
     let mut reader = serde_json::Deserializer::from_slice(body);
     let read = reader.deserialize_seq(Each { spans: &mut spans, parses }).and_then(|()| reader.end());
@@ -88,10 +95,12 @@ fn add(spans: &mut Spans, given: Given<'_>, parses: bool) -> Result<(), String> 
     let events = given.annotations.map(|few| few.0).unwrap_or_default();
     let event =
         |Annotation { timestamp, value }| -> Event<'_> { span::event(micros(Some(timestamp)), value) };
+    // Some clients write zeros where there is none.
+    let parent = given.parent_id.filter(|id| id.bytes().any(|digit| digit != b'0'));
     let span = Span {
         trace: id(given.trace_id, 32)?,
         id: id(given.id, 16)? as u64,
-        parent: given.parent_id.filter(|id| !id.is_empty()).map_or(Ok(0), |text| id(text, 16))? as u64,
+        parent: parent.map_or(Ok(0), |text| id(text, 16))? as u64,
         name: given.name.unwrap_or_default(),
         kind: match given.kind.unwrap_or_default() {
             "SERVER" => 2,
@@ -153,11 +162,11 @@ impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Tags<'de>, A::Error> {
                 let mut tags = Vec::new();
-                while let Some((Text(name), Text(value))) = map.next_entry()? {
+                while let Some((Text(name), value)) = map.next_entry::<Text<'de>, Option<Text<'de>>>()? {
                     if tags.len() == MOST {
                         return Err(serde::de::Error::invalid_length(MOST + 1, &self));
                     }
-                    tags.push((name, Value::Text(value)));
+                    tags.push((name, Value::Text(value.map(|text| text.0).unwrap_or_default())));
                 }
                 Ok(Tags(tags))
             }
