@@ -143,7 +143,7 @@ fn titled(text: &str) -> String {
     let mut is_start = true;
     let letter = |char: char| {
         let upper = if is_start { char.to_uppercase().to_string() } else { char.to_string() };
-        is_start = char.is_whitespace();
+        is_start = !char.is_alphanumeric() && char != '_';
         upper
     };
     text.chars().map(letter).collect()
@@ -340,7 +340,11 @@ fn to_json(value: &Value) -> serde_json::Value {
         Value::Bool(is_true) => (*is_true).into(),
         Value::Int(number) => (*number).into(),
         Value::Uint(number) => (*number).into(),
-        Value::Float(number) => (*number).into(),
+        // Go writes whole numbers without a fraction.
+        Value::Float(number) => match number.to_string().parse::<i64>() {
+            Ok(whole) => whole.into(),
+            Err(_) => (*number).into(),
+        },
         Value::List(items) => items.iter().map(to_json).collect(),
         Value::Map(fields) => serde_json::Value::Object(
             fields.iter().map(|(name, value)| (name.to_string(), to_json(value))).collect(),

@@ -310,8 +310,13 @@ impl<'t> Read<'t> {
         Some(())
     }
 
-    /// An abbreviation such as `CEST`, or `GMT+3`.
+    /// An abbreviation such as `CEST`, or `GMT+3`, or `+03` where a zone has none.
     fn name(&mut self) -> Option<()> {
+        if let Some(digits) = self.rest.strip_prefix(['+', '-']) {
+            let count = digits.bytes().take_while(u8::is_ascii_digit).count();
+            self.zone = self.take(1 + count).filter(|_| count >= 2)?;
+            return Some(());
+        }
         let letters = self.rest.bytes().take_while(u8::is_ascii_uppercase).count();
         let name = self.rest.get(..letters).filter(|_| (3..=5).contains(&letters))?;
         self.take(letters)?;
@@ -437,6 +442,7 @@ mod tests {
             ("2006 002 15", "2010 035 21", "2010-02-04T21:00:00Z"),
             ("20060102150405", "20100204210057", "2010-02-04T21:00:57Z"),
             ("2006-01-02 15:04:05 MST", "2010-02-04 21:00:57 GMT+3", "2010-02-04T18:00:57Z"),
+            ("2006-01-02 15:04:05 -0700 MST", "2010-02-04 21:00:57 +0300 +03", "2010-02-04T18:00:57Z"),
         ] {
             assert_eq!(read(layout, text).as_deref(), Some(expected), "{layout}: {text}");
         }

@@ -238,6 +238,8 @@ mod tests {
             ("{{ .Value | lower | trunc 2 | quote }}", "\"wa\""),
             ("{{ default \"d\" .none }}{{ contains \"ar\" .Value }}{{ substr 1 3 .Value }}", "dtruear"),
             ("{{ int \"7\" | add 1 }}", "8"),
+            ("{{ fromJson \"[200,1.5]\" | toJson }}", "[200,1.5]"),
+            ("{{ title \"a-b c_d\" }}", "A-B C_d"),
         ] {
             assert_eq!(made(template, "Warn x"), expected, "{template}");
         }

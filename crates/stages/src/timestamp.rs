@@ -82,6 +82,7 @@ impl Timestamp {
         }
         let zone = match self.location.as_deref() {
             None | Some("" | "UTC") => TimeZone::UTC,
+            Some("Local") => TimeZone::system(), // as Go's `time.LoadLocation` has it
             Some(name) => TimeZone::get(name).map_err(|_| {
                 format!("location {name:?} is no time zone; write a name such as Europe/Berlin")
             })?,
