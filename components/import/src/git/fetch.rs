@@ -19,7 +19,9 @@ const MAX_PACK: usize = 256 << 20;
 /// Where the references are.
 const REFERENCES: &str = "info/refs?service=git-upload-pack";
 /// What is asked for: data in packets that also carry errors, and deltas against earlier places of the pack.
-const WISHES: &str = "side-band-64k ofs-delta no-progress agent=collector";
+/// Azure DevOps refuses clients without `multi_ack` (<https://github.com/go-git/go-git/issues/64>), which
+/// changes nothing for one that has no commits yet.
+const WISHES: &str = "multi_ack multi_ack_detailed side-band-64k ofs-delta no-progress agent=collector";
 /// What says that the server may give a commit that no reference names.
 const ANY_COMMIT: [&str; 2] = ["allow-reachable-sha1-in-want", "allow-any-sha1-in-want"];
 

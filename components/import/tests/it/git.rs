@@ -25,6 +25,9 @@ fn backend(root: &Path, request: &Request<Bytes>) -> Response<Bytes> {
     if header("authorization") != "Basic bWU6cHc=" {
         return answer(401, "who are you?");
     }
+    if request.method() == "POST" && !String::from_utf8_lossy(request.body()).contains(" multi_ack") {
+        return answer(400, "as Azure DevOps: TF401041");
+    }
     let mut backend = Command::new("git")
         .arg("http-backend")
         .env("GIT_PROJECT_ROOT", root)
