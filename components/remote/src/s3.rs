@@ -125,7 +125,8 @@ impl Remote for S3 {
         };
         let cloud = CloudAuthConfig { sigv4: Some(sigv4), ..CloudAuthConfig::default() };
         let tls_config = TlsConfig { insecure_skip_verify: *disable_ssl, ..TlsConfig::default() };
-        let config = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
+        let proxy = net::ProxyConfig::of_environment();
+        let config = HttpClientConfig { tls_config, proxy, ..HttpClientConfig::default() };
         let client = Client::with_cloud_auth(&config, &cloud, ClientOptions::default());
         let metrics = setup.metrics();
         let errors = metrics.counter("remote_s3_errors_total", "The number of errors while accessing s3");

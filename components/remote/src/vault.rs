@@ -140,7 +140,8 @@ impl Remote for Vault {
                 .contains(&&*variable("VAULT_SKIP_VERIFY").to_lowercase()),
             ..TlsConfig::default()
         };
-        let config = HttpClientConfig { tls_config, ..HttpClientConfig::default() };
+        let proxy = net::ProxyConfig::of_environment();
+        let config = HttpClientConfig { tls_config, proxy, ..HttpClientConfig::default() };
         Ok(Self {
             client: Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?,
             arguments,

@@ -56,7 +56,9 @@ impl Repository {
         let basic_auth = login.or(in_url);
         let basic_auth =
             basic_auth.map(|(username, password)| BasicAuth { username, password, ..BasicAuth::default() });
-        let config = HttpClientConfig { basic_auth, follow_redirects: false, ..HttpClientConfig::default() };
+        let proxy = net::ProxyConfig::of_environment();
+        let config =
+            HttpClientConfig { basic_auth, proxy, follow_redirects: false, ..HttpClientConfig::default() };
         let client = Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?;
         Ok(Self { url: url.as_str().trim_end_matches('/').parse()?, client })
     }

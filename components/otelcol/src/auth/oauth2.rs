@@ -91,6 +91,7 @@ impl Authenticate for OAuth2 {
             token_url: arguments.token_url.clone(),
             endpoint_params: arguments.endpoint_params.iter().filter_map(first).collect(),
             tls_config: http.tls_config,
+            proxy: net::ProxyConfig::of_environment(),
             ..OAuth2Config::default()
         };
         Ok(Client {

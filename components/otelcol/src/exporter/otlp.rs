@@ -145,7 +145,9 @@ pub(super) fn target(
     };
     let url =
         format!("{}/opentelemetry.proto.collector.{service}/Export", client.server().ok()?.as_written());
-    let (http, auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
+    let (mut http, auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
+    // As grpc-go does. Calls need a tunnel, which proxies are asked for only with TLS.
+    http.proxy.proxy_from_environment = url.starts_with("https://");
     Some(Target {
         kind,
         name: kind.name().to_owned(),

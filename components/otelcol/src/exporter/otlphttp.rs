@@ -56,7 +56,7 @@ pub struct Client {
     /// The beginning of the URLs that telemetry is sent to: `https://otlp.example.com:4318`.
     #[syntax(required)]
     pub endpoint: OptionalUrl,
-    /// A proxy on the way.
+    /// A proxy on the way; without one, `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` count.
     pub proxy_url: net::ProxyUrl,
     /// How requests are packed: `gzip`, `zlib`, `deflate`, `snappy`, `zstd` or `none`. `zstd` takes the least
     /// time.
@@ -181,7 +181,9 @@ impl Exporting for Http {
 fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
     let client = &arguments.client;
     let (mut http, auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
-    http.proxy = ProxyConfig { proxy_url: client.proxy_url.clone(), ..http.proxy };
+    // As in OpenTelemetry's collector ("Proxy Support" in its `exporter/README.md`).
+    let proxy_from_environment = client.proxy_url == net::ProxyUrl::default();
+    http.proxy = ProxyConfig { proxy_url: client.proxy_url.clone(), proxy_from_environment, ..http.proxy };
     Some(Target {
         kind,
         name: kind.name().to_owned(),
@@ -220,5 +222,15 @@ mod tests {
             urls("client { endpoint = \"\" }\nlogs_endpoint = \"http://b/\"").unwrap()[2],
             "http://b/"
         );
+    }
+
+    #[test]
+    fn the_proxy_of_the_environment_counts_unless_one_is_set() {
+        for (more, expected) in [("", true), ("proxy_url = \"http://p:3128\"", false)] {
+            let source = format!("client {{\nendpoint = \"https://a\"\n{more}\n}}");
+            let arguments: Arguments = syntax::decode_str(&source, &syntax::Scope::new()).unwrap();
+            let proxy = target(&arguments, Kind::Logs).unwrap().http.proxy;
+            assert_eq!(proxy.proxy_from_environment, expected, "{more}");
+        }
     }
 }

@@ -24,7 +24,8 @@ pub struct ProxyConfig {
 
 impl ProxyConfig {
     /// The proxy that environment variables name, if any.
-    pub(crate) fn of_environment() -> Self {
+    #[must_use]
+    pub fn of_environment() -> Self {
         Self { proxy_from_environment: true, ..Self::default() }
     }
 
