@@ -74,13 +74,15 @@ impl Arguments {
         let region = region.or_else(|| variable("AWS_REGION")).or_else(|| variable("AWS_DEFAULT_REGION"));
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());
         let base = match &**endpoint {
-            "" => format!("https://s3.{region}.amazonaws.com"),
+            "" => net::aws_endpoint("s3", &region).trim_end_matches('/').to_owned(),
             endpoint => endpoint.trim_end_matches('/').to_owned(),
         };
         let (scheme, host) =
             base.split_once("://").ok_or("endpoint is not a URL; write https://host:port")?;
         let key = utf8_percent_encode(key, crate::IN_PATH);
-        let url = match use_path_style {
+        // As in AWS' own tools: an address has no names below it, and a certificate covers one level of them.
+        let is_address = base.parse::<HttpUrl>().is_ok_and(|base| base.parsed().domain().is_none());
+        let url = match *use_path_style || is_address || scheme == "https" && bucket.contains('.') {
             true => format!("{scheme}://{host}/{bucket}/{key}"),
             false => format!("{scheme}://{bucket}.{host}/{key}"),
         };
@@ -203,6 +205,10 @@ mod tests {
         );
         let own = "client {\nendpoint = \"http://minio:9000/\"\nuse_path_style = true\n}";
         assert_eq!(url(&format!("path = \"s3://b/f\"\n{own}")), "http://minio:9000/b/f");
+        let address = "path = \"s3://b/f\"\nclient { endpoint = \"http://127.0.0.1:9000\" }";
+        assert_eq!(url(address), "http://127.0.0.1:9000/b/f");
+        let dotted = "path = \"s3://a.b/f\"\nclient { region = \"cn-north-1\" }";
+        assert_eq!(url(dotted), "https://s3.cn-north-1.amazonaws.com.cn/a.b/f");
         for wrong in ["s3://b", "s3:///f", "b/f", "https://b/f"] {
             assert!(url(&format!("path = {wrong:?}")).contains("write s3://bucket/folder/file"), "{wrong}");
         }
