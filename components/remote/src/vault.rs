@@ -38,7 +38,7 @@ pub struct Arguments {
     /// The server's URL.
     #[syntax(required)]
     pub server: HttpUrl,
-    /// The namespace to ask in.
+    /// The namespace to ask in; by default, that of `VAULT_NAMESPACE`.
     pub namespace: String,
     /// Where the secret is: the store's path, `/`, and the secret's own path. With `key`, the store's path.
     #[syntax(required)]
@@ -130,12 +130,18 @@ impl Remote for Vault {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
+    fn new(mut arguments: Arguments, setup: &Setup) -> Result<Self, String> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(|error| error.to_string());
         // The variables of Vault's own clients.
         let variable = |name| std::env::var(name).unwrap_or_default();
+        if arguments.namespace.is_empty() {
+            arguments.namespace = variable("VAULT_NAMESPACE");
+        }
         let tls_config = TlsConfig {
             ca_file: variable("VAULT_CACERT"),
+            cert_file: variable("VAULT_CLIENT_CERT"),
+            key_file: variable("VAULT_CLIENT_KEY"),
+            server_name: variable("VAULT_TLS_SERVER_NAME"),
             insecure_skip_verify: ["1", "t", "true"]
                 .contains(&&*variable("VAULT_SKIP_VERIFY").to_lowercase()),
             ..TlsConfig::default()
