@@ -146,23 +146,17 @@ impl Log for ContainerLog {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
         self.seen = container.state;
         let frames = self.engine.logs(&self.id, container.config.tty, from.since()).await?;
-        Ok(frames.map(|frames| Reading {
-            frames,
-            has_terminal: container.config.tty,
-            open: [None, None],
-            rest: Vec::new(),
-            drops: self.drops,
-            errors: self.errors.clone(),
-        }))
+        let joining = Joining::new(container.config.tty, self.drops, self.errors.clone());
+        Ok(frames.map(|frames| Reading { frames, joining }))
     }
 
     async fn read(open: &mut Reading) -> Result<Option<Batch>, String> {
         loop {
             let Some(pieces) = open.frames.next().await? else {
-                let rest = open.end();
+                let rest = open.joining.end();
                 return Ok((!rest.is_empty()).then(|| rest.into()));
             };
-            let lines = open.lines(&pieces);
+            let lines = open.joining.lines(&pieces);
             if !lines.is_empty() {
                 return Ok(Some(lines.into()));
             }
@@ -190,16 +184,25 @@ impl Log for ContainerLog {
 /// A log while it is read.
 pub struct Reading {
     frames: Frames,
+    joining: Joining,
+}
+
+/// Makes lines of the pieces of a log.
+struct Joining {
     has_terminal: bool,
-    /// Lines of both streams that have come in part.
-    open: [Option<Line>; 2],
+    /// Lines of both streams that have come in part, with their times. A part may end within a character.
+    open: [Option<(i64, Vec<u8>)>; 2],
     /// Of a log with a terminal: bytes without a line end.
     rest: Vec<u8>,
     drops: [bool; 2],
     errors: IntCounter,
 }
 
-impl Reading {
+impl Joining {
+    fn new(has_terminal: bool, drops: [bool; 2], errors: IntCounter) -> Self {
+        Self { has_terminal, open: [None, None], rest: Vec::new(), drops, errors }
+    }
+
     fn lines(&mut self, pieces: &[Piece]) -> Vec<Line> {
         let mut lines = Vec::new();
         for piece in pieces {
@@ -228,35 +231,58 @@ impl Reading {
 
     /// A line with its time in front, or a part of one.
     fn add(&mut self, stream: usize, text: &[u8], is_part: bool) -> Option<Line> {
-        let text = String::from_utf8_lossy(text);
-        let (time, text) = text.split_once(' ').unwrap_or((&text, ""));
-        let text = text.strip_suffix('\n').unwrap_or(text);
-        let text = text.strip_suffix('\r').unwrap_or(text);
-        let line = match self.open[stream].take() {
-            Some(mut line) => {
-                line.text.push_str(text);
-                line
-            }
-            // A text without a time is none of the container's.
-            None => {
-                let Some(time) = rfc3339(time) else {
-                    self.errors.inc_by(u64::from(!time.is_empty()));
-                    return None;
-                };
-                Line { time, text: text.to_owned(), stream }
-            }
+        let (head, text) = text.split_at(memchr::memchr(b' ', text).map_or(text.len(), |at| at + 1));
+        let begun = || Some((rfc3339(std::str::from_utf8(head).ok()?.trim_end())?, Vec::new()));
+        // A text without a time is none of the container's.
+        let Some((time, mut bytes)) = self.open[stream].take().or_else(begun) else {
+            self.errors.inc_by(u64::from(!head.is_empty()));
+            return None;
         };
-        if is_part && line.text.len() < MAX_LINE {
-            self.open[stream] = Some(line);
+        let mut from = 0;
+        if self.has_terminal && text.len() > PIECE {
+            // There are no frames, but each part begins with the time of the first.
+            for at in memchr::memmem::find_iter(text, head) {
+                bytes.extend_from_slice(&text[from..at]);
+                from = at + head.len();
+            }
+        }
+        bytes.extend_from_slice(&text[from..]);
+        if is_part && bytes.len() < MAX_LINE {
+            self.open[stream] = Some((time, bytes));
             return None;
         }
-        Some(line).filter(|line| !line.text.is_empty() && !self.drops[stream])
+        for end in [b'\n', b'\r'] {
+            bytes.pop_if(|last| *last == end);
+        }
+        let text = String::from_utf8(bytes)
+            .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
+        (!text.is_empty() && !self.drops[stream]).then_some(Line { time, text, stream })
     }
 
     /// What has come in part when the log ends.
     fn end(&mut self) -> Vec<Line> {
         let rest = std::mem::take(&mut self.rest);
-        let last = self.add(0, &rest, false);
-        last.into_iter().chain(self.open.iter_mut().filter_map(Option::take)).collect()
+        [self.add(0, &rest, false), self.add(1, &[], false)].into_iter().flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_lines_are_joined_as_they_were_written() {
+        let long = "€".repeat(14_000);
+        for (has_terminal, end) in [(false, "\n"), (true, "\r\n")] {
+            let written = format!("{long}{end}");
+            let parts = written.as_bytes().chunks(PIECE).chain([&b"last"[..]]);
+            let texts = parts.map(|part| [&b"2026-01-01T00:00:00.000000001Z "[..], part].concat());
+            let pieces: Vec<Piece> = texts.map(|text| Piece { is_error: false, text: text.into() }).collect();
+            let mut joining = Joining::new(has_terminal, [false; 2], IntCounter::new("a", "a").unwrap());
+            let mut lines = joining.lines(&pieces);
+            lines.extend(joining.end());
+            let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+            assert_eq!(texts, [long.as_str(), "last"], "with a terminal: {has_terminal}");
+        }
     }
 }
