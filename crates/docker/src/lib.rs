@@ -163,7 +163,13 @@ impl Engine {
             Request::get(url.as_str()).body(Full::<Bytes>::default()).map_err(|error| failed(&error))?;
         let response = timeout(PATIENCE, self.client.send(request)).await;
         let response = response.map_err(|_| failed(&format!("no answer within {PATIENCE:?}")))?;
-        let response = response.map_err(|error| failed(&error))?;
+        let response = response.map_err(|error| {
+            let mut error = error.to_string();
+            if error.contains("Permission denied") {
+                error.push_str("; add the collector's user to the group of the socket, usually docker");
+            }
+            failed(&error)
+        })?;
         match response.status() {
             StatusCode::OK => Ok(Some(response)),
             StatusCode::NOT_FOUND => Ok(None),

@@ -20,6 +20,9 @@ use stages::rfc3339;
 const PIECE: usize = 16 << 10;
 /// A line that never ends goes on when it is so long.
 const MAX_LINE: usize = 1 << 20;
+/// How the engine answers for the logging driver `none`, which a container has for good
+/// (`daemon/logger/logger.go`, `ErrReadLogsNotSupported`).
+const NO_LOG: &str = "logging driver does not support reading";
 /// How often it is looked whether a container that has ended runs again, as in Alloy.
 const RESTART: Duration = Duration::from_secs(5);
 
@@ -145,7 +148,14 @@ impl Log for ContainerLog {
     async fn open(&mut self, from: &Cursor) -> Result<Option<Reading>, String> {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
         self.seen = container.state;
-        let frames = self.engine.logs(&self.id, container.config.tty, from.since()).await?;
+        let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
+            Err(error) if error.contains(NO_LOG) => {
+                let name = container.name.trim_start_matches('/');
+                tracing::warn!(container = name, "its logging driver keeps no log to read: it is left out");
+                return Ok(None);
+            }
+            frames => frames?,
+        };
         let joining = Joining::new(container.config.tty, self.drops, self.errors.clone());
         Ok(frames.map(|frames| Reading { frames, joining }))
     }
