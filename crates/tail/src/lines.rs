@@ -8,34 +8,47 @@ use model::logs::Entry;
 
 /// How the text of a file is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Writing(&'static Encoding);
+pub(crate) struct Writing {
+    /// Of UTF-32, which the library does not know: UTF-16 with the same order of bytes.
+    encoding: &'static Encoding,
+    /// A line end; all units of the text are as long.
+    end: &'static [u8],
+}
 
 impl Writing {
     /// By the byte-order mark at the beginning, else as configured.
     pub fn of(head: &[u8], configured: &'static Encoding) -> Self {
-        Self(Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding))
+        let marked = Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding);
+        match head {
+            [0xff, 0xfe, 0, 0, ..] => Self { encoding: UTF_16LE, end: b"\n\0\0\0" },
+            [0, 0, 0xfe, 0xff, ..] => Self { encoding: UTF_16BE, end: b"\0\0\0\n" },
+            _ if marked == UTF_16LE => Self { encoding: marked, end: b"\n\0" },
+            _ if marked == UTF_16BE => Self { encoding: marked, end: b"\0\n" },
+            _ => Self { encoding: marked, end: b"\n" },
+        }
     }
 
     /// How many bytes of the beginning are no text.
     pub fn mark(head: &[u8]) -> usize {
-        Encoding::for_bom(head).map_or(0, |(_, length)| length)
+        match head {
+            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => 4,
+            _ => Encoding::for_bom(head).map_or(0, |(_, length)| length),
+        }
     }
 
     /// Where the last whole line ends; 0 if there is none.
     pub fn whole(self, bytes: &[u8]) -> usize {
-        match self.wide_end() {
-            None => memrchr(b'\n', bytes).map_or(0, |at| at + 1),
-            Some(end) => {
-                let last = bytes.as_chunks::<2>().0.iter().rposition(|unit| *unit == end);
-                last.map_or(0, |at| 2 * at + 2)
-            }
-        }
+        let last = match self.end.len() {
+            1 => memrchr(b'\n', bytes),
+            width => bytes.chunks(width).rposition(|unit| unit == self.end),
+        };
+        last.map_or(0, |at| (at + 1) * self.end.len())
     }
 
     /// A place near the end of a line that is too long, at which it can be cut.
     pub fn cut(self, bytes: &[u8]) -> usize {
-        if self.0 != UTF_8 {
-            return bytes.len() & !1;
+        if self.encoding != UTF_8 {
+            return bytes.len() & !3;
         }
         // Before a character whose end is missing.
         let start = bytes.iter().rposition(|byte| !(0x80..0xc0).contains(byte)).unwrap_or_default();
@@ -45,34 +58,37 @@ impl Writing {
         }
     }
 
-    /// A line end, where it takes two bytes.
-    fn wide_end(self) -> Option<[u8; 2]> {
-        match self.0 {
-            encoding if encoding == UTF_16LE => Some([b'\n', 0]),
-            encoding if encoding == UTF_16BE => Some([0, b'\n']),
-            _ => None,
+    fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
+        if self.end.len() < 4 {
+            return self.encoding.decode_without_bom_handling(bytes).0;
         }
+        let character = |unit: &[u8; 4]| {
+            let number =
+                if self.encoding == UTF_16LE { u32::from_le_bytes(*unit) } else { u32::from_be_bytes(*unit) };
+            char::from_u32(number).unwrap_or(char::REPLACEMENT_CHARACTER)
+        };
+        Cow::Owned(bytes.as_chunks::<4>().0.iter().map(character).collect::<String>())
     }
 
     /// The lines of whole lines as text, each with the place where it begins.
     pub fn split(self, bytes: &[u8]) -> Text<'_> {
-        if self.0 == UTF_8
+        if self.encoding == UTF_8
             && let Ok(text) = simdutf8::basic::from_utf8(bytes)
         {
             return Text::Plain(text);
         }
         let mut lines = Vec::new();
         let mut from = 0;
-        let ends: Vec<usize> = match self.wide_end() {
-            None => memchr_iter(b'\n', bytes).map(|at| at + 1).collect(),
-            Some(end) => {
-                let units = bytes.as_chunks::<2>().0.iter().enumerate();
-                units.filter(|(_, unit)| **unit == end).map(|(at, _)| 2 * at + 2).collect()
+        let ends: Vec<usize> = match self.end.len() {
+            1 => memchr_iter(b'\n', bytes).map(|at| at + 1).collect(),
+            width => {
+                let units = bytes.chunks(width).enumerate();
+                units.filter(|(_, unit)| *unit == self.end).map(|(at, _)| (at + 1) * width).collect()
             }
         };
         for end in ends.into_iter().chain([bytes.len()]) {
             if from < end {
-                lines.push((from, self.0.decode_without_bom_handling(&bytes[from..end]).0));
+                lines.push((from, self.decode(&bytes[from..end])));
             }
             from = end;
         }
@@ -146,6 +162,11 @@ mod tests {
         assert_eq!(read(b"\xef\xbb\xbfa\n", UTF_8), expected(&[(0, "a")]));
         assert_eq!(read(b"\xff\xfea\0\r\0\n\0\n\x01\n\0", UTF_8), expected(&[(0, "a"), (6, "\u{10a}")]));
         assert_eq!(read(b"\xfe\xff\0a\0\n", UTF_8), expected(&[(0, "a")]));
+        for unit in [u32::to_le_bytes, u32::to_be_bytes] {
+            let bytes: Vec<u8> = "\u{feff}a\r\n😀\nb".chars().map(u32::from).flat_map(unit).collect();
+            assert_eq!(read(&bytes, UTF_8), expected(&[(0, "a"), (12, "😀"), (20, "b")]));
+            assert_eq!(Writing::of(&bytes, UTF_8).whole(&bytes), 24);
+        }
         assert_eq!(read(b"\xfc\nb\n", encoding_rs::WINDOWS_1252), expected(&[(0, "ü"), (2, "b")]));
         assert_eq!(read(b"a\xff\nb\n", UTF_8), expected(&[(0, "a\u{fffd}"), (3, "b")]));
         assert_eq!(read(b"\0\0\n\0a\0b\n", UTF_8), expected(&[(3, "a\0b")]));
@@ -153,7 +174,7 @@ mod tests {
 
     #[test]
     fn a_long_line_is_cut_between_characters() {
-        let writing = Writing(UTF_8);
+        let writing = Writing::of(&[], UTF_8);
         assert_eq!(writing.cut("abü".as_bytes()), 4);
         assert_eq!(writing.cut(&"abü".as_bytes()[..3]), 2);
         assert_eq!(writing.cut(b"abc"), 3);
@@ -164,7 +185,7 @@ mod tests {
         #[test]
         fn whole_lines_and_the_rest_are_everything(text in "[a-zü\n\r]{0,60}", split in 0_usize..60) {
             let bytes = text.as_bytes();
-            let writing = Writing(UTF_8);
+            let writing = Writing::of(&[], UTF_8);
             let whole = writing.whole(&bytes[..split.min(bytes.len())]);
             let lines = |bytes: &[u8]| -> Vec<String> {
                 writing.split(bytes).entries(0).iter().map(|entry| entry.line.to_owned()).collect()
