@@ -8,6 +8,7 @@ mod metrics;
 mod open;
 mod part;
 mod protocol;
+mod refusal;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use super::block::Block;
 use super::metrics::{Metrics, OfTenant};
 use super::part::Part;
+use super::refusal;
 
 /// Who the lines belong to, in Loki with several tenants.
 pub(super) const ORG_ID: HeaderName = HeaderName::from_static("x-scope-orgid");
@@ -56,6 +57,8 @@ enum Outcome {
     TooLarge,
     /// Never again; the reason as metrics have it.
     Dropped(&'static str),
+    /// So many lines are dropped, and the others stored.
+    Partly(usize),
     Later,
 }
 
@@ -164,7 +167,7 @@ impl Loki {
             metrics.dropped(reason, part.entries, part.body.len());
             self.endpoint.rejected(format_args!("{} log entries", part.entries), &message);
         };
-        match self.outcome(request, answer.as_ref().ok(), attempt) {
+        match self.outcome(request, part, answer.as_ref().ok(), attempt) {
             Outcome::Delivered => {
                 metrics.sent(part.entries, part.body.len());
                 self.endpoint.delivered();
@@ -180,6 +183,12 @@ impl Loki {
                 halves => return Ok(halves),
             },
             Outcome::Dropped(reason) => drop(reason),
+            Outcome::Partly(lost) => {
+                let bytes = part.body.len() * lost / part.entries.max(1);
+                metrics.dropped("ingester_error", lost, bytes);
+                metrics.sent(part.entries - lost, part.body.len() - bytes);
+                self.endpoint.rejected(format_args!("{lost} of {} log entries", part.entries), &message);
+            }
             Outcome::Later => {
                 metrics.retried();
                 let headers = answer.ok().map(|answer| answer.headers);
@@ -192,7 +201,7 @@ impl Loki {
         Ok(None)
     }
 
-    fn outcome(&self, request: &Request, answer: Option<&Answer>, attempt: u32) -> Outcome {
+    fn outcome(&self, request: &Request, part: &Part, answer: Option<&Answer>, attempt: u32) -> Outcome {
         let (status, text) = answer.map_or((0, ""), |answer| (answer.status, &*answer.excerpt));
         let is_too_large = status == 413 || status == 500 && TOO_LARGE.iter().any(|says| text.contains(says));
         let max_retries = self.options.max_retries;
@@ -200,7 +209,10 @@ impl Loki {
             200..=299 => Outcome::Delivered,
             _ if is_too_large => Outcome::TooLarge,
             // Loki has stored the good lines, and names one that it will never take.
-            400 | 422 => Outcome::Dropped("ingester_error"),
+            400 | 422 => answer
+                .and_then(|answer| refusal::refused(&String::from_utf8_lossy(&answer.body), part.entries))
+                .filter(|lost| *lost < part.entries)
+                .map_or(Outcome::Dropped("ingester_error"), Outcome::Partly),
             429 if text.contains(STREAM_LIMIT) => Outcome::Dropped("stream_limited"),
             429 if !self.options.retry_on_429 => Outcome::Dropped("rate_limited"),
             _ if max_retries > 0 && attempt >= max_retries

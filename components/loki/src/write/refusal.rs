@@ -1,0 +1,56 @@
+//! How many lines of a request Loki has refused. It answers 400 for one line, and stores the others.
+
+/// Stands between a number and an error in the distributor's list of them (`GroupedErrors` in Loki's
+/// `pkg/util/errors/errors.go`); a single error stands alone.
+const LIKE: &str = " errors like: ";
+/// The ingester's sum, which is of one stream only (`errorForFailedEntries` in `pkg/ingester/stream.go`).
+const TOTAL: &str = "total ignored: ";
+
+/// By the text of the answer to a request of so many `entries`; none if that does not tell for sure.
+pub(super) fn refused(text: &str, entries: usize) -> Option<usize> {
+    // Without its line end it may have been cut.
+    let text = text.strip_suffix('\n')?;
+    if let Some((_, sum)) = text.rsplit_once(TOTAL) {
+        let (count, rest) = sum.split_once(" out of ")?;
+        let of: usize = rest.split(' ').next()?.parse().ok()?;
+        return count.parse::<usize>().ok().filter(|count| of == entries && *count <= entries);
+    }
+    let parts: Vec<&str> = text.split(LIKE).collect();
+    if parts.len() == 1 {
+        return is_of_one_line(text).then_some(1);
+    }
+    let mut count = 0_usize;
+    for (before, error) in parts.iter().zip(&parts[1..]) {
+        let times: usize = before.rsplit(' ').next()?.parse().ok()?;
+        count = count.checked_add(times).filter(|_| is_of_one_line(error))?;
+    }
+    (count <= entries).then_some(count)
+}
+
+/// Other errors are told once for a whole stream (`pkg/validation/validate.go`).
+fn is_of_one_line(error: &str) -> bool {
+    ["' has timestamp too ", "' while adding an entry with length '"].iter().any(|says| error.contains(says))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_counted_only_where_loki_tells_of_all() {
+        let old = "entry for stream '{a=\"b\"}' has timestamp too old: 2020-01-01T00:00:00Z";
+        let label = "stream '{a=\"b\"}' has label value too long: 'b'";
+        for (text, expected) in [
+            (format!("{old}\n"), Some(1)),
+            (format!("3 errors like: {old}; 12 errors like: {old}\n"), Some(15)),
+            (format!("3 errors like: {old}"), None),
+            (format!("300 errors like: {old}\n"), None),
+            (format!("3 errors like: {old}; 1 errors like: {label}\n"), None),
+            (format!("{label}\n"), None),
+            ("user 'a', total ignored: 2 out of 100 for stream: {}\n".to_owned(), Some(2)),
+            ("user 'a', total ignored: 2 out of 7 for stream: {}\n".to_owned(), None),
+        ] {
+            assert_eq!(refused(&text, 100), expected, "{text}");
+        }
+    }
+}
