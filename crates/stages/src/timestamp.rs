@@ -1,6 +1,7 @@
 //! `stage.timestamp`: the time that stands in a line.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use jiff::tz::TimeZone;
 use parking_lot::Mutex;
@@ -94,6 +95,8 @@ impl Timestamp {
             on_failure: self.action_on_failure,
             on_duplicate: self.action_on_duplicate_timestamp,
             last: Mutex::default(),
+            format: self.format.clone(),
+            has_warned: AtomicBool::new(false),
         })
     }
 }
@@ -198,12 +201,31 @@ pub(super) struct Setting {
     on_duplicate: OnDuplicate,
     /// By labels: the last time that was read, and the one that its line got.
     last: Mutex<HashMap<u64, (i64, i64)>>,
+    /// The first format, as it was configured.
+    format: String,
+    has_warned: AtomicBool,
+}
+
+impl Setting {
+    /// Says once that a time can't be read: else nobody learns why all lines have the same. The text is not
+    /// shown, as it may be any part of a line.
+    fn parse(&self, text: &str) -> Option<i64> {
+        let time = self.formats.iter().find_map(|format| format.parse(text));
+        if time.is_none() && !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(
+                source = self.source.as_str(),
+                format = self.format.as_str(),
+                "stage.timestamp: a time does not fit the format; such lines are treated as action_on_failure says"
+            );
+        }
+        time
+    }
 }
 
 impl Edit for Setting {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
         let text = row.text(&self.source);
-        let read = text.and_then(|text| self.formats.iter().find_map(|format| format.parse(&text)));
+        let read = text.and_then(|text| self.parse(&text));
         let remembers = self.on_failure == OnFailure::Fudge || self.on_duplicate == OnDuplicate::Fudge;
         if !remembers {
             row.time = read.unwrap_or(row.time);
