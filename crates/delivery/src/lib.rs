@@ -29,6 +29,6 @@ pub use largest::Largest;
 pub use payload::{Codec, Head, Malformed, Payload, Records};
 pub use protocol::{Built, Protocol, Verdict};
 pub use queue::Refused;
-pub use retry::{Backoff, retry_after};
+pub use retry::{Backoff, ELSEWHERE, retry_after};
 pub use spool::{Log, Losses, is_drained, is_in_use, lend, rows_on_disk};
 pub use status::{Failure, Occasionally, Status};

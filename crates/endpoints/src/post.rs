@@ -55,13 +55,22 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Whether its 400 speaks of the URL, and not of what was sent. Errors about that quote labels, which
+    /// may say anything.
+    #[must_use]
+    pub fn is_from_elsewhere(&self) -> bool {
+        let says = |text: &&str| self.excerpt.contains(*text);
+        self.status == 400 && !self.excerpt.contains('{') && delivery::ELSEWHERE.iter().any(says)
+    }
+
     /// In words, with what to do about it if that is known. `rows`: what was sent, such as `lines`; `url`:
     /// what the argument of that name should be.
     #[must_use]
     pub fn describe(&self, rows: &str, url: &str) -> String {
         let text = self.excerpt.trim();
         let text = if text.starts_with('<') { "a web page" } else { text };
-        let advice = match self.status {
+        let status = if self.is_from_elsewhere() { 404 } else { self.status };
+        let advice = match status {
             300..=399 => {
                 format!(" (a redirect that can't be followed with {rows}: set `url` to where it leads)")
             }
@@ -195,6 +204,14 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[test]
+    fn a_wrong_path_is_told_from_wrong_data() {
+        let answer = |text: &str| Answer { status: 400, excerpt: text.into(), ..Answer::default() };
+        let path = answer("unsupported path requested: \"/push\"");
+        assert!(path.is_from_elsewhere() && path.describe("lines", "").contains("are kept: check `url`"));
+        assert!(!answer("stream '{a=\"missing route for\"}' is too old").is_from_elsewhere());
+    }
 
     /// What is sent with these configured headers, and what is made of `answer`.
     async fn exchange(configured: &[(&str, &str)], answer: &str) -> (String, Answer) {

@@ -4,6 +4,8 @@
 
 use std::time::{Duration, SystemTime};
 
+use delivery::ELSEWHERE;
+
 use crate::encode::{Message, Tally};
 use crate::negotiation::{Compression, Encoding, Foreign};
 use crate::send::{self, PostError, Response, Written};
@@ -61,10 +63,6 @@ const ABOVE_BURST: [&str; 1] = ["exceeded the ingestion burst size limit"];
 
 /// What Mimir says with 202 to the replica that it has not elected; it has the other's samples (same file).
 const OTHER_REPLICA: [&str; 1] = ["replicas did not match"];
-/// Texts of answers with 400 that mean 404: VictoriaMetrics (`lib/httpserver`), vmauth (`app/vmauth`), and
-/// Go's `net/http` if a TLS port is spoken to without TLS.
-const ELSEWHERE: [&str; 3] =
-    ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
 
 /// How texts begin with which Prometheus refuses a whole request for one sample
 /// (`storage/remote/write_handler.go`; the texts are in `storage/interface.go`). Other receivers store the

@@ -33,7 +33,7 @@ const TOO_LARGE: [&str; 2] = ["received message larger than max", "trying to sen
 /// An answer with 429 that means 400: `StreamLimitErrorMsg` in Loki's `pkg/ingester/instance.go`.
 const STREAM_LIMIT: &str = "active stream limit exceeded";
 /// What is said of `url` if nothing is there.
-const URL: &str = "which usually ends with /loki/api/v1/push";
+const URL: &str = "which usually ends with /loki/api/v1/push, for VictoriaLogs with /insert/loki/api/v1/push";
 /// How Loki says that a request has no tenant (dskit, `user/id.go`).
 const NO_TENANT: &str = "no org id";
 
@@ -203,6 +203,7 @@ impl Loki {
 
     fn outcome(&self, request: &Request, part: &Part, answer: Option<&Answer>, attempt: u32) -> Outcome {
         let (status, text) = answer.map_or((0, ""), |answer| (answer.status, &*answer.excerpt));
+        let status = if answer.is_some_and(Answer::is_from_elsewhere) { 404 } else { status };
         let is_too_large = status == 413 || status == 500 && TOO_LARGE.iter().any(|says| text.contains(says));
         let max_retries = self.options.max_retries;
         match status {

@@ -115,7 +115,7 @@ impl Protocol for Pyroscope {
             *self.delivered.lock() = Some(Instant::now());
             return Verdict::Done;
         }
-        if self.is_final(status)
+        if self.is_final(status) && !answer.as_ref().is_ok_and(Answer::is_from_elsewhere)
             || status == 500 && self.is_broken(attempt)
             || self.max_retries > 0 && attempt >= self.max_retries
         {
