@@ -164,8 +164,10 @@ impl Reader {
     /// Takes what is there and was not taken yet; false if nobody wants more.
     fn catch_up(&self, pending: &mut Pending<'_>) -> Result<bool, String> {
         let began = now();
-        let mut query = self.open(true)?.query();
-        *self.left_out.lock() = left_out::files(&self.folders);
+        let journal = self.open(true)?;
+        *self.left_out.lock() =
+            left_out::files(&self.folders).into_iter().chain(ahead(&journal, began)).collect();
+        let mut query = journal.query();
         pending.recent.bound(&mut query);
         for entry in query.iter().map_err(|error| error.to_string())? {
             let Ok(entry) = entry else {
@@ -258,6 +260,18 @@ impl Pending<'_> {
         let batch = std::mem::take(&mut self.batch);
         batch.mark.is_none() || self.batches.blocking_send(Ok(batch)).is_ok()
     }
+}
+
+/// The library orders entries by their times, and tells none that is older than the newest it has seen.
+pub(super) fn ahead(journal: &sdjournal::Journal, now: u64) -> Option<String> {
+    let mut query = journal.query();
+    query.reverse(true);
+    let newest = query.iter().ok()?.find_map(Result::ok)?.realtime_usec();
+    let seconds = Some(newest.checked_sub(now)? / MICROS).filter(|seconds| *seconds > 60)?;
+    Some(format!(
+        "one has an entry that is {seconds} s ahead of the clock, and new entries are not read until then: \
+         run journalctl --rotate, remove that file, and delete the component's positions.v1 while the collector is stopped"
+    ))
 }
 
 /// In microseconds, as journals have times.

@@ -85,6 +85,15 @@ async fn a_file_of_a_newer_format_is_named_and_the_others_are_read() {
     assert!(trouble.contains("user.journal is of a newer format"), "{trouble}");
 }
 
+#[test]
+fn entries_of_a_clock_that_was_ahead_are_named() {
+    let folder = tempfile::tempdir().unwrap();
+    write(folder.path(), BEFORE);
+    let journal = sdjournal::Journal::open_dir(folder.path()).unwrap();
+    assert!(reader::ahead(&journal, 0).unwrap().contains("ahead of the clock"));
+    assert_eq!(reader::ahead(&journal, u64::MAX / 2), None);
+}
+
 #[tokio::test]
 async fn what_can_not_be_read_is_told_with_its_remedy() {
     let folder = tempfile::tempdir().unwrap();

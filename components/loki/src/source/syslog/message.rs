@@ -249,13 +249,13 @@ fn value_of(text: &str) -> Option<(Cow<'_, str>, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
 
     #[test]
     fn facilities_have_the_names_that_alloy_gives_them() {
         let names = ["<78>", "<96>", "<104>", "<112>", "<120>"].map(|text| Message::raw(text).facility);
         assert_eq!(names, ["cron", "ntp", "security", "console", "cron2"]);
     }
-    use proptest::prelude::*;
 
     /// 2026-01-15 12:00 UTC
     const NOW: i64 = 1_768_478_400 * SECOND;
