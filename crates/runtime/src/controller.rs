@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, SystemTime};
 
 use component::{ComponentHttp, Health, HealthState, Services, Tap};
-use parking_lot::{Mutex, RwLock};
+use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
 use serde_json::Value as Json;
 use syntax::{Stability, StdlibOptions};
@@ -122,7 +122,6 @@ impl Controller {
         });
         let evaluator = Evaluator {
             storage: options.storage,
-            configured: Mutex::default(),
             stability: options.stability,
             services: options.services,
             metrics,

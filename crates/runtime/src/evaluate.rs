@@ -1,7 +1,7 @@
 //! Evaluates one node: scope from what it refers to, arguments from its block, and a component from its first
 //! good arguments. Blocks the thread; which node is due when is decided in [`crate::engine`].
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use std::time::Instant;
 
 use component::{ErasedArguments, Host, Registration, Services};
 use parking_lot::Mutex;
-use syntax::{Diagnostic, Diagnostics, Severity, Stability, Warnings};
+use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
 use tokio::sync::Notify;
 use tracing::field::Empty;
 
 use crate::graph::{Graph, Missing, Node};
 use crate::live::{Existence, panic_message};
 use crate::metrics::Metrics;
-use crate::plan::{Kind, Passed, Told, passed};
+use crate::plan::{Kind, Passed, Told, are_same_values, is_same_value, passed};
 use crate::setting::LoggingConfig;
 
 /// Components whose exports changed and whose dependants were not told yet. Bounded by the number of nodes:
@@ -51,8 +51,6 @@ type OnLogging = Arc<dyn Fn(LoggingConfig) + Send + Sync>;
 pub(crate) struct Evaluator {
     /// Below which components have their folders.
     pub storage: PathBuf,
-    /// The folders of all components of the last graph that was evaluated.
-    pub configured: Mutex<Arc<HashSet<PathBuf>>>,
     /// The lowest that arguments may use.
     pub stability: Stability,
     pub services: Services,
@@ -143,8 +141,6 @@ impl Evaluator {
     /// At the first load what a server has sent yields warnings.
     pub fn evaluate_all(&self, graph: &Graph, is_first: bool) -> Evaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
-        let folder = |node: &Arc<Node>| self.storage.join(&*node.id);
-        *self.configured.lock() = Arc::new(graph.components().map(folder).collect());
         let warnings = Warnings::new();
         let mut all = Evaluation::default();
         let mut told = Told::default();
@@ -208,6 +204,7 @@ impl Evaluator {
         occasion: Occasion,
         warnings: &Warnings,
     ) -> Result<Evaluated, Failure> {
+        let inputs_before = node.live.made_of(None);
         let exports = match graph.exports_for(node) {
             Ok(exports) => exports,
             Err(Missing::NotBuilt(missing)) => return Err(without(node, &missing)),
@@ -216,20 +213,19 @@ impl Evaluator {
                 return Ok(Evaluated::Awaiting);
             }
         };
-        let scope = node.scope.scope_with(exports).collecting(warnings);
-        let arguments = node.kind.decode(&node.block, &scope, self.stability).inspect_err(|findings| {
-            // For want of an environment variable. Whoever else can work does.
-            if !findings.has_errors() {
-                node.live.stand_in(node.kind);
-            }
-        })?;
+        let inputs: Vec<Value> = exports.iter().map(|(_, value)| value.clone()).collect();
+        let is_unchanged = occasion == Occasion::Load
+            && node.is_unchanged
+            && inputs_before.is_some_and(|before| are_same_values(&inputs, &before));
+        let last = node.live.last();
+        let known = if is_unchanged { &last.arguments } else { &node.decoded };
+        let arguments = known.clone().map_or_else(|| self.decode(node, exports, warnings), Ok)?;
         if let Some(import) = &node.awaits {
             node.live.evaluated(Some(arguments));
             node.live.awaits(import.clone());
             return Ok(Evaluated::Awaiting);
         }
-        let last = node.live.last();
-        let same = last.arguments.is_some_and(|last| last.equals(&*arguments));
+        let same = last.arguments.is_some_and(|last| are_same(&*last, &*arguments));
         let build = match (node.kind, last.existence) {
             (Kind::Component(registration), Existence::None) => Some(registration),
             (Kind::Component(registration), Existence::Exited) if !same || occasion == Occasion::Load => {
@@ -238,7 +234,7 @@ impl Evaluator {
             _ => None,
         };
         let evaluated = match build {
-            Some(registration) => self.build(node, registration, arguments)?,
+            Some(registration) => self.build(graph, node, registration, arguments)?,
             None if same => {
                 node.live.evaluated(None);
                 Evaluated::Done
@@ -248,10 +244,26 @@ impl Evaluator {
                 self.apply(node, arguments)
             }
         };
+        node.live.made_of(Some(inputs));
         if let Some(reason) = &node.refused {
             node.live.evaluation_failed(reason);
         }
         Ok(evaluated)
+    }
+
+    fn decode(
+        &self,
+        node: &Node,
+        exports: Vec<(&str, Value)>,
+        warnings: &Warnings,
+    ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
+        let scope = node.scope.scope_with(exports).collecting(warnings);
+        node.kind.decode(&node.block, &scope, self.stability).inspect_err(|findings| {
+            // For want of an environment variable. Whoever else can work does.
+            if !findings.has_errors() {
+                node.live.stand_in(node.kind);
+            }
+        })
     }
 
     fn apply(&self, node: &Node, arguments: Arc<dyn ErasedArguments>) -> Evaluated {
@@ -278,12 +290,13 @@ impl Evaluator {
 
     fn build(
         &self,
+        graph: &Graph,
         node: &Node,
         registration: &Registration,
         arguments: Arc<dyn ErasedArguments>,
     ) -> Result<Evaluated, Failure> {
         let serial = self.serial.fetch_add(1, Ordering::Relaxed);
-        let host = self.host(node, serial);
+        let host = self.host(graph, node, serial);
         let built = registration
             .build(&arguments, host)
             .map_err(|error| at_block(node, &format!("building component: {error}")))?;
@@ -291,7 +304,7 @@ impl Evaluator {
         Ok(Evaluated::Built)
     }
 
-    fn host(&self, node: &Node, serial: u64) -> Host {
+    fn host(&self, graph: &Graph, node: &Node, serial: u64) -> Host {
         let live = Arc::downgrade(&node.live);
         let id = node.id.clone();
         let changes = self.changes.clone();
@@ -305,10 +318,18 @@ impl Evaluator {
             module_path: node.module.label(),
             local_id: node.local_id().to_owned(),
             data_path: self.storage.join(&*node.id),
-            configured: self.configured.lock().clone(),
+            configured: graph.folders(&self.storage),
             services: self.services.clone(),
             on_export: Arc::new(on_export),
         }
+    }
+}
+
+/// Whoever is passed a value may compute with it, and `7 / 2` is not `7.0 / 2`.
+fn are_same(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> bool {
+    match [old, new].map(|arguments| arguments.as_any_ref().downcast_ref::<Passed>()) {
+        [Some(old), Some(new)] => is_same_value(&new.value, &old.value),
+        _ => old.equals(new),
     }
 }
 

@@ -60,13 +60,12 @@ impl Foreach {
 }
 
 /// The block without its template, and the template.
-pub(crate) fn split(block: &ast::Block) -> (ast::Block, Option<Arc<ast::Block>>) {
+pub(crate) fn split(mut block: ast::Block) -> (ast::Block, Option<Arc<ast::Block>>) {
     let is_template =
         |statement: &Stmt| matches!(statement, Stmt::Block(block) if block.full_name() == "template");
-    let template = block.body.blocks().find(|block| block.full_name() == "template");
-    let mut rest = block.clone();
-    rest.body.statements.retain(|statement| !is_template(statement));
-    (rest, template.cloned().map(Arc::new))
+    let template = block.body.blocks().find(|block| block.full_name() == "template").cloned();
+    block.body.statements.retain(|statement| !is_template(statement));
+    (block, template.map(Arc::new))
 }
 
 /// Evaluates the block without its template.
@@ -86,12 +85,13 @@ pub(crate) fn is_measured(arguments: &dyn ErasedArguments) -> bool {
 pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, Value)> {
     let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return Vec::new() };
     let variable: Arc<str> = foreach.var.as_str().into();
-    let mut seen: HashMap<String, usize> = HashMap::new();
+    let mut seen: HashMap<String, usize> = HashMap::with_capacity(foreach.collection.len());
     let item = |item: &Value| {
         let name = foreach.name(item);
-        let count = seen.entry(name.clone()).or_default();
+        let head = ["foreach_", &name, "_"].concat();
+        let count = seen.entry(name).or_default();
         *count += 1;
-        (format!("foreach_{name}_{count}"), variable.clone(), item.clone())
+        (head + &count.to_string(), variable.clone(), item.clone())
     };
     foreach.collection.iter().map(item).collect()
 }

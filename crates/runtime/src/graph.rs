@@ -3,8 +3,10 @@
 //! its own, held for moments.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
+use component::ErasedArguments;
 use syntax::{Sources, Value, ast};
 
 use crate::import::Text;
@@ -22,6 +24,7 @@ pub(crate) struct Graph {
     /// In evaluation order.
     nodes: Vec<Arc<Node>>,
     index: BTreeMap<Arc<str>, usize>,
+    folders: OnceLock<Arc<HashSet<PathBuf>>>,
 }
 
 /// A block of the configuration and what lives under it. See [`PlannedNode`] for the rest.
@@ -38,7 +41,6 @@ pub(crate) struct Node {
     pub dependencies: Vec<Dependency>,
     /// Who refers to it.
     pub dependants: Vec<Arc<str>>,
-    /// Nothing that runs could change its arguments.
     pub is_fixed: bool,
     pub text: Option<Arc<Text>>,
     /// Why its newest text is not the one that is used.
@@ -46,6 +48,8 @@ pub(crate) struct Node {
     pub awaits: Option<Arc<str>>,
     /// Arguments and exports that are not shown.
     pub secrets: Option<Arc<HashSet<Arc<str>>>>,
+    pub decoded: Option<Arc<dyn ErasedArguments>>,
+    pub is_unchanged: bool,
     /// What outlasts a reload.
     pub live: Arc<Live>,
 }
@@ -71,8 +75,8 @@ pub(crate) enum Missing {
 }
 
 impl Graph {
-    /// The graph of a plan; what lives under IDs that `old` has as well is carried over.
-    pub fn of(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets, old: &Self) -> Self {
+    /// The graph of a plan.
+    pub fn of(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets) -> Self {
         let mut dependants: HashMap<Arc<str>, Vec<Arc<str>>> = HashMap::new();
         for node in &plan {
             for dependency in &node.dependencies {
@@ -80,9 +84,8 @@ impl Graph {
             }
         }
         let join = |node: PlannedNode| {
-            let old = old.get(&node.id).filter(|old| node.kind.continues(old.kind));
             Arc::new(Node {
-                live: old.map_or_else(Arc::default, |old| old.live.clone()),
+                live: node.live.unwrap_or_default(),
                 dependants: dependants.remove(&node.id).unwrap_or_default(),
                 id: node.id,
                 kind: node.kind,
@@ -95,11 +98,13 @@ impl Graph {
                 refused: node.refused,
                 awaits: node.awaits,
                 secrets: node.secrets,
+                decoded: node.decoded,
+                is_unchanged: node.is_unchanged,
             })
         };
         let nodes: Vec<Arc<Node>> = plan.into_iter().map(join).collect();
         let index = nodes.iter().enumerate().map(|(index, node)| (node.id.clone(), index)).collect();
-        Self { sources, secrets, nodes, index }
+        Self { sources, secrets, nodes, index, folders: OnceLock::new() }
     }
 
     /// All nodes in evaluation order.
@@ -131,9 +136,28 @@ impl Graph {
         self.nodes.get(self.position(id)?)
     }
 
-    /// Whether what lives under a node of another graph goes on in this one.
-    pub fn has(&self, node: &Node) -> bool {
-        self.get(&node.id).is_some_and(|own| Arc::ptr_eq(&own.live, &node.live))
+    /// Finds nodes by their IDs, at once where they are asked for in the order in which they stand.
+    pub fn walk<'a>(&'a self) -> impl FnMut(&str) -> Option<&'a Arc<Node>> {
+        let mut next = 0;
+        move |id| {
+            let is_next = self.nodes.get(next).is_some_and(|node| *node.id == *id);
+            let position = if is_next { next } else { self.position(id)? };
+            next = position + 1;
+            self.nodes.get(position)
+        }
+    }
+
+    /// The nodes under which something lives that does not go on in the other graph.
+    pub fn removed_by(&self, new: &Self) -> Vec<Arc<Node>> {
+        let mut find = new.walk();
+        let mut goes_on = |old: &Node| find(&old.id).is_some_and(|new| Arc::ptr_eq(&new.live, &old.live));
+        self.nodes.iter().filter(|node| !goes_on(node)).cloned().collect()
+    }
+
+    /// The folders of all components, which lie below the same `storage` at every call.
+    pub fn folders(&self, storage: &Path) -> Arc<HashSet<PathBuf>> {
+        let folders = || self.components().map(|node| storage.join(&*node.id)).collect();
+        self.folders.get_or_init(|| Arc::new(folders())).clone()
     }
 
     /// Where the node with this ID stands in the evaluation order.

@@ -27,6 +27,8 @@ pub(crate) struct Live(Mutex<State>);
 struct State {
     /// Those evaluated last without error.
     arguments: Option<Arc<dyn ErasedArguments>>,
+    /// The exports of others with which the last evaluation came to them, if it did.
+    inputs: Option<Vec<Value>>,
     /// Those published last; none before the component was built.
     exports: Option<Value>,
     /// The component whose first exports this one can't do without.
@@ -45,6 +47,7 @@ impl Default for State {
         let created = Health::now(HealthState::Unknown, "component created");
         Self {
             arguments: None,
+            inputs: None,
             exports: None,
             awaits: None,
             is_overdue: false,
@@ -150,6 +153,12 @@ impl Live {
             state.arguments = arguments;
         }
         state.evaluation.set(HealthState::Healthy, "component evaluated".to_owned());
+    }
+
+    /// Notes which exports of others the last good arguments were made of; none while that is open. What was
+    /// noted before.
+    pub fn made_of(&self, inputs: Option<Vec<Value>>) -> Option<Vec<Value>> {
+        std::mem::replace(&mut self.0.lock().inputs, inputs)
     }
 
     /// Others see this value from now on.

@@ -62,6 +62,18 @@ impl Module {
         Self { path: self.global_id(local_path).into(), scope, used: Some(used), ..(**self).clone() }
     }
 
+    /// The module in which this one is used.
+    pub fn outer(&self) -> Option<&Arc<Self>> {
+        self.used.as_ref().map(|used| &used.outer)
+    }
+
+    /// The same module, used in another one.
+    pub fn under(&self, outer: Arc<Self>) -> Self {
+        let Some(used) = &self.used else { return self.clone() };
+        let path = outer.global_id(used.outer.local_id(&self.path)).into();
+        Self { path, used: Some(Use { outer, ..used.clone() }), ..self.clone() }
+    }
+
     /// The inside of a custom component that nobody uses.
     pub fn template(&self, block: &Block, scope: Scope) -> Self {
         Self {
@@ -92,7 +104,7 @@ impl Module {
 
     /// The ID of a block by which everybody can name it.
     pub fn global_id(&self, local_id: &str) -> String {
-        if self.path.is_empty() { local_id.to_owned() } else { format!("{}/{local_id}", self.path) }
+        if self.path.is_empty() { local_id.to_owned() } else { [&*self.path, "/", local_id].concat() }
     }
 
     /// The ID of one of its blocks within it.

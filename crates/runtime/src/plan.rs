@@ -11,6 +11,7 @@ mod links;
 mod secrets;
 mod texts;
 mod told;
+mod unchanged;
 mod values;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -28,11 +29,14 @@ use self::expand::{Defined, Expansion};
 pub(crate) use self::links::passed;
 pub(crate) use self::texts::{Choice, Known, Looked};
 pub(crate) use self::told::Told;
+pub(crate) use self::unchanged::{are_same_values, is_same_value};
 use self::values::Values;
 use crate::catalog::Catalog;
 use crate::error::Findings;
 use crate::foreach::{self, Foreach};
+use crate::graph::Graph;
 use crate::import::{Import, Text};
+use crate::live::Live;
 use crate::module::Module;
 use crate::setting::{Setting, erased};
 use crate::source::Source;
@@ -125,6 +129,7 @@ impl Kind {
 }
 
 /// A block that is to become a node of the graph.
+#[derive(Clone)]
 pub(crate) struct PlannedNode {
     /// Global ID.
     pub id: Arc<str>,
@@ -138,7 +143,7 @@ pub(crate) struct PlannedNode {
     pub dependencies: Vec<Dependency>,
     /// Dotted names in it that can't be evaluated.
     broken: Vec<Arc<str>>,
-    /// Nothing that runs could change its arguments.
+    /// Of an import or `foreach`: nothing that runs could change its arguments.
     pub is_fixed: bool,
     /// Of an import: the text whose definitions are used.
     pub text: Option<Arc<Text>>,
@@ -148,6 +153,12 @@ pub(crate) struct PlannedNode {
     pub secrets: Option<Arc<HashSet<Arc<str>>>>,
     /// The import that is to bring the definition of this custom component.
     pub awaits: Option<Arc<str>>,
+    /// Its arguments, if they were needed for the plan and depend on no other node.
+    pub decoded: Option<Arc<dyn ErasedArguments>>,
+    /// What lives under its ID and goes on.
+    pub live: Option<Arc<Live>>,
+    /// With the same exports of others it has the arguments that it had in the graph that runs.
+    pub is_unchanged: bool,
 }
 
 /// A node that another one refers to.
@@ -194,7 +205,7 @@ impl Plan {
             looked: vec![],
         })?;
         // What else is to be told about values comes when the values do.
-        draft.check_values(rules.stability, &Warnings::new());
+        draft.check_values(rules.stability, &Warnings::new(), known.graph.as_deref());
         let Draft { nodes, order, told, sources, secrets, looked, .. } = draft;
         let has_errors = told.has_errors();
         let findings = told.finish();
@@ -218,7 +229,7 @@ pub fn validate(source: &Source, families: crate::Families, stability: Stability
         Ok(draft) => draft,
         Err(diagnostics) => return Findings { diagnostics, sources: source.texts().clone() },
     };
-    draft.check_values(stability, &warnings);
+    draft.check_values(stability, &warnings, None);
     draft.told.add(&draft.root, warnings.take());
     draft.check_unused(&rules, &known);
     let Draft { told, sources, .. } = draft;
@@ -255,7 +266,7 @@ pub fn permissions(
     let rules = Rules::new(families, stability, version);
     let wrong = |diagnostics| Findings { diagnostics, sources: source.texts().clone() };
     let mut draft = Draft::of(source, &rules, &Known::default()).map_err(wrong)?;
-    let scopes = draft.check_values(stability, &Warnings::new());
+    let scopes = draft.check_values(stability, &Warnings::new(), None);
     if draft.told.has_errors() {
         return Err(Findings { diagnostics: draft.told.finish(), sources: draft.sources });
     }
@@ -291,7 +302,7 @@ impl Draft {
         let root = Arc::new(Module::root(&rules.stdlib, source));
         let mut expansion = Expansion::new(rules, known);
         expansion.told.add(&root, findings);
-        expansion.root(root.clone(), files.iter().map(|file| &file.body).collect());
+        expansion.root(root.clone(), files.into_iter().map(|file| file.body).collect());
         expansion.sources.extend(source.texts().clone());
         Ok(Self::ordered(root, expansion))
     }
@@ -310,24 +321,42 @@ impl Draft {
         expansion.declares = std::mem::take(&mut self.declares);
         expansion.unused(&self.root);
         let mut unused = Self::ordered(self.root.clone(), expansion);
-        unused.check_values(rules.stability, &Warnings::new());
+        unused.check_values(rules.stability, &Warnings::new(), None);
         let found = unused.told.finish().into_iter();
         self.told.add(&self.root, found.map(|found| Diagnostic { severity: Severity::Warning, ..found }));
     }
 
-    /// Decodes every block, with examples in place of what components will export. The scopes that this was
-    /// done in.
-    fn check_values(&mut self, minimum: Stability, warnings: &Warnings) -> Vec<Scope> {
-        let mut values = Values::default();
+    /// Decodes every block that is not as in the graph that runs, with examples in place of what components
+    /// will export. The scopes that this was done in.
+    fn check_values(
+        &mut self,
+        minimum: Stability,
+        warnings: &Warnings,
+        running: Option<&Graph>,
+    ) -> Vec<Scope> {
+        let mut values = Values::for_nodes(&self.nodes);
         let mut scopes = vec![Scope::new(); self.nodes.len()];
+        let mut running = running.map(Graph::walk);
         for index in &self.order {
-            let (Some(node), Some(place)) = (self.nodes.get(*index), scopes.get_mut(*index)) else {
+            let (Some(node), Some(place)) = (self.nodes.get_mut(*index), scopes.get_mut(*index)) else {
                 continue;
             };
+            let old = running.as_mut().and_then(|find| find(&node.id));
+            if let Some(old) = old.filter(|old| node.kind.continues(old.kind)) {
+                node.live = Some(old.live.clone());
+                node.is_unchanged = values.are_unchanged_for(node) && unchanged::is_same_node(node, old);
+            }
+            if node.is_unchanged {
+                values.add(node, true);
+                continue;
+            }
             let scope = values.scope(node).collecting(warnings);
-            let wrong = node.kind.decode(&node.block, &scope, minimum).err().unwrap_or_default();
+            let wrong = match node.decoded {
+                Some(_) => Diagnostics::new(),
+                None => node.kind.decode(&node.block, &scope, minimum).err().unwrap_or_default(),
+            };
             let unset = syntax::unset_variables(&node.block, &scope);
-            values.add(node, &scope, unset.is_empty());
+            values.add(node, unset.is_empty());
             // Wrong data costs the item that it is of, once it is evaluated.
             let wrong = wrong.into_iter().filter(|_| !node.module.is_data);
             self.told.add(&node.scope, wrong.chain(unset));

@@ -117,7 +117,7 @@ impl Engine {
         if !nodes.iter().any(|node| matches!(node.kind, Kind::Setting(Setting::Logging))) {
             self.evaluator.logging.set(&LoggingConfig::default());
         }
-        let graph = Arc::new(Graph::of(nodes, sources.clone(), secrets, &self.graph));
+        let graph = Arc::new(Graph::of(nodes, sources.clone(), secrets));
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
         let is_first = self.running.is_none();
@@ -130,8 +130,9 @@ impl Engine {
             return Err(LoadError::Rejected(findings(warnings)));
         }
         let components = graph.components().count();
-        let removes = self.graph.components().any(|node| !graph.has(node));
-        self.adopt(graph.clone(), updates).await;
+        let removed = self.graph.removed_by(&graph);
+        let removes = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));
+        self.adopt(graph.clone(), removed, updates).await;
         self.running = Some(source);
         self.reshaped.extend(reshaped);
         self.imports.watch(&self.graph);
@@ -226,11 +227,15 @@ impl Engine {
     /// Makes `graph` the one that runs. Removed components that nothing refers to stop first, so that what
     /// they hold (a port) is free for what is new; those that others send to stop last, when nobody sends to
     /// them any more.
-    async fn adopt(&mut self, graph: Arc<Graph>, updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>) {
+    async fn adopt(
+        &mut self,
+        graph: Arc<Graph>,
+        removed: Vec<Arc<Node>>,
+        updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>,
+    ) {
         let old = std::mem::replace(&mut self.graph, graph.clone());
         *self.shared.graph.write() = graph.clone();
         self.propagation.clear();
-        let removed: Vec<Arc<Node>> = old.nodes().iter().filter(|node| !graph.has(node)).cloned().collect();
         let (open_gate, gate) = oneshot::channel::<()>();
         let sources: Vec<Arc<Node>> =
             removed.iter().filter(|node| node.dependants.is_empty()).cloned().collect();
@@ -240,6 +245,7 @@ impl Engine {
         }
         self.start(&graph, updates);
         drop(open_gate);
+        drop(old);
     }
 
     /// Stops components in the background; a gate that is dropped is open.

@@ -45,11 +45,11 @@ pub(super) struct Sorted {
 }
 
 /// The blocks of bodies that are one unit. Only blocks may stand there.
-pub(super) fn of(bodies: &[&Body], findings: &mut Diagnostics) -> Vec<Arc<Block>> {
+pub(super) fn of(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block>> {
     let mut blocks = Vec::new();
-    for statement in bodies.iter().flat_map(|body| &body.statements) {
+    for statement in bodies.into_iter().flat_map(|body| body.statements) {
         match statement {
-            Stmt::Block(block) => blocks.push(Arc::new(block.clone())),
+            Stmt::Block(block) => blocks.push(Arc::new(block)),
             Stmt::Attribute(attribute) => {
                 let message = format!("unrecognized attribute {}", attribute.name.name);
                 let error = Diagnostic::error(&attribute.file, attribute.name.span, message);

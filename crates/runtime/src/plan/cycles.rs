@@ -25,7 +25,9 @@ pub(super) fn order(nodes: &[PlannedNode], findings: &mut Diagnostics) -> Vec<us
     let mut roots: Vec<usize> = (0..nodes.len()).collect();
     roots.sort_by_key(|root| nodes.get(*root).is_none_or(|node| matches!(node.kind, Kind::Component(_))));
     let groups = Search::run(&edges, &roots);
-    for group in &groups {
+    let is_cycle =
+        |group: &&Vec<usize>| group.len() > 1 || group.iter().any(|node| edges[*node].contains(node));
+    for group in groups.iter().filter(is_cycle) {
         findings.extend(complaints(nodes, group));
     }
     groups.into_iter().flatten().collect()

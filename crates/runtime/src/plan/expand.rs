@@ -1,6 +1,8 @@
 //! From the bodies of a configuration to nodes: custom components and the items of `foreach` become modules,
 //! whose blocks are nodes like all others, under longer IDs.
 
+mod items;
+
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,7 +17,6 @@ use super::secrets;
 use super::texts::{Known, Looked};
 use super::told::Told;
 use super::{Ids, Kind, PlannedNode, Rules};
-use crate::foreach;
 use crate::import::{self, Text, Unreadable};
 use crate::module::{self, Module};
 use crate::setting::REMOTE;
@@ -55,9 +56,9 @@ pub(crate) type Secrets = HashMap<Arc<str>, Vec<Range<usize>>>;
 pub(super) type Defined = (Arc<Declare>, Arc<Definitions>);
 
 /// A module whose blocks are to become nodes.
-struct Inside<'a> {
+struct Inside {
     module: Arc<Module>,
-    bodies: Vec<&'a Body>,
+    bodies: Vec<Body>,
     place: Place,
     /// What was defined around it.
     home: Option<Arc<Definitions>>,
@@ -94,7 +95,7 @@ impl<'a> Expansion<'a> {
     }
 
     /// Expands the configuration itself.
-    pub fn root(&mut self, module: Arc<Module>, bodies: Vec<&Body>) {
+    pub fn root(&mut self, module: Arc<Module>, bodies: Vec<Body>) {
         let place = Place::Root;
         self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
     }
@@ -114,7 +115,7 @@ impl<'a> Expansion<'a> {
             };
             self.inside(Inside {
                 module: Arc::new(root.template(&declare.block, home.scope.clone())),
-                bodies: vec![&declare.block.body],
+                bodies: vec![declare.block.body.clone()],
                 place: Place::Custom,
                 home: Some(home),
                 arguments: declare.arguments.iter().map(unknown).collect(),
@@ -124,10 +125,10 @@ impl<'a> Expansion<'a> {
     }
 
     /// What the bodies define, for whoever imports them.
-    fn inside(&mut self, inside: Inside<'_>) -> Arc<Definitions> {
+    fn inside(&mut self, inside: Inside) -> Arc<Definitions> {
         let Inside { module, bodies, place, home, arguments, item } = inside;
         let mut findings = Diagnostics::new();
-        let blocks = blocks::of(&bodies, &mut findings);
+        let blocks = blocks::of(bodies, &mut findings);
         let (variable, outer) = item.unzip();
         let given = HashMap::new();
         let mut names = Names { module: module.clone(), ids: Ids::new(), arguments: given, variable, outer };
@@ -168,7 +169,7 @@ impl<'a> Expansion<'a> {
             self.custom(&block, &declare, home, &names);
         }
         for block in sorted.items {
-            self.items(&block, &definitions, &names);
+            self.items(block, &definitions, &names);
         }
         definitions
     }
@@ -209,7 +210,7 @@ impl<'a> Expansion<'a> {
         }
         self.nodes.push(PlannedNode {
             id: module.global_id(id).into(),
-            is_fixed: names.fixed(&block.body).is_some(),
+            is_fixed: matches!(kind, Kind::Import(_) | Kind::Foreach) && names.fixed(&block.body).is_some(),
             kind,
             block,
             module: module.clone(),
@@ -220,6 +221,9 @@ impl<'a> Expansion<'a> {
             refused: None,
             secrets: None,
             awaits: None,
+            decoded: None,
+            live: None,
+            is_unchanged: false,
         });
         self.nodes.last_mut()
     }
@@ -282,7 +286,7 @@ impl<'a> Expansion<'a> {
         let mut module = self.module(REMOTE, block, block, scope, names)?;
         module.origin = Some(REMOTE.into());
         let module = Arc::new(module);
-        let bodies = text.files.iter().map(|file| &file.body).collect();
+        let bodies = text.files.iter().map(|file| file.body.clone()).collect();
         let place = Place::Remote;
         self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
         Some(text)
@@ -311,7 +315,7 @@ impl<'a> Expansion<'a> {
         let is_offered = import::Import::by_name(&block.full_name()).is_none();
         module.origin = is_offered.then(|| names.module.global_id(&block.id()).into()).or(module.origin);
         let module = Arc::new(module);
-        let bodies = text.files.iter().map(|file| &file.body).collect();
+        let bodies = text.files.iter().map(|file| file.body.clone()).collect();
         let place = Place::Import;
         self.importing.push(text.clone());
         let definitions =
@@ -357,42 +361,8 @@ impl<'a> Expansion<'a> {
         let arguments = given(block, declare, names, &mut found);
         self.told.add(&names.module, found);
         module.origin = home.origin.clone().or(module.origin);
-        let (module, bodies) = (Arc::new(module), vec![&declare.block.body]);
+        let (module, bodies) = (Arc::new(module), vec![declare.block.body.clone()]);
         self.inside(Inside { module, bodies, place: Place::Custom, home: Some(home), arguments, item: None });
-    }
-
-    /// A module for each item of a `foreach`.
-    fn items(&mut self, block: &Arc<Block>, home: &Arc<Definitions>, names: &Arc<Names>) {
-        let (config, template) = foreach::split(block);
-        let Some(template) = template else {
-            let message = "missing required block \"template\"";
-            self.told.add(&names.module, [Diagnostic::error(block.file(), block.header_span(), message)]);
-            return;
-        };
-        let config = Arc::new(config);
-        let has_secrets = secrets::has_secret_items(block, home, &self.rules.catalog);
-        if let Some(node) = self.node(&block.id(), Kind::Foreach, config.clone(), &names.module, names) {
-            node.secrets = has_secrets.then(|| Arc::new(["collection".into()].into()));
-        }
-        let fixed = names.fixed(&config.body).and_then(|scope| foreach::decode(&config, &scope).ok());
-        let id = names.module.global_id(&block.id());
-        let is_fixed = fixed.is_some();
-        let Some(arguments) = fixed.or_else(|| self.known.arguments(&id)) else { return };
-        for (name, variable, value) in foreach::items(&*arguments) {
-            let scope = names.module.scope().child().with(variable.clone(), value);
-            let path = format!("{}/{name}", block.id());
-            let Some(mut module) = self.module(&path, block, &template, scope, names) else { return };
-            module.is_measured &= foreach::is_measured(&*arguments);
-            module.is_data |= !is_fixed;
-            self.inside(Inside {
-                module: Arc::new(module),
-                bodies: vec![&template.body],
-                place: Place::Item,
-                home: Some(home.clone()),
-                arguments: vec![],
-                item: Some((variable, names.clone())),
-            });
-        }
     }
 }
 

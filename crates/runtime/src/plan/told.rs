@@ -42,6 +42,11 @@ impl Told {
         }
     }
 
+    /// How many findings were added, the same ones included.
+    pub fn count(&self) -> usize {
+        self.found.iter().map(|finding| finding.uses).sum()
+    }
+
     pub fn has_errors(&self) -> bool {
         self.found.iter().any(|finding| finding.diagnostic.severity == syntax::Severity::Error)
     }

@@ -12,3 +12,4 @@ mod reloading;
 mod stopping;
 mod structure;
 mod support;
+mod unchanged;

@@ -1,0 +1,101 @@
+//! Whether a block means what it meant in the graph that runs. Then it is neither checked nor decoded again,
+//! so that a change costs little for all that it leaves alone. Where a block stands in its file doesn't count.
+
+use std::mem::discriminant;
+use std::sync::Arc;
+
+use syntax::ast::{Block, Expr, ExprKind, Ident, ObjectField, Stmt};
+use syntax::{Scope, Value};
+
+use super::{Dependency, Kind, PlannedNode};
+use crate::graph::Node;
+
+/// Whether both have the same text, in which all names stand for the same nodes and values.
+pub(super) fn is_same_node(new: &PlannedNode, old: &Node) -> bool {
+    let is_same = |new: &Dependency, old: &Dependency| new.id == old.id && new.name == old.name;
+    matches!(new.kind, Kind::Component(_) | Kind::Argument | Kind::Export)
+        && new.module.is_data == old.module.is_data
+        && all(&new.dependencies, &old.dependencies, is_same)
+        && Scopes { new: new.scope.scope(), old: old.scope.scope() }.block(&new.block, &old.block)
+}
+
+/// [`is_same_value`] for each.
+pub(crate) fn are_same_values(new: &[Value], old: &[Value]) -> bool {
+    all(new, old, is_same_value)
+}
+
+/// Whether no expression can tell the values apart. Stricter than `==`: `1 / 2` is not `1.0 / 2`.
+pub(crate) fn is_same_value(new: &Value, old: &Value) -> bool {
+    match (new, old) {
+        (Value::Number(new), Value::Number(old)) => discriminant(new) == discriminant(old) && new == old,
+        (Value::Array(new), Value::Array(old)) => Arc::ptr_eq(new, old) || are_same_values(new, old),
+        (Value::Object(new), Value::Object(old)) => {
+            let mut fields = new.iter().zip(old.iter());
+            Arc::ptr_eq(new, old)
+                || new.len() == old.len()
+                    && fields.all(|(new, old)| new.0 == old.0 && is_same_value(new.1, old.1))
+        }
+        (Value::Function(new), Value::Function(old)) => new.name() == old.name(),
+        _ => discriminant(new) == discriminant(old) && new == old,
+    }
+}
+
+fn all<T>(new: &[T], old: &[T], is_same: impl Fn(&T, &T) -> bool) -> bool {
+    new.len() == old.len() && new.iter().zip(old).all(|(new, old)| is_same(new, old))
+}
+
+/// What two texts see beyond other nodes.
+struct Scopes<'a> {
+    new: &'a Scope,
+    old: &'a Scope,
+}
+
+impl Scopes<'_> {
+    fn block(&self, new: &Block, old: &Block) -> bool {
+        let is_same = |new: &Stmt, old: &Stmt| match (new, old) {
+            (Stmt::Block(new), Stmt::Block(old)) => self.block(new, old),
+            (Stmt::Attribute(new), Stmt::Attribute(old)) => {
+                new.name.name == old.name.name && self.expression(&new.value, &old.value)
+            }
+            _ => false,
+        };
+        all(&new.name, &old.name, |new: &Ident, old| new.name == old.name)
+            && new.label() == old.label()
+            && all(&new.body.statements, &old.body.statements, is_same)
+    }
+
+    fn expression(&self, new: &Expr, old: &Expr) -> bool {
+        use ExprKind::{Access, Array, Binary, Call, Identifier, Index, Literal, Object, Paren, Unary};
+        let is_same = |new: &Expr, old: &Expr| self.expression(new, old);
+        match (&new.kind, &old.kind) {
+            (Identifier(new), Identifier(old)) => new == old && self.name(new),
+            (Literal(new), Literal(old)) => new == old,
+            (Array(new), Array(old)) => all(new, old, is_same),
+            (Object(new), Object(old)) => all(new, old, |new: &ObjectField, old| {
+                new.key.name == old.key.name && is_same(&new.value, &old.value)
+            }),
+            (Access(new, field), Access(old, other)) => field.name == other.name && is_same(new, old),
+            (Index(new, index), Index(old, other)) => is_same(new, old) && is_same(index, other),
+            (Call(new, given), Call(old, other)) => is_same(new, old) && all(given, other, is_same),
+            (Unary(operator, new), Unary(other, old)) => operator == other && is_same(new, old),
+            (Binary(new), Binary(old)) => {
+                new.operator == old.operator
+                    && is_same(&new.left, &old.left)
+                    && is_same(&new.right, &old.right)
+            }
+            (Paren(new), Paren(old)) => is_same(new, old),
+            _ => false,
+        }
+    }
+
+    fn name(&self, name: &str) -> bool {
+        // Each load warns of variables that are not set and of deprecated names.
+        if name == "sys" || self.new.replacement(name).is_some() {
+            return false;
+        }
+        match (self.new.lookup(name), self.old.lookup(name)) {
+            (Some(new), Some(old)) => is_same_value(new, old),
+            (new, old) => new.is_none() && old.is_none(),
+        }
+    }
+}
