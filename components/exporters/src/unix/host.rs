@@ -24,6 +24,10 @@ const MAX_LINE: usize = 512;
 /// Far more than any of these files has.
 const MAX_BYTES: usize = 16 << 20;
 
+/// Folders below `/sys` of which only devices are wanted, and the kernel announces those.
+const ANNOUNCED: [&str; 5] =
+    ["devices/system/cpu", "devices/system/clocksource", "class/nvme", "class/power_supply", "class/thermal"];
+
 /// `/proc`, `/sys` and others, wherever they are mounted.
 pub struct Host {
     pub proc: PathBuf,
@@ -32,13 +36,16 @@ pub struct Host {
     pub udev: PathBuf,
     /// Until when whoever scrapes waits.
     pub deadline: Instant,
+    /// How often the kernel had announced a device or a module, come or gone, when the scrape began:
+    /// `kobject_uevent_env` in `lib/kobject_uevent.c` counts that. None if `/sys` is not a kernel's.
+    pub announced: Option<u64>,
     open_proc: HashMap<String, File>,
     open_sys: HashMap<String, File>,
     /// What files below `/sys` have said that say the same as long as their device is there.
     fixed: HashMap<String, Option<f64>>,
     folders: HashMap<String, Folder>,
-    /// What `/proc/stat` has said in this scrape.
-    stat: Option<Arc<str>>,
+    /// What files have said in this scrape that several collectors need.
+    shared: Vec<(&'static str, Arc<str>)>,
     buffer: Vec<u8>,
 }
 
@@ -49,19 +56,36 @@ struct Folder {
     /// Names and the files that they stood for, in the kernel's order.
     entries: Vec<(String, u64)>,
     sorted: Arc<[String]>,
+    /// [`Host::announced`] when it was listed.
+    announced: Option<u64>,
 }
 
 impl Host {
     pub fn new(proc: &str, sys: &str, root: &str, udev: &str) -> Self {
         let [proc, sys, root, udev] = [proc, sys, root, udev].map(PathBuf::from);
-        let (open_proc, open_sys, fixed, folders) = Default::default();
+        let (announced, open_proc, open_sys, fixed, folders, shared) = Default::default();
         let (deadline, buffer) = (Instant::now(), vec![0; 4 * PAGE]);
-        Self { proc, sys, root, udev, deadline, open_proc, open_sys, fixed, folders, stat: None, buffer }
+        Self {
+            proc,
+            sys,
+            root,
+            udev,
+            deadline,
+            announced,
+            open_proc,
+            open_sys,
+            fixed,
+            folders,
+            shared,
+            buffer,
+        }
     }
 
     /// Begins a scrape.
     pub fn begin(&mut self, deadline: Instant) {
-        (self.deadline, self.stat) = (deadline, None);
+        self.deadline = deadline;
+        self.shared.clear();
+        self.announced = self.sys_number("kernel/uevent_seqnum").ok().map(|count| count as u64);
     }
 
     /// What a file below `/proc` says now.
@@ -87,13 +111,14 @@ impl Host {
         Ok(text(&self.buffer[..length]))
     }
 
-    /// `/proc/stat`, which two collectors show and the kernel adds up from all CPUs.
-    pub fn stat(&mut self) -> io::Result<Arc<str>> {
-        let stat = match self.stat.take() {
-            Some(stat) => stat,
-            None => self.proc_whole("stat")?.into(),
-        };
-        Ok(self.stat.insert(stat).clone())
+    /// As [`Self::proc_whole`], once in a scrape: for what the kernel adds up from all CPUs.
+    pub fn shared(&mut self, path: &'static str) -> io::Result<Arc<str>> {
+        if let Some((_, text)) = self.shared.iter().find(|(known, _)| *known == path) {
+            return Ok(text.clone());
+        }
+        let text: Arc<str> = self.proc_whole(path)?.into();
+        self.shared.push((path, text.clone()));
+        Ok(text)
     }
 
     /// What a file below `/sys` says now, without the end of its line.
@@ -124,7 +149,11 @@ impl Host {
     /// What is in a folder below `/sys`, by name. What is kept of a device is forgotten when it has gone, or
     /// another one has taken its name.
     pub fn sys_names(&mut self, path: &str) -> io::Result<Arc<[String]>> {
-        if let Some(Folder { open: Some(open), entries, sorted }) = self.folders.get(path) {
+        if let Some(Folder { open: Some(open), entries, sorted, announced }) = self.folders.get_mut(path) {
+            if announced.is_some() && *announced == self.announced && ANNOUNCED.contains(&path) {
+                return Ok(sorted.clone());
+            }
+            *announced = self.announced;
             let mut known = entries.iter();
             let mut is_same = true;
             let listed = list(open, &mut |name, inode| {
@@ -150,7 +179,10 @@ impl Host {
         let mut sorted: Vec<String> = entries.iter().map(|(name, _)| name.clone()).collect();
         sorted.sort();
         let sorted: Arc<[String]> = sorted.into();
-        self.folders.insert(path.to_owned(), Folder { open, entries, sorted: sorted.clone() });
+        self.folders.insert(
+            path.to_owned(),
+            Folder { open, entries, sorted: sorted.clone(), announced: self.announced },
+        );
         Ok(sorted)
     }
 

@@ -5,19 +5,22 @@ mod collectors;
 mod dbus;
 mod filter;
 mod host;
+mod lacking;
 mod named;
+mod netlink;
 
 pub use host::{names, number};
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use arguments::Arguments;
 use collectors::{COLLECTORS, Collect, MISSING};
 use component::exporter::{Exporter, Families, Page, Scrape};
 use component::{BuildError, Setup};
 use host::Host;
+use lacking::Lacking;
 use parking_lot::Mutex;
 
 /// The collectors that run, and what they read.
@@ -39,6 +42,8 @@ struct Collector {
     name: &'static str,
     collect: Collect,
     is_usual: bool,
+    lacking: Lacking,
+    was_ok: bool,
     /// What it said last of why it has nothing, so that the log has it once.
     trouble: String,
 }
@@ -54,7 +59,15 @@ impl Exporter for Unix {
         for (name, is_usual, new) in COLLECTORS {
             if runs(arguments, name, *is_usual) {
                 let collect = new(arguments).map_err(BuildError::new)?;
-                collectors.push(Collector { name, collect, is_usual: *is_usual, trouble: String::new() });
+                let (lacking, trouble) = (Lacking::of(name, &host), String::new());
+                collectors.push(Collector {
+                    name,
+                    collect,
+                    is_usual: *is_usual,
+                    lacking,
+                    was_ok: false,
+                    trouble,
+                });
             }
         }
         let names = collectors.iter().map(|collector| collector.name).collect();
@@ -78,7 +91,10 @@ impl Exporter for Unix {
     fn trouble(&self) -> Option<String> {
         let (missing, unknown): (Vec<_>, Vec<_>) =
             self.missing.iter().map(|name| &**name).partition(|name| MISSING.contains(name));
-        let missing = (!missing.is_empty()).then(|| format!("not supported yet: {}", missing.join(", ")));
+        let missing = (!missing.is_empty()).then(|| {
+            let way_out = "run node_exporter with these alone, and scrape it";
+            format!("not supported yet: {} ({way_out})", missing.join(", "))
+        });
         let unknown = (!unknown.is_empty()).then(|| format!("no collectors: {}", unknown.join(", ")));
         let all: Vec<String> = missing.into_iter().chain(unknown).collect();
         (!all.is_empty()).then(|| format!("{}; the other collectors work", all.join("; ")))
@@ -125,9 +141,14 @@ impl Machine {
         let mut runs = Vec::with_capacity(self.collectors.len());
         self.host.begin(deadline);
         for collector in &mut self.collectors {
+            if collector.lacking.still(&self.host) {
+                runs.push((collector.name, Duration::ZERO, collector.was_ok));
+                continue;
+            }
             let (start, before) = (Instant::now(), page.mark());
             let result = (collector.collect)(&mut self.host, &mut page);
-            runs.push((collector.name, start.elapsed(), result.is_ok()));
+            collector.was_ok = result.is_ok();
+            runs.push((collector.name, start.elapsed(), collector.was_ok));
             match result {
                 Ok(()) => collector.trouble.clear(),
                 Err(error) => {

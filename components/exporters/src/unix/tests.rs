@@ -58,7 +58,10 @@ fn what_is_not_there_is_told_and_what_is_wrong_is_refused() {
         .trouble();
     assert_eq!(
         trouble.as_deref(),
-        Some("not supported yet: wifi; no collectors: cpuu; the other collectors work")
+        Some(
+            "not supported yet: wifi (run node_exporter with these alone, and scrape it); no collectors: cpuu; \
+             the other collectors work"
+        )
     );
     assert_eq!(exporter("").unwrap().trouble(), None);
     for (arguments, told) in [
@@ -119,5 +122,48 @@ async fn a_device_that_takes_the_name_of_another_is_another_one() {
     let page = page(&exporter).await;
     for mtu in ["{device=\"eth0\"} 9000", "{device=\"wan0\"} 1500"] {
         assert!(page.contains(&format!("node_network_mtu_bytes{mtu}")), "{page}");
+    }
+}
+
+#[tokio::test]
+async fn what_a_machine_lacks_is_looked_for_when_the_kernel_announces_something() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |path: &str, text: &str| {
+        let path = folder.path().join(path);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    };
+    write("kernel/uevent_seqnum", "7\n");
+    let at = folder.path().display();
+    let exporter =
+        exporter(&format!("sysfs_path = \"{at}\"\nset_collectors = [\"nvme\", \"edac\"]")).unwrap();
+    for _ in 0..4 {
+        let page = page(&exporter).await;
+        assert!(
+            page.contains("success{collector=\"nvme\"} 0") && page.contains("success{collector=\"edac\"} 1")
+        );
+    }
+    for (disk, announced) in [("nvme0", "8\n"), ("nvme1", "9\n")] {
+        write(&format!("class/nvme/{disk}/model"), "fast");
+        assert!(!page(&exporter).await.contains(disk));
+        write("kernel/uevent_seqnum", announced);
+        for _ in 0..3 {
+            assert!(page(&exporter).await.contains(disk));
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_new_release_of_the_system_shows() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("etc")).unwrap();
+    let at = folder.path().display();
+    let exporter = exporter(&format!("rootfs_path = \"{at}\"\nset_collectors = [\"os\"]")).unwrap();
+    for version in ["12", "13"] {
+        std::fs::write(folder.path().join("new"), format!("VERSION_ID={version}\n")).unwrap();
+        std::fs::rename(folder.path().join("new"), folder.path().join("etc/os-release")).unwrap();
+        for _ in 0..2 {
+            assert!(page(&exporter).await.contains(&format!("version_id=\"{version}\"")));
+        }
     }
 }

@@ -44,7 +44,7 @@ impl Times {
         if let Some(info) = &self.info {
             info.collect(&host.proc("cpuinfo")?, out);
         }
-        self.read(&host.stat()?)?;
+        self.read(&host.shared("stat")?)?;
         let family = out.counter("node_cpu_seconds_total", "Seconds that each CPU spent in each mode.");
         for (cpu, times) in &self.last {
             let cpu = cpu.to_string();

@@ -1,15 +1,21 @@
 //! How full file systems are.
 
 use std::collections::HashSet;
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt as _;
 
 use component::exporter::Page;
+use rustix::event::{PollFd, PollFlags, Timespec};
 use rustix::fs::StatFs;
 
 use super::super::arguments;
 use super::super::filter::Filter;
 use super::super::host::Host;
 use crate::mounts::{Asked, Mount, State};
+
+/// How many file systems have a file open for them.
+const MAX_WATCHED: usize = 32;
 
 pub struct Filesystem {
     mount_points: Filter,
@@ -18,6 +24,50 @@ pub struct Filesystem {
     /// The table of mounts as it was last read, and those of them that are shown.
     table: String,
     mounts: Vec<Mount>,
+    /// Whether nobody has tried yet to watch that table.
+    is_new: bool,
+    watch: Option<Watch>,
+    /// What they said last.
+    states: Vec<State>,
+}
+
+/// Tells that the table has changed, which takes the kernel long to write.
+struct Watch {
+    table: File,
+    /// Of each ext4 that can be written to: after an error it turns `emergency_ro`, and nothing else tells.
+    options: Vec<File>,
+}
+
+impl Watch {
+    /// Of changes from now on; none if the kernel does not tell them.
+    fn new(table: &str, mounts: &[Mount], host: &Host) -> Option<Self> {
+        host.announced?;
+        let table = File::open(host.proc.join(table)).ok()?;
+        let options = |mount: &Mount| {
+            let device = std::fs::read_link(host.sys.join("dev/block").join(&mount.number)).ok()?;
+            File::open(host.proc.join("fs/ext4").join(device.file_name()?).join("options")).ok()
+        };
+        let mut seen = HashSet::new();
+        let at_risk = mounts.iter().filter(|mount| mount.kind.starts_with("ext") && !mount.is_read_only);
+        let at_risk: Vec<&Mount> = at_risk.filter(|mount| seen.insert(&mount.number)).collect();
+        let is_real = rustix::fs::fstatfs(&table).ok()?.f_type == rustix::fs::PROC_SUPER_MAGIC;
+        if !is_real || at_risk.len() > MAX_WATCHED {
+            return None;
+        }
+        Some(Self { table, options: at_risk.into_iter().map(options).collect::<Option<_>>()? })
+    }
+
+    /// <https://man7.org/linux/man-pages/man5/proc_pid_mounts.5.html>
+    fn is_quiet(&self) -> bool {
+        let mut text = [0; 2048];
+        let is_sound = |options: &File| {
+            let length = options.read_at(&mut text, 0);
+            length.is_ok_and(|length| memchr::memmem::find(&text[..length], b"emergency_ro").is_none())
+        };
+        rustix::event::poll(&mut [PollFd::new(&self.table, PollFlags::PRI)], Some(&Timespec::default()))
+            == Ok(0)
+            && self.options.iter().all(is_sound)
+    }
 }
 
 impl Filesystem {
@@ -32,23 +82,51 @@ impl Filesystem {
             asked: Asked::within(arguments.mount_timeout),
             table: String::new(),
             mounts: Vec::new(),
+            is_new: false,
+            watch: None,
+            states: Vec::new(),
         })
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
-        // What process 1 sees, as this one may be in a container.
-        let text = host.proc("1/mountinfo").or_else(|_| host.proc("self/mountinfo"))?;
-        if text != self.table {
-            let mut seen = HashSet::new();
-            self.mounts = Mount::all(&text, &host.root);
-            self.mounts.retain(|mount| {
-                let is_new = seen.insert((mount.device.clone(), mount.point.clone(), mount.kind.clone()));
-                is_new && self.mount_points.shows(&mount.point) && self.types.shows(&mount.kind)
-            });
-            self.table = text;
+        let is_quiet = self.watch.as_ref().is_some_and(Watch::is_quiet);
+        if !is_quiet {
+            self.is_new |= self.watch.take().is_some();
+            self.read(host)?;
         }
-        show(&self.mounts, &self.asked.states(&self.mounts, &host.root), out);
+        let mut states = self.asked.states(&self.mounts, &host.root);
+        // Nobody tells that a file system has turned read-only by itself, or that its folder was moved.
+        let outline =
+            |state: &State| state.as_ref().ok().map(|state| (state.f_type, state.f_flags, state.f_blocks));
+        if is_quiet && !states.iter().map(outline).eq(self.states.iter().map(outline)) && self.read(host)? {
+            states = self.asked.states(&self.mounts, &host.root);
+        }
+        show(&self.mounts, &states, out);
+        self.states = states;
         Ok(())
+    }
+
+    /// Reads the table, and says whether it is another one.
+    fn read(&mut self, host: &mut Host) -> io::Result<bool> {
+        let mut read = |table| host.proc(table).map(|text| (table, text));
+        // What process 1 sees, as this one may be in a container.
+        let (table, text) = read("1/mountinfo").or_else(|_| read("self/mountinfo"))?;
+        if text == self.table {
+            // Once for a table that stays. A change right before the watch began would not be told.
+            if std::mem::take(&mut self.is_new) {
+                let watch = Watch::new(table, &self.mounts, host);
+                self.watch = watch.filter(|_| host.proc(table).is_ok_and(|now| now == text));
+            }
+            return Ok(false);
+        }
+        let mut seen = HashSet::new();
+        self.mounts = Mount::all(&text, &host.root);
+        self.mounts.retain(|mount| {
+            let is_new = seen.insert((mount.device.clone(), mount.point.clone(), mount.kind.clone()));
+            is_new && self.mount_points.shows(&mount.point) && self.types.shows(&mount.kind)
+        });
+        (self.table, self.watch, self.is_new) = (text, None, true);
+        Ok(true)
     }
 }
 

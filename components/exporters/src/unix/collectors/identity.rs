@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::exporter::{Kind, Page};
@@ -25,7 +26,34 @@ pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
 }
 
 /// `/etc/os-release`: <https://www.freedesktop.org/software/systemd/man/latest/os-release.html>
-pub fn os(host: &mut Host, out: &mut Page) -> io::Result<()> {
+#[derive(Default)]
+pub struct Release {
+    /// Which file it was and when it was changed, and the part of the page that was made of it.
+    last: Option<((u64, u64, i64, i64), String)>,
+}
+
+impl Release {
+    pub fn collect(&mut self, host: &Host, out: &mut Page) -> io::Result<()> {
+        let find = |path| {
+            let path = host.root.join(path);
+            path.metadata().map(|file| (path, (file.dev(), file.ino(), file.ctime(), file.ctime_nsec())))
+        };
+        let (path, version) = find("etc/os-release").or_else(|_| find("usr/lib/os-release"))?;
+        let page = match self.last.take() {
+            Some((known, page)) if known == version => page,
+            _ => {
+                let mut page = Page::default();
+                os(&std::fs::read_to_string(path)?, &mut page)?;
+                page.finish()
+            }
+        };
+        out.append(&page);
+        self.last = Some((version, page));
+        Ok(())
+    }
+}
+
+fn os(text: &str, out: &mut Page) -> io::Result<()> {
     const LABELS: [&str; 12] = [
         "build_id",
         "id",
@@ -40,8 +68,6 @@ pub fn os(host: &mut Host, out: &mut Page) -> io::Result<()> {
         "version_codename",
         "version_id",
     ];
-    let read = |path| std::fs::read_to_string(host.root.join(path));
-    let text = read("etc/os-release").or_else(|_| read("usr/lib/os-release"))?;
     let lines = text.lines().filter_map(|line| line.trim().split_once('='));
     let lines: Vec<(&str, &str)> = lines.collect();
     let of = |label: &str| {

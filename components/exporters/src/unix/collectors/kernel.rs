@@ -38,7 +38,7 @@ pub fn entropy(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Lines of `/proc/stat` that are no CPU.
 pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
-    let text = host.stat()?;
+    let text = host.shared("stat")?;
     let lines: Vec<(&str, &str)> = text.lines().filter_map(|line| line.split_once(' ')).collect();
     let first = |key| {
         let (_, values) = lines.iter().rfind(|(name, _)| *name == key).copied().unwrap_or_default();

@@ -12,6 +12,7 @@ mod identity;
 mod ipvs;
 mod kernel;
 mod memory;
+mod netclass;
 mod network;
 mod nfs;
 mod sensors;
@@ -87,9 +88,9 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     }),
     ("meminfo_numa", false, |_| Ok(Box::new(details::meminfo_numa))),
     ("netclass", true, |given| {
-        let mut devices = Filter::new("netclass > ignored_devices", "", &given.netclass.ignored_devices)?;
-        let hides = given.netclass.ignore_invalid_speed_device;
-        Ok(Box::new(move |host, out| network::netclass(&mut devices, hides, host, out)))
+        let devices = Filter::new("netclass > ignored_devices", "", &given.netclass.ignored_devices)?;
+        let mut netclass = netclass::Netclass::new(devices, given.netclass.ignore_invalid_speed_device);
+        Ok(Box::new(move |host, out| netclass.collect(host, out)))
     }),
     ("netdev", true, |given| {
         let mut devices = Filter::new("netdev", &given.netdev.device_include, &given.netdev.device_exclude)?;
@@ -102,7 +103,10 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("nfs", true, |_| Ok(Box::new(nfs::client))),
     ("nfsd", true, |_| Ok(Box::new(nfs::server))),
     ("nvme", true, |_| Ok(Box::new(sensors::nvme))),
-    ("os", true, |_| Ok(Box::new(identity::os))),
+    ("os", true, |_| {
+        let mut release = identity::Release::default();
+        Ok(Box::new(move |host, out| release.collect(host, out)))
+    }),
     ("powersupplyclass", true, |given| {
         let mut supplies =
             Filter::new("powersupply > ignored_supplies", "", &given.powersupply.ignored_supplies)?;

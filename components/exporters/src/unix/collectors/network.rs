@@ -46,94 +46,6 @@ pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Resu
     Ok(())
 }
 
-/// Files below `/sys/class/net/<device>`, what they are called as metrics, and whether they ever change.
-const PROPERTIES: [(&str, &str, Kind, bool); 15] = [
-    ("addr_assign_type", "address_assign_type", Kind::Gauge, true),
-    ("carrier", "carrier", Kind::Gauge, true),
-    ("carrier_changes", "carrier_changes_total", Kind::Counter, true),
-    ("carrier_up_count", "carrier_up_changes_total", Kind::Counter, true),
-    ("carrier_down_count", "carrier_down_changes_total", Kind::Counter, true),
-    ("dev_id", "device_id", Kind::Gauge, false),
-    ("dormant", "dormant", Kind::Gauge, true),
-    ("ifindex", "iface_id", Kind::Gauge, false),
-    ("iflink", "iface_link", Kind::Gauge, true),
-    ("link_mode", "iface_link_mode", Kind::Gauge, true),
-    ("mtu", "mtu_bytes", Kind::Gauge, true),
-    ("name_assign_type", "name_assign_type", Kind::Gauge, false),
-    ("netdev_group", "net_dev_group", Kind::Gauge, true),
-    ("tx_queue_len", "transmit_queue_length", Kind::Gauge, true),
-    ("type", "protocol_type", Kind::Gauge, true),
-];
-
-/// What is known of a network device.
-struct Device<'a> {
-    name: &'a str,
-    properties: [Option<f64>; PROPERTIES.len()],
-    flags: Option<f64>,
-    /// In megabits. One that does not know its speed has none, or -1.
-    speed: Option<f64>,
-    /// In the order of [`Device::TEXTS`].
-    texts: [String; 5],
-}
-
-impl<'a> Device<'a> {
-    const TEXTS: [&'static str; 5] = ["address", "broadcast", "duplex", "operstate", "ifalias"];
-
-    fn read(name: &'a str, host: &mut Host) -> Self {
-        let at = |file: &str| ["class/net/", name, "/", file].concat();
-        let properties =
-            PROPERTIES.map(
-                |(file, _, _, changes)| {
-                    if changes { host.sys_number(&at(file)).ok() } else { host.sys_fixed(&at(file)) }
-                },
-            );
-        let [flags, speed] = ["flags", "speed"].map(|file| host.sys_number(&at(file)).ok());
-        let texts = Self::TEXTS.map(|file| host.sys(&at(file)).unwrap_or_default());
-        Self { name, properties, flags, speed, texts }
-    }
-}
-
-pub fn netclass(
-    shown: &mut Filter,
-    hides_invalid_speed: bool,
-    host: &mut Host,
-    out: &mut Page,
-) -> io::Result<()> {
-    const HELP: &str = "A file below /sys/class/net.";
-    let names = host.sys_names("class/net")?;
-    // That one is a file.
-    let names = names.iter().filter(|name| *name != "bonding_masters" && shown.shows(name));
-    let devices: Vec<Device<'_>> = names.map(|name| Device::read(name, host)).collect();
-    let show = |family: &mut Page, value: &dyn Fn(&Device<'_>) -> Option<f64>| {
-        for device in &devices {
-            if let Some(value) = value(device) {
-                family.add(&[("device", device.name)], value);
-            }
-        }
-    };
-    for (at, (_, name, kind, _)) in PROPERTIES.iter().enumerate() {
-        show(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| device.properties[at]);
-    }
-    show(out.gauge("node_network_flags", HELP), &|device| device.flags);
-    show(
-        out.gauge("node_network_speed_bytes", "Speed of a network device in bytes per second."),
-        &|device| {
-            device.speed.filter(|speed| *speed >= 0.0 || !hides_invalid_speed).map(|speed| speed * 1e6 / 8.0)
-        },
-    );
-    show(out.gauge("node_network_up", "Whether a network device works."), &|device| {
-        Some(f64::from(u8::from(device.texts[3] == "up")))
-    });
-    let family = out.gauge("node_network_info", "What a network device is; the value is 1.");
-    for device in &devices {
-        let admin = device.flags.map_or("unknown", |flags| if flags as u64 & 1 == 1 { "up" } else { "down" });
-        let mut labels = vec![("device", device.name), ("adminstate", admin)];
-        labels.extend(Device::TEXTS.into_iter().zip(device.texts.iter().map(String::as_str)));
-        family.add(&labels, 1.0);
-    }
-    Ok(())
-}
-
 /// Counters of protocols, those that are asked for: `Tcp_InSegs`. The kernel has hundreds.
 pub struct Netstat {
     fields: Filter,
@@ -190,7 +102,7 @@ pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const HELP: &str = "A figure of /proc/net/sockstat.";
     let page = rustix::param::page_size() as f64;
     for file in ["net/sockstat", "net/sockstat6"] {
-        for line in host.proc_whole(file).unwrap_or_default().lines() {
+        for line in host.shared(file).unwrap_or_default().lines() {
             let Some((protocol, pairs)) = line.split_once(':') else { continue };
             let mut words = pairs.split_ascii_whitespace();
             while let (Some(word), Some(value)) = (words.next(), words.next()) {
@@ -278,8 +190,13 @@ pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
 pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut found = Err(io::ErrorKind::NotFound.into());
     let mut queues = Vec::new();
-    for (file, ip) in [("net/udp", "v4"), ("net/udp6", "v6")] {
-        let Ok(text) = host.proc_table(file) else { continue };
+    for (file, ip, counts, none) in [
+        ("net/udp", "v4", "net/sockstat", "\nUDP: inuse 0 "),
+        ("net/udp6", "v6", "net/sockstat6", "\nUDP6: inuse 0\n"),
+    ] {
+        // The kernel goes through its whole table of sockets also to find none.
+        let is_empty = host.announced.is_some() && host.shared(counts).is_ok_and(|text| text.contains(none));
+        let Ok(text) = (if is_empty { Ok(String::new()) } else { host.proc_table(file) }) else { continue };
         let pairs =
             text.lines().skip(1).filter_map(|line| line.split_ascii_whitespace().nth(4)?.split_once(':'));
         let hex = |text| u64::from_str_radix(text, 16).unwrap_or_default();

@@ -4,9 +4,10 @@
 use std::io;
 
 use component::exporter::Page;
-use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, netlink};
+use rustix::net::{AddressFamily, netlink};
 
-use super::super::host::{Host, wrong};
+use super::super::host::Host;
+use super::super::netlink::{Netlink, word};
 
 /// By their numbers in `include/net/tcp_states.h`, from 1 on.
 const STATES: [&str; 11] = [
@@ -22,17 +23,13 @@ const STATES: [&str; 11] = [
     "listen",
     "closing",
 ];
-/// Bytes of `nlmsghdr`, and of that with `inet_diag_req_v2`.
-const HEADER: usize = 16;
-const QUESTION: usize = HEADER + 56;
+/// Bytes of `inet_diag_req_v2`.
+const QUESTION: usize = 56;
 /// Places of `idiag_state`, `idiag_rqueue` and `idiag_wqueue` in an answer.
-const STATE: usize = HEADER + 1;
-const QUEUES: [usize; 2] = [HEADER + 56, HEADER + 60];
+const STATE: usize = 1;
+const QUEUES: [usize; 2] = [56, 60];
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
-const REQUEST_OF_ALL: u16 = 0x301;
 const IPPROTO_TCP: u8 = 6;
-/// The kernel makes no larger packets of a dump.
-const MAX_PACKET: usize = 32 << 10;
 
 #[derive(Default)]
 struct Sockets {
@@ -56,46 +53,20 @@ pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
 
 impl Sockets {
     fn count(&mut self, family: AddressFamily) -> io::Result<()> {
-        let protocol = Some(netlink::SOCK_DIAG);
-        let kernel = rustix::net::socket_with(
-            AddressFamily::NETLINK,
-            SocketType::RAW,
-            SocketFlags::CLOEXEC,
-            protocol,
-        )?;
         let mut question = [0; QUESTION];
-        question[..4].copy_from_slice(&(QUESTION as u32).to_ne_bytes());
-        question[4..6].copy_from_slice(&SOCK_DIAG_BY_FAMILY.to_ne_bytes());
-        question[6..8].copy_from_slice(&REQUEST_OF_ALL.to_ne_bytes());
-        question[HEADER..HEADER + 2].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
-        question[HEADER + 4..HEADER + 8].copy_from_slice(&0xfff_u32.to_ne_bytes()); // in any state
-        rustix::net::send(&kernel, &question, SendFlags::empty())?;
-        let mut packet = vec![0; MAX_PACKET];
-        loop {
-            let (length, _) = rustix::net::recv(&kernel, &mut packet[..], RecvFlags::empty())?;
-            match self.add(&packet[..length]).ok_or_else(|| wrong("the kernel's answer is cut off"))? {
-                None => {}
-                Some(0) => return Ok(()),
-                Some(error) => return Err(io::Error::from_raw_os_error(error.saturating_abs())),
-            }
-        }
+        question[..2].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
+        question[4..8].copy_from_slice(&0xfff_u32.to_ne_bytes()); // in any state
+        let mut kernel = Netlink::open(Some(netlink::SOCK_DIAG))?;
+        kernel.dump(SOCK_DIAG_BY_FAMILY, &question, &mut |socket| self.add(socket))
     }
 
-    /// Counts the sockets in a packet. The last one ends with the number of an error, or 0.
-    fn add(&mut self, mut packet: &[u8]) -> Option<Option<i32>> {
-        while !packet.is_empty() {
-            let word = |at: usize| Some(u32::from_ne_bytes(*packet.get(at..)?.first_chunk()?));
-            if packet.get(4..6)? != SOCK_DIAG_BY_FAMILY.to_ne_bytes() {
-                return Some(Some(word(HEADER)?.cast_signed()));
-            }
-            if let Some(count) = self.states.get_mut(usize::from(*packet.get(STATE)?).wrapping_sub(1)) {
-                *count += 1.0;
-            }
-            for (bytes, at) in self.queued.iter_mut().zip(QUEUES) {
-                *bytes += f64::from(word(at)?);
-            }
-            packet = packet.get((word(0)? as usize).max(HEADER).next_multiple_of(4)..).unwrap_or_default();
+    fn add(&mut self, socket: &[u8]) -> Option<()> {
+        if let Some(count) = self.states.get_mut(usize::from(*socket.get(STATE)?).wrapping_sub(1)) {
+            *count += 1.0;
         }
-        Some(None)
+        for (bytes, at) in self.queued.iter_mut().zip(QUEUES) {
+            *bytes += f64::from(word(socket, at)?);
+        }
+        Some(())
     }
 }

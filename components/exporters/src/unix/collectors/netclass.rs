@@ -1,0 +1,232 @@
+//! What network devices are: `/sys/class/net`. That has 22 files for each, which seldom change. So they are
+//! read when netlink, which tells of all devices in one answer, says something new.
+
+use std::io;
+
+use component::exporter::{Kind, Page};
+
+use super::super::filter::Filter;
+use super::super::host::Host;
+use super::super::netlink::{Netlink, attributes, word};
+
+/// Files below `/sys/class/net/<device>`, what they are called as metrics, and whether they ever change.
+const PROPERTIES: [(&str, &str, Kind, bool); 14] = [
+    ("carrier", "carrier", Kind::Gauge, true),
+    ("carrier_changes", "carrier_changes_total", Kind::Counter, true),
+    ("carrier_up_count", "carrier_up_changes_total", Kind::Counter, true),
+    ("carrier_down_count", "carrier_down_changes_total", Kind::Counter, true),
+    ("dev_id", "device_id", Kind::Gauge, false),
+    ("dormant", "dormant", Kind::Gauge, true),
+    ("ifindex", "iface_id", Kind::Gauge, false),
+    ("iflink", "iface_link", Kind::Gauge, true),
+    ("link_mode", "iface_link_mode", Kind::Gauge, true),
+    ("mtu", "mtu_bytes", Kind::Gauge, true),
+    ("name_assign_type", "name_assign_type", Kind::Gauge, false),
+    ("netdev_group", "net_dev_group", Kind::Gauge, true),
+    ("tx_queue_len", "transmit_queue_length", Kind::Gauge, true),
+    ("type", "protocol_type", Kind::Gauge, true),
+];
+
+const IFINDEX: usize = 6;
+/// Telling of a device costs the kernel as much as a few files. So it is not asked if there are more than so
+/// many devices for each that is shown.
+const MAX_FOR_EACH_SHOWN: usize = 4;
+
+/// From `include/uapi/linux/rtnetlink.h` and `if_link.h`.
+const RTM_GETLINK: u16 = 18;
+const IFINFOMSG: usize = 16;
+const IFLA_ADDRESS: u16 = 1;
+const IFLA_IFNAME: u16 = 3;
+const IFLA_EXT_MASK: u16 = 29;
+const RTEXT_FILTER_SKIP_STATS: u32 = 8;
+/// The attributes for what the files say: address, broadcast, name, MTU, link, length of the queue, state,
+/// mode, alias, group, carrier and its three counters. Type, index and dormancy are in `ifinfomsg`.
+const REPORTED: [u16; 14] = [IFLA_ADDRESS, 2, IFLA_IFNAME, 4, 5, 13, 16, 17, 20, 27, 33, 35, 47, 48];
+
+pub struct Netclass {
+    shown: Filter,
+    hides_invalid_speed: bool,
+    kernel: Option<Netlink>,
+    last: Option<Last>,
+}
+
+/// The devices of an earlier scrape, with their part of the page, and what the kernel said of them.
+struct Last {
+    devices: Vec<Device>,
+    page: String,
+    links: Vec<u8>,
+    announced: Option<u64>,
+}
+
+impl Netclass {
+    pub fn new(shown: Filter, hides_invalid_speed: bool) -> Self {
+        Self { shown, hides_invalid_speed, kernel: None, last: None }
+    }
+
+    pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
+        if let Some(last) = self.last.take()
+            && last.announced == host.announced
+            && self.links().is_some_and(|links| links == last.links)
+            && last.devices.iter().all(|device| device.is_unchanged(host))
+        {
+            out.append(&self.last.insert(last).page);
+            return Ok(());
+        }
+        let names = host.sys_names("class/net")?;
+        // That one is a file.
+        let all: Vec<&String> = names.iter().filter(|name| *name != "bonding_masters").collect();
+        let names: Vec<&String> = all.iter().copied().filter(|name| self.shown.shows(name)).collect();
+        let is_worth_it = host.announced.is_some() && all.len() <= names.len() * MAX_FOR_EACH_SHOWN;
+        let links = if is_worth_it { self.links() } else { None };
+        let devices: Vec<Device> = names.iter().map(|name| Device::read(name, host)).collect();
+        let mut page = Page::default();
+        show(&devices, self.hides_invalid_speed, &mut page);
+        let page = page.finish();
+        out.append(&page);
+        // Asked again, as a device may have changed while its files were read.
+        let links =
+            links.filter(|links| are_of(links, all.len(), &devices) && self.links().as_ref() == Some(links));
+        self.last = links.map(|links| Last { devices, page, links, announced: host.announced });
+        Ok(())
+    }
+
+    /// What the kernel says of all devices, as attributes: for each its `ifinfomsg` as kind 0, then those of
+    /// [`REPORTED`]. Nothing if it may not be asked.
+    fn links(&mut self) -> Option<Vec<u8>> {
+        let mut kernel = self.kernel.take().or_else(|| Netlink::open(None).ok())?;
+        let mut question = Vec::from([0; IFINFOMSG]);
+        push(IFLA_EXT_MASK, &RTEXT_FILTER_SKIP_STATS.to_ne_bytes(), &mut question);
+        let mut links = Vec::with_capacity(1024);
+        let mut add = |link: &[u8]| {
+            let (head, rest) = link.split_at_checked(IFINFOMSG)?;
+            push(0, head, &mut links);
+            let reported = attributes(rest).filter(|(kind, _)| REPORTED.contains(kind));
+            reported.for_each(|(kind, value)| push(kind, value, &mut links));
+            Some(())
+        };
+        kernel.dump(RTM_GETLINK, &question, &mut add).ok()?;
+        self.kernel = Some(kernel);
+        Some(links)
+    }
+}
+
+fn push(kind: u16, value: &[u8], attributes: &mut Vec<u8>) {
+    attributes.extend_from_slice(&(4 + value.len() as u16).to_ne_bytes());
+    attributes.extend_from_slice(&kind.to_ne_bytes());
+    attributes.extend_from_slice(value);
+    attributes.resize(attributes.len().next_multiple_of(4), 0);
+}
+
+/// Whether netlink speaks of these devices. In a container `/sys` may be the machine's, and the network not.
+fn are_of(links: &[u8], count: usize, devices: &[Device]) -> bool {
+    let mut all: Vec<(Option<f64>, &[u8], String)> = Vec::new();
+    for (kind, value) in attributes(links) {
+        match (kind, all.last_mut()) {
+            (0, _) => all.push((word(value, 4).map(f64::from), &[], String::new())),
+            (IFLA_IFNAME, Some((_, name, _))) => *name = value.strip_suffix(&[0]).unwrap_or(value),
+            (IFLA_ADDRESS, Some((.., address))) => {
+                *address = value.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":");
+            }
+            _ => {}
+        }
+    }
+    all.sort_by_key(|(_, name, _)| *name);
+    let is_there = |device: &Device| {
+        let found = all.binary_search_by_key(&device.name.as_bytes(), |(_, name, _)| name);
+        found.is_ok_and(|at| all[at].0 == device.properties[IFINDEX] && all[at].2 == device.texts[0])
+    };
+    all.len() == count && devices.iter().all(is_there)
+}
+
+/// What is known of a network device.
+struct Device {
+    name: String,
+    properties: [Option<f64>; PROPERTIES.len()],
+    /// In the order of [`Device::TEXTS`].
+    texts: [String; 4],
+    unreported: Unreported,
+}
+
+/// What netlink does not tell, or not in the same way.
+#[derive(PartialEq)]
+struct Unreported {
+    assign_type: Option<f64>,
+    flags: Option<f64>,
+    /// In megabits. One that does not know its speed has none, or -1.
+    speed: Option<f64>,
+    duplex: String,
+}
+
+impl Device {
+    const TEXTS: [&'static str; 4] = ["address", "broadcast", "operstate", "ifalias"];
+
+    fn read(name: &str, host: &mut Host) -> Self {
+        let properties = PROPERTIES.map(|(file, _, _, changes)| {
+            if changes { host.sys_number(&at(name, file)).ok() } else { host.sys_fixed(&at(name, file)) }
+        });
+        let texts = Self::TEXTS.map(|file| host.sys(&at(name, file)).unwrap_or_default());
+        Self { name: name.to_owned(), properties, texts, unreported: Unreported::read(name, true, host) }
+    }
+
+    fn is_unchanged(&self, host: &mut Host) -> bool {
+        // The kernel tells no speed of one that is switched off.
+        let is_on = self.unreported.flags.is_none_or(|flags| flags as u64 & 1 == 1);
+        Unreported::read(&self.name, is_on, host) == self.unreported
+    }
+}
+
+impl Unreported {
+    fn read(name: &str, has_speed: bool, host: &mut Host) -> Self {
+        let [assign_type, flags] =
+            ["addr_assign_type", "flags"].map(|file| host.sys_number(&at(name, file)).ok());
+        if !has_speed {
+            return Self { assign_type, flags, speed: None, duplex: String::new() };
+        }
+        let speed = host.sys_number(&at(name, "speed")).ok();
+        Self { assign_type, flags, speed, duplex: host.sys(&at(name, "duplex")).unwrap_or_default() }
+    }
+}
+
+fn at(device: &str, file: &str) -> String {
+    ["class/net/", device, "/", file].concat()
+}
+
+fn show(devices: &[Device], hides_invalid_speed: bool, out: &mut Page) {
+    const HELP: &str = "A file below /sys/class/net.";
+    let show = |family: &mut Page, value: &dyn Fn(&Device) -> Option<f64>| {
+        for device in devices {
+            if let Some(value) = value(device) {
+                family.add(&[("device", &*device.name)], value);
+            }
+        }
+    };
+    for (at, (_, name, kind, _)) in PROPERTIES.iter().enumerate() {
+        show(out.family(format_args!("node_network_{name}"), HELP, *kind), &|device| device.properties[at]);
+    }
+    show(out.gauge("node_network_address_assign_type", HELP), &|device| device.unreported.assign_type);
+    show(out.gauge("node_network_flags", HELP), &|device| device.unreported.flags);
+    show(
+        out.gauge("node_network_speed_bytes", "Speed of a network device in bytes per second."),
+        &|device| {
+            device
+                .unreported
+                .speed
+                .filter(|speed| *speed >= 0.0 || !hides_invalid_speed)
+                .map(|speed| speed * 1e6 / 8.0)
+        },
+    );
+    show(out.gauge("node_network_up", "Whether a network device works."), &|device| {
+        Some(f64::from(u8::from(device.texts[2] == "up")))
+    });
+    let family = out.gauge("node_network_info", "What a network device is; the value is 1.");
+    for device in devices {
+        let admin = device
+            .unreported
+            .flags
+            .map_or("unknown", |flags| if flags as u64 & 1 == 1 { "up" } else { "down" });
+        let mut labels =
+            vec![("device", &*device.name), ("adminstate", admin), ("duplex", &device.unreported.duplex)];
+        labels.extend(Device::TEXTS.into_iter().zip(device.texts.iter().map(String::as_str)));
+        family.add(&labels, 1.0);
+    }
+}
