@@ -7,6 +7,7 @@ mod arguments;
 mod clock;
 mod editors;
 mod flatten;
+mod grok;
 mod hashes;
 mod lists;
 mod metrics;
@@ -95,6 +96,8 @@ enum Takes {
     /// A regular expression or a pattern with `*`, compiled once if it is constant.
     Pattern,
     Glob,
+    /// A regular expression with `%{NAME}` in it, compiled once if it is constant.
+    Grok,
     /// The name of a function that takes and yields a text.
     Function,
     /// How a time is written, and where.
@@ -144,6 +147,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         lists::ROWS,
         times::ROWS,
         parse::ROWS,
+        grok::ROWS,
         hashes::ROWS,
         url::ROWS,
         xml::ROWS,

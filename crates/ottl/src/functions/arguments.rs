@@ -7,6 +7,7 @@ use jiff::tz::TimeZone;
 use otlp::Value;
 
 use super::clock::Clock;
+use super::grok::Grok;
 use super::pattern::Pattern;
 use super::texts::camel;
 use super::{Does, Parameter, Row, Takes};
@@ -33,6 +34,7 @@ enum Argument {
     Number(f64),
     Switch(bool),
     Pattern(Box<Pattern>),
+    Grok(Box<Grok>),
     /// One that is only known when the statement runs; whether it is one with `*`.
     Dynamic(Expression, bool),
     Function(&'static Row),
@@ -76,9 +78,16 @@ impl Arguments {
             let message = format!("`{}` needs `{}`: it takes {}", row.name, parameter.name, described(row));
             return Err(Fault::new(call.at, message));
         }
-        let arguments = Self(arguments);
-        (row.check)(&arguments)
-            .map_err(|message| Fault::new(call.at, format!("`{}`: {message}", row.name)))?;
+        let mut arguments = Self(arguments);
+        let fault = |message: String| Fault::new(call.at, format!("`{}`: {message}", row.name));
+        // Only now, as the other arguments say what it means.
+        if let Some(at) = row.parameters.iter().position(|parameter| parameter.takes == Takes::Grok)
+            && let Some(Datum::Plain(Value::Text(text))) = arguments.constant(at)
+        {
+            let grok = Grok::new(text, &arguments).map_err(fault)?;
+            arguments.0[at] = Argument::Grok(Box::new(grok));
+        }
+        (row.check)(&arguments).map_err(fault)?;
         Ok(arguments)
     }
 }
@@ -184,7 +193,7 @@ impl Takes {
     /// Whether a value is of this type.
     fn accepts(self, datum: Datum<'_>) -> Result<(), RunError> {
         match self {
-            Self::Text => datum.into_text().map(drop),
+            Self::Text | Self::Grok => datum.into_text().map(drop),
             Self::Int => datum.into_int().map(drop),
             Self::Flag => datum.into_flag().map(drop),
             Self::Double => datum.into_double().map(drop),
@@ -290,6 +299,11 @@ impl Arguments {
 
     pub(super) fn zone(&self, at: usize) -> Option<&TimeZone> {
         if let Some(Argument::Zone(zone)) = self.0.get(at) { Some(zone) } else { None }
+    }
+
+    /// None if it is only known when the statement runs.
+    pub(super) fn grok(&self, at: usize) -> Option<&Grok> {
+        if let Some(Argument::Grok(grok)) = self.0.get(at) { Some(grok) } else { None }
     }
 
     pub(super) fn pattern<'v>(&'v self, at: usize, view: View<'_, 'v>) -> Result<Cow<'v, Pattern>, RunError> {

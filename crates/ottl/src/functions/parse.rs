@@ -1,6 +1,9 @@
 //! Functions that read texts of some format.
 
+use std::collections::BTreeMap;
+
 use otlp::Value;
+use serde_json::value::RawValue;
 
 use super::Takes::{Any, Map, Text, Word};
 use super::lists::{check_delimiters, delimiters};
@@ -42,26 +45,37 @@ pub(super) fn put<'v>(pairs: &mut Pairs<'v>, key: &str, value: Value<'v>) {
 
 fn parse_json<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let text = arguments.text(0, view)?;
-    let json: serde_json::Value =
-        serde_json::from_str(&text).map_err(|error| format!("this is no JSON: {error}"))?;
-    match json {
-        serde_json::Value::Array(_) | serde_json::Value::Object(_) => Ok(Datum::Plain(from_json(json))),
-        _ => Err("the JSON is neither a list nor a map".into()),
+    let json = text.trim_ascii();
+    if !json.starts_with(['[', '{']) {
+        return Err("this is no list or map in JSON".into());
     }
+    Ok(Datum::Plain(from_json(json, MAX_DEPTH).map_err(|error| format!("this is no JSON: {error}"))?))
 }
 
-/// Numbers always have a fraction, as in the reference.
-fn from_json(json: serde_json::Value) -> Value<'static> {
-    match json {
-        serde_json::Value::Null => Value::Empty,
-        serde_json::Value::Bool(flag) => Value::Bool(flag),
-        serde_json::Value::Number(number) => Value::Double(number.as_f64().unwrap_or(f64::NAN)),
-        serde_json::Value::String(text) => text.into(),
-        serde_json::Value::Array(values) => Value::List(values.into_iter().map(from_json).collect()),
-        serde_json::Value::Object(fields) => {
-            Value::Map(fields.into_iter().map(|(key, value)| (key.into(), from_json(value))).collect())
+/// How deep lists and maps may lie in each other; serde_json's own bound.
+const MAX_DEPTH: usize = 128;
+
+/// Numbers always have a fraction, as in the reference. They are read from their texts: serde_json's own
+/// reading may be off in the last digit.
+fn from_json(json: &str, depth: usize) -> Result<Value<'static>, Box<dyn std::error::Error>> {
+    let inner = |raw: &RawValue| from_json(raw.get(), depth.checked_sub(1).ok_or("it is nested too deeply")?);
+    Ok(match json.bytes().next() {
+        Some(b'[') => {
+            let values: Vec<&RawValue> = serde_json::from_str(json)?;
+            Value::List(values.into_iter().map(inner).collect::<Result<_, _>>()?)
         }
-    }
+        Some(b'{') => {
+            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json)?;
+            let pairs = fields.into_iter().map(|(key, raw)| inner(raw).map(|value| (key.into(), value)));
+            Value::Map(pairs.collect::<Result<_, _>>()?)
+        }
+        Some(b'"') => serde_json::from_str::<String>(json)?.into(),
+        Some(b'n') => Value::Empty,
+        Some(flag @ (b't' | b'f')) => Value::Bool(flag == b't'),
+        _ => Value::Double(
+            Some(json.parse::<f64>()?).filter(|number| number.is_finite()).ok_or("a number is too large")?,
+        ),
+    })
 }
 
 fn parse_key_value<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
@@ -239,4 +253,25 @@ fn meets(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
         is_met |= matches!(value, Datum::Plain(Value::Int(number)) if (min..=max).contains(number));
     }
     Ok(is_met)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_in_json_keep_their_last_digit() {
+        for number in [0.214_285_714_285_714_27, 1_712_345_678.123_456_7, 985.690_694_632_869_5, -1e-300] {
+            let read = from_json(&format!("[ {number:?} , null]"), MAX_DEPTH).unwrap();
+            assert_eq!(read, Value::List(vec![Value::Double(number), Value::Empty]));
+        }
+    }
+
+    #[test]
+    fn json_has_bounds() {
+        let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
+        assert!(from_json(&nested(100), MAX_DEPTH).is_ok());
+        assert!(from_json(&nested(10_000), MAX_DEPTH).is_err());
+        assert!(from_json("[1e999]", MAX_DEPTH).is_err());
+    }
 }

@@ -9,6 +9,14 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("", "column 1: expected the name of a function, found the end"),
     (r#"set(name, "x""#, "column 14: expected `)` or `,`, found the end"),
     (r#"set(name "x")"#, r#"column 10: expected `)` or `,`, found `"x"`"#),
+    (
+        r#"set(name, ExtractGrokPatterns(name, "%{S3_ACCESS_LOG}"))"#,
+        r#"column 11: `ExtractGrokPatterns`: there is no pattern `S3_ACCESS_LOG`; define it in the fourth argument, as in `["S3_ACCESS_LOG=…"]`"#,
+    ),
+    (
+        r#"set(name, ExtractGrokPatterns(name, "%{A}", false, ["A=%{A}%{A}"]))"#,
+        "column 11: `ExtractGrokPatterns`: the pattern has no end: definitions must not name each other in a circle",
+    ),
     ("set(name)", "column 1: `set` needs `value`: it takes (target, value)"),
     ("set(name, 1, 2)", "column 14: too many arguments: `set` takes (target, value)"),
     (r#"set(nme, "x")"#, "column 5: `span` has no `nme`; did you mean `name`?"),

@@ -1,0 +1,146 @@
+//! `ExtractGrokPatterns`: regular expressions in which `%{PATTERN:field:type}` stands for a known one.
+
+use std::borrow::Cow;
+
+use otlp::Value;
+
+use super::Takes::{self, Switch, Text, Words};
+use super::parse::put;
+use super::pattern::Pattern;
+use super::{Arguments, Row, may, need, yields};
+use crate::datum::Datum;
+use crate::error::RunError;
+use crate::place::View;
+
+pub(super) const ROWS: &[Row] = &[yields(
+    "ExtractGrokPatterns",
+    &[
+        need("target", Text),
+        need("pattern", Takes::Grok),
+        may("named_captures_only", Switch),
+        may("pattern_definitions", Words),
+    ],
+    extract,
+)];
+
+const KNOWN: &str = include_str!("grok.txt");
+/// Definitions may name each other in a circle, or twice at each step. Real ones lie six deep, and a real
+/// pattern has some kilobytes when it is written out.
+const MAX_DEPTH: usize = 32;
+const MAX_BYTES: usize = 1 << 20;
+/// What the names of our own groups begin with; their number follows.
+const GROUP: &str = "grok__";
+
+/// A compiled pattern.
+#[derive(Clone, Debug)]
+pub(super) struct Grok {
+    pattern: Pattern,
+    /// The number of a group, the name of its field, and its type.
+    fields: Vec<(usize, String, String)>,
+}
+
+/// A pattern while it is written out.
+struct Expansion<'a> {
+    definitions: &'a [Box<str>],
+    is_named_only: bool,
+    out: String,
+    /// Names and types of our own groups.
+    fields: Vec<(&'a str, &'a str)>,
+}
+
+impl<'a> Expansion<'a> {
+    fn write(&mut self, pattern: &'a str, depth: usize) -> Result<(), String> {
+        if depth > MAX_DEPTH || self.out.len() > MAX_BYTES {
+            return Err("the pattern has no end: definitions must not name each other in a circle".to_owned());
+        }
+        let mut rest = pattern;
+        while let Some((before, after)) = rest.split_once("%{") {
+            self.out.push_str(before);
+            let is_plain = |c: char| c.is_ascii_alphanumeric() || "_:.+".contains(c);
+            let Some((reference, after)) =
+                after.split_once('}').filter(|(inner, _)| inner.chars().all(is_plain))
+            else {
+                self.out.push_str("%{");
+                rest = after;
+                continue;
+            };
+            let mut parts = reference.splitn(3, ':');
+            let name = parts.next().unwrap_or_default();
+            match parts.next().or((!self.is_named_only).then_some(name)) {
+                Some(field) => {
+                    self.out.push_str(&format!("(?P<{GROUP}{}>", self.fields.len()));
+                    self.fields.push((field, parts.next().unwrap_or("string")));
+                }
+                None => self.out.push_str("(?:"),
+            }
+            self.write(self.definition(name)?, depth + 1)?;
+            self.out.push(')');
+            rest = after;
+        }
+        self.out.push_str(rest);
+        Ok(())
+    }
+
+    fn definition(&self, name: &str) -> Result<&'a str, String> {
+        let of = |line: &'a str| line.strip_prefix(name)?.strip_prefix('=');
+        let own = self.definitions.iter().rev().find_map(|line| of(line));
+        own.or_else(|| KNOWN.lines().find_map(of)).ok_or_else(|| {
+            format!("there is no pattern `{name}`; define it in the fourth argument, as in `[\"{name}=…\"]`")
+        })
+    }
+}
+
+impl Grok {
+    /// The pattern, as the other arguments of its call want it.
+    pub(super) fn new(text: &str, arguments: &Arguments) -> Result<Self, String> {
+        let (is_named_only, definitions) = (arguments.switch(2).unwrap_or(false), arguments.words(3));
+        if definitions.iter().any(|definition| !definition.contains('=')) {
+            return Err("a definition is written as `NAME=PATTERN`".to_owned());
+        }
+        let mut expansion = Expansion { definitions, is_named_only, out: String::new(), fields: Vec::new() };
+        expansion.write(text, 0)?;
+        let pattern = Pattern::new(&expansion.out, false)?;
+        let field = |(group, name): (usize, &Option<Box<str>>)| {
+            let name = name.as_deref()?;
+            let own = name.strip_prefix(GROUP).and_then(|at| expansion.fields.get(at.parse::<usize>().ok()?));
+            let (name, kind) = own.copied().unwrap_or((name, "string"));
+            // The reference's way to have a dot in the name of a group.
+            Some((group, name.replace("___", "."), kind.to_owned()))
+        };
+        let fields: Vec<_> = pattern.names.iter().enumerate().filter_map(field).collect();
+        if is_named_only && fields.is_empty() {
+            return Err("the pattern needs a field, as in `%{WORD:name}`".to_owned());
+        }
+        Ok(Self { pattern, fields })
+    }
+}
+
+/// Fields that found nothing are left out.
+fn extract<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
+    let grok = match arguments.grok(1) {
+        Some(grok) => Cow::Borrowed(grok),
+        None => Cow::Owned(Grok::new(&arguments.text(1, view)?, arguments)?),
+    };
+    let text = arguments.text(0, view)?;
+    let mut pairs = Vec::new();
+    let Some(found) = grok.pattern.regex.captures(&text) else { return Ok(Datum::Plain(Value::Map(pairs))) };
+    for (group, name, kind) in &grok.fields {
+        if let Some(part) = found.get(*group).filter(|part| !part.is_empty()) {
+            let value = typed(part.as_str(), kind)
+                .ok_or_else(|| format!("what `{name}` has found is no `{kind}`"))?;
+            put(&mut pairs, name, value);
+        }
+    }
+    Ok(Datum::Plain(Value::Map(pairs)))
+}
+
+fn typed(text: &str, kind: &str) -> Option<Value<'static>> {
+    match (kind, text) {
+        ("string", _) => Some(text.to_owned().into()),
+        ("int" | "long", _) => text.parse().ok().map(Value::Int),
+        ("float" | "double", _) => text.parse().ok().map(Value::Double),
+        ("bool" | "boolean", "1" | "t" | "T" | "true" | "True" | "TRUE") => Some(Value::Bool(true)),
+        ("bool" | "boolean", "0" | "f" | "F" | "false" | "False" | "FALSE") => Some(Value::Bool(false)),
+        _ => None,
+    }
+}
