@@ -16,7 +16,7 @@ use jiff::Timestamp;
 use syntax::Secret;
 
 use crate::client::ClientOptions;
-use crate::config::SigV4Config;
+use crate::config::{RoleSession, SigV4Config};
 use crate::error::{ConfigError, StepError};
 use crate::lease::{Lease, Leased};
 use crate::token::failed;
@@ -109,6 +109,12 @@ impl Signer {
     pub(crate) fn new(config: &SigV4Config, options: &ClientOptions) -> Result<Self, ConfigError> {
         let service = if config.service_name.is_empty() { DEFAULT_SERVICE } else { &config.service_name };
         Ok(Self { chain: Chain::new(config, options)?, service: service.to_owned(), keys: Leased::new() })
+    }
+
+    /// Assumes the configured role in such a session.
+    pub(crate) fn with_session(mut self, session: &RoleSession) -> Self {
+        self.chain.session = session.clone();
+        self
     }
 
     /// Adds the signature. The path is cleaned first, as a signature is for a clean one.

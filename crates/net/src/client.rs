@@ -159,7 +159,8 @@ impl Client {
     ) -> Result<Self, ConfigError> {
         let offers_http2 = config.enable_http2.unwrap_or(options.http2 != Http2Use::Never);
         let connector = Connector(Arc::new(connect::Parts {
-            tls: TlsSource::new(&config.tls_config, offers_http2)?,
+            tls: TlsSource::new(&config.tls_config, offers_http2)?
+                .with_system_roots(config.further.system_roots_too),
             socket: options.socket.clone(),
             is_http2: options.http2 == Http2Use::Always,
             proxy: Proxy::new(&config.proxy, &options.environment)?,

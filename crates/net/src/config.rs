@@ -1,6 +1,7 @@
 //! The arguments of every HTTP client, as Alloy names and checks them.
 
 mod cloud;
+mod further;
 mod oauth2;
 mod proxy;
 mod tls;
@@ -13,6 +14,7 @@ pub use cloud::{
     AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, CloudAuthConfig, GoogleIamConfig, ManagedIdentity,
     SigV4Config, WorkloadIdentity,
 };
+pub use further::{Assertion, Further, Grant, RoleSession};
 pub use oauth2::OAuth2Config;
 pub use proxy::ProxyConfig;
 pub use tls::{TlsConfig, TlsVersion};
@@ -51,6 +53,9 @@ pub struct HttpClientConfig {
     pub enable_http2: Option<bool>,
     /// Custom HTTP headers to be sent along with each request. The map key is the header name.
     pub http_headers: BTreeMap<String, Vec<Secret>>,
+    /// What only some components have arguments for.
+    #[syntax(squash)]
+    pub further: Further,
 }
 
 impl Default for HttpClientConfig {
@@ -66,6 +71,7 @@ impl Default for HttpClientConfig {
             authorization: None,
             oauth2: None,
             tls_config: TlsConfig::default(),
+            further: Further::default(),
         }
     }
 }

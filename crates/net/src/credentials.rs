@@ -92,7 +92,9 @@ impl Credentials {
         options: &ClientOptions,
     ) -> Result<Self, ConfigError> {
         if let Some(sigv4) = &cloud.sigv4 {
-            return Signer::new(sigv4, options).map(|signer| Self::SigV4(Box::new(signer)));
+            return Ok(Self::SigV4(Box::new(
+                Signer::new(sigv4, options)?.with_session(&config.further.session),
+            )));
         }
         if let Some(azuread) = &cloud.azuread {
             return AzureTokens::new(azuread, options).map(|tokens| Self::AzureAd(Box::new(tokens)));
@@ -113,7 +115,8 @@ impl Credentials {
             return Ok(Self::Scheme { scheme: scheme.to_owned(), secret });
         }
         if let Some(oauth2) = &config.oauth2 {
-            return TokenSource::new(oauth2, options).map(|source| Self::OAuth2(Box::new(source)));
+            return TokenSource::new(oauth2, &config.further, options)
+                .map(|source| Self::OAuth2(Box::new(source)));
         }
         if config.bearer_token.is_empty() && config.bearer_token_file.is_empty() {
             return Ok(Self::None);

@@ -1,19 +1,45 @@
-//! JSON Web Tokens (RFC 7519), signed with RS256: what Google and GitHub take for a login.
+//! JSON Web Tokens (RFC 7519), signed with RSA: what Google, GitHub and token servers take for a login.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::rand::SystemRandom;
-use ring::signature::{RSA_PKCS1_SHA256, RsaKeyPair};
+use ring::signature::{RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RsaEncoding, RsaKeyPair};
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
 
-/// Signs claims with an RSA key, given as PEM.
+syntax::text_enum! {
+    /// How a token is signed (RFC 7518 §3.3).
+    pub enum Algorithm {
+        /// With SHA-256.
+        Rs256 = "RS256",
+        /// With SHA-384.
+        Rs384 = "RS384",
+        /// With SHA-512.
+        Rs512 = "RS512",
+    }
+}
+
+/// Signs claims by RS256 with an RSA key, given as PEM.
 ///
 /// # Errors
 /// The key can't be used. It is not repeated.
 pub fn signed(key: &str, key_id: Option<&str>, claims: &Value) -> Result<String, String> {
-    let mut header = json!({ "alg": "RS256", "typ": "JWT" });
+    signed_by(Algorithm::Rs256, key, key_id, claims)
+}
+
+pub(crate) fn signed_by(
+    algorithm: Algorithm,
+    key: &str,
+    key_id: Option<&str>,
+    claims: &Value,
+) -> Result<String, String> {
+    let padding: &'static dyn RsaEncoding = match algorithm {
+        Algorithm::Rs256 => &RSA_PKCS1_SHA256,
+        Algorithm::Rs384 => &RSA_PKCS1_SHA384,
+        Algorithm::Rs512 => &RSA_PKCS1_SHA512,
+    };
+    let mut header = json!({ "alg": algorithm.as_str(), "typ": "JWT" });
     if let Some(id) = key_id {
         header["kid"] = id.into();
     }
@@ -21,7 +47,7 @@ pub fn signed(key: &str, key_id: Option<&str>, claims: &Value) -> Result<String,
     let signed = format!("{}.{}", encoded(&header), encoded(claims));
     let key = rsa(key)?;
     let mut signature = vec![0; key.public().modulus_len()];
-    let result = key.sign(&RSA_PKCS1_SHA256, &SystemRandom::new(), signed.as_bytes(), &mut signature);
+    let result = key.sign(padding, &SystemRandom::new(), signed.as_bytes(), &mut signature);
     result.map_err(|_| "nothing can be signed with the private_key".to_owned())?;
     Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
 }

@@ -56,9 +56,9 @@ pub use aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_sign
 pub use body::{BodyError, read_body};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use config::{
-    Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
-    GoogleIamConfig, HttpClientConfig, ManagedIdentity, OAuth2Config, ProxyConfig, SigV4Config, TlsConfig,
-    TlsVersion, WorkloadIdentity,
+    Assertion, Authorization, AzureAdConfig, AzureCloud, AzureOAuth, AzureSdk, BasicAuth, CloudAuthConfig,
+    Further, GoogleIamConfig, Grant, HttpClientConfig, ManagedIdentity, OAuth2Config, ProxyConfig,
+    RoleSession, SigV4Config, TlsConfig, TlsVersion, WorkloadIdentity,
 };
 pub use connect::stay_here;
 pub use connection::AnswerBody;
@@ -68,6 +68,7 @@ pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
 pub use headers::sensitive;
 pub use mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
+pub use oauth2::JWT_BEARER;
 pub use own::{InternalAddress, OwnAnswers, OwnConnections};
 pub use page::{Page, PageConfig};
 pub use url::{HttpUrl, OptionalUrl, ProxyUrl};

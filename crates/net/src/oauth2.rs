@@ -1,5 +1,5 @@
-//! Tokens for client credentials (RFC 6749 §4.4): fetched when the first request needs one, kept until
-//! shortly before they expire.
+//! Tokens for client credentials (RFC 6749 §4.4) or for an assertion (RFC 7523 §2.1): fetched when the first
+//! request needs one, kept until shortly before they expire.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -7,21 +7,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderValue, Request, header};
 use http_body_util::Full;
+use serde_json::{Value, json};
 use syntax::Secret;
 use url::form_urlencoded::byte_serialize;
 
 use crate::client::{Client, ClientOptions};
-use crate::config::{HttpClientConfig, OAuth2Config};
+use crate::config::{Assertion, Further, HttpClientConfig, OAuth2Config};
 use crate::credentials::{SecretSource, basic};
 use crate::error::{ConfigError, StepError};
 use crate::lease::{Lease, Leased};
-use crate::token::{self, Token, ask, form};
+use crate::token::{self, Token, ask, failed, form};
 
 const WHO: &str = "oauth2";
 /// A token is renewed this long before it expires, as in Go.
 const EARLY: Duration = Duration::from_secs(10);
 /// Token servers are asked seldom; as in Prometheus.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The grant for an assertion.
+pub const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
+/// How long an assertion holds, in seconds; as in OpenTelemetry's `oauth2clientauthextension`.
+const ASSERTION_LIFETIME: i64 = 30 * 60;
 
 /// Fetches and keeps a token.
 pub(crate) struct TokenSource {
@@ -31,6 +36,9 @@ pub(crate) struct TokenSource {
     client_secret: SecretSource,
     /// The parameters besides the credentials.
     parameters: Vec<(String, String)>,
+    assertion: Option<Assertion>,
+    /// How long before its end a token is renewed.
+    early: Duration,
     /// Whether the server wants the credentials in the body; found out at the first refusal of a header.
     in_body: AtomicBool,
     /// The header, and the secret that it was got for.
@@ -38,23 +46,37 @@ pub(crate) struct TokenSource {
 }
 
 impl TokenSource {
-    pub(crate) fn new(config: &OAuth2Config, options: &ClientOptions) -> Result<Self, ConfigError> {
+    pub(crate) fn new(
+        config: &OAuth2Config,
+        further: &Further,
+        options: &ClientOptions,
+    ) -> Result<Self, ConfigError> {
         let missing = || ConfigError::new("oauth2.token_url", "must be configured");
         let url = config.token_url.0.as_ref().ok_or_else(missing)?;
         let http = HttpClientConfig {
             proxy: config.proxy.clone(),
             tls_config: config.tls_config.clone(),
+            further: Further { system_roots_too: further.grant.system_roots_too, ..Further::default() },
             ..HttpClientConfig::default()
         };
-        let mut parameters = vec![("grant_type".to_owned(), "client_credentials".to_owned())];
+        let grant = &further.grant;
+        let (kind, file) = match grant.assertion {
+            Some(_) => (JWT_BEARER, "client_certificate_key_file"),
+            None => ("client_credentials", "oauth2.client_secret_file"),
+        };
+        let mut parameters = vec![("grant_type".to_owned(), kind.to_owned())];
         if !config.scopes.is_empty() {
             parameters.push(("scope".to_owned(), config.scopes.join(" ")));
         }
         // As in Go (`clientcredentials.go`), `grant_type` may be replaced: servers refuse two of them.
         parameters.retain(|(name, _)| !config.endpoint_params.contains_key(name));
         parameters.extend(config.endpoint_params.clone());
+        for (name, values) in &grant.parameters {
+            parameters.retain(|(other, _)| other != name);
+            parameters.extend(values.iter().map(|value| (name.clone(), value.clone())));
+        }
         let options = ClientOptions {
-            timeout: Some(token::TIMEOUT),
+            timeout: grant.timeout.or(Some(token::TIMEOUT)),
             idle_timeout: IDLE_TIMEOUT,
             max_idle_per_host: 1,
             round_robin_dns: false,
@@ -65,12 +87,10 @@ impl TokenSource {
             client,
             token_url: url.parsed().as_str().to_owned(),
             client_id: config.client_id.clone(),
-            client_secret: SecretSource::new(
-                &config.client_secret,
-                "oauth2.client_secret_file",
-                &config.client_secret_file,
-            ),
+            client_secret: SecretSource::new(&config.client_secret, file, &config.client_secret_file),
             parameters,
+            assertion: grant.assertion.clone(),
+            early: grant.early,
             in_body: AtomicBool::new(false),
             known: Leased::new(),
         })
@@ -81,12 +101,21 @@ impl TokenSource {
         let secret = self.client_secret.secret()?;
         let fetch = || async {
             let token = self.fetch(&secret).await?;
-            Ok(Lease::new((token.header, secret.clone()), token.lifetime, EARLY))
+            // One that lives shortly is not fetched again for each request.
+            let early = self.early.min(token.lifetime.unwrap_or_default() / 2).max(EARLY);
+            Ok(Lease::new((token.header, secret.clone()), token.lifetime, early))
         };
         self.known.get(|(_, of)| *of == secret, fetch).await.map(|(header, _)| header)
     }
 
     async fn fetch(&self, secret: &Secret) -> Result<Token, StepError> {
+        if let Some(assertion) = &self.assertion {
+            let signed = signed(assertion, secret)?;
+            let mut fields = self.fields();
+            fields.push(("assertion", &signed));
+            let request = form(WHO, &self.token_url, &fields)?;
+            return ask(&self.client, WHO, request).await?.token();
+        }
         let in_body = self.in_body.load(Ordering::Relaxed);
         let first = ask(&self.client, WHO, self.request(secret, in_body)?).await?.token();
         if first.is_ok() || in_body {
@@ -100,9 +129,12 @@ impl TokenSource {
         first
     }
 
+    fn fields(&self) -> Vec<(&str, &str)> {
+        self.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    }
+
     fn request(&self, secret: &Secret, in_body: bool) -> Result<Request<Full<Bytes>>, StepError> {
-        let mut fields: Vec<(&str, &str)> =
-            self.parameters.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        let mut fields = self.fields();
         if in_body {
             // As in Go: a parameter of that name is replaced.
             fields.retain(|(name, _)| !matches!(*name, "client_id" | "client_secret"));
@@ -118,4 +150,16 @@ impl TokenSource {
         }
         Ok(request)
     }
+}
+
+/// An assertion for one request: servers refuse an ID that they have seen.
+fn signed(assertion: &Assertion, key: &Secret) -> Result<String, StepError> {
+    let now = jiff::Timestamp::now().as_second();
+    let id = format!("{:032x}", rand::random::<u128>());
+    let own = [("jti", json!(id)), ("iat", json!(now)), ("exp", json!(now + ASSERTION_LIFETIME))];
+    let claims =
+        own.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(assertion.claims.clone());
+    let claims = Value::Object(claims.collect());
+    crate::jwt::signed_by(assertion.algorithm, key.expose(), assertion.key_id.as_deref(), &claims)
+        .map_err(|cause| failed(WHO, cause.replace("the private_key", "client_certificate_key")))
 }

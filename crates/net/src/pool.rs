@@ -140,7 +140,7 @@ impl Pool {
                 Ok(response.map(|body| AnswerBody::new(body, connection, place)))
             }
             Taken::Http2(connection, place) => {
-                *request.version_mut() = Version::HTTP_2;
+                address_for_http2(&mut request);
                 let response = connection.exchange(request, is_reused).await.map_err(failed)?;
                 Ok(response.map(|body| AnswerBody::of_http2(body, place)))
             }
@@ -315,6 +315,19 @@ fn address(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
     if !is_proxied {
         let path = uri.path_and_query().filter(|path| !path.path().is_empty()).cloned();
         *request.uri_mut() = Uri::from(path.unwrap_or_else(|| PathAndQuery::from_static("/")));
+    }
+}
+
+/// Makes a request one of HTTP/2, where `:authority` says what `Host` would (RFC 9113, 8.3.1).
+fn address_for_http2(request: &mut Request<Full<Bytes>>) {
+    *request.version_mut() = Version::HTTP_2;
+    let named = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    let Some(authority) = named else { return };
+    let mut parts = request.uri().clone().into_parts();
+    parts.authority = Some(authority);
+    if let Ok(uri) = Uri::from_parts(parts) {
+        *request.uri_mut() = uri;
+        request.headers_mut().remove(HOST);
     }
 }
 

@@ -31,6 +31,7 @@ pub(crate) struct TlsSource {
     http2: bool,
     server_name: Option<ServerName<'static>>,
     any_name: bool,
+    system_roots_too: bool,
     known: Mutex<Option<(Vec<Stamp>, Material)>>,
 }
 
@@ -53,8 +54,14 @@ impl TlsSource {
                     .map_err(|error| ConfigError::new("tls_config.server_name", error))?,
             ),
         };
-        let source =
-            Self { config: config.clone(), http2, server_name, any_name: false, known: Mutex::new(None) };
+        let source = Self {
+            config: config.clone(),
+            http2,
+            server_name,
+            any_name: false,
+            system_roots_too: false,
+            known: Mutex::new(None),
+        };
         if source.files().next().is_none() && !(config.ca_pem.is_empty() && config.cert_pem.is_empty()) {
             source.current()?;
         }
@@ -64,6 +71,11 @@ impl TlsSource {
     /// Takes certificates of any name, if a trusted authority has signed them.
     pub(crate) fn for_any_name(self) -> Self {
         Self { any_name: true, ..self }
+    }
+
+    /// Trusts the system's roots beside the configured ones, if that is `wanted`.
+    pub(crate) fn with_system_roots(self, wanted: bool) -> Self {
+        if wanted { Self { system_roots_too: true, known: Mutex::new(None), ..self } } else { self }
     }
 
     /// The name that the server's certificate must bear, if it is not the host's.
@@ -153,7 +165,13 @@ impl TlsSource {
         else {
             return Ok((system_roots()?, Vec::new()));
         };
-        Ok((Arc::new(ca.authorities()?), ca.certificates()?))
+        let mut roots = ca.authorities()?;
+        if self.system_roots_too
+            && let Ok(system) = system_roots()
+        {
+            roots.extend(system.roots.iter().cloned());
+        }
+        Ok((Arc::new(roots), ca.certificates()?))
     }
 }
 

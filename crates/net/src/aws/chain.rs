@@ -15,7 +15,7 @@ use super::profile::{Profile, Profiles};
 use super::sts::{Role, Sts};
 use super::{Keys, WHO};
 use crate::client::ClientOptions;
-use crate::config::SigV4Config;
+use crate::config::{RoleSession, SigV4Config};
 use crate::credentials::without_line_end;
 use crate::environment::Environment;
 use crate::error::{ConfigError, StepError};
@@ -36,6 +36,8 @@ pub(super) struct Chain {
     instance: Instance,
     sts: Sts,
     region: OnceLock<String>,
+    /// With the configured role.
+    pub(super) session: RoleSession,
 }
 
 impl Chain {
@@ -47,6 +49,7 @@ impl Chain {
             instance: Instance::new(options)?,
             sts: Sts::new(config.use_fips_sts_endpoint, options)?,
             region: OnceLock::new(),
+            session: RoleSession::default(),
         })
     }
 
@@ -80,8 +83,11 @@ impl Chain {
             return Ok(found);
         }
         let external_id = Some(self.config.external_id.as_str()).filter(|id| !id.is_empty());
-        let role = Role { arn: &self.config.role_arn, external_id, session: None, seconds: None };
-        self.sts.assume(&found.value, &role, &self.region()?).await
+        let session = Some(self.session.name.as_str()).filter(|name| !name.is_empty());
+        let role = Role { arn: &self.config.role_arn, external_id, session, seconds: None };
+        let region =
+            if self.session.region.is_empty() { self.region()? } else { self.session.region.clone() };
+        self.sts.assume(&found.value, &role, &region).await
     }
 
     async fn find(&self) -> Result<Lease<Keys>, StepError> {

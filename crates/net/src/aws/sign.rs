@@ -81,7 +81,8 @@ pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<
 /// The request in its canonical form, and the names of the headers in it.
 fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
     let mut headers: Vec<(&str, String)> = Vec::with_capacity(request.headers.len() + 1);
-    headers.push((HOST.as_str(), host(&request.uri)));
+    let named = request.headers.get(HOST).and_then(|host| host.to_str().ok());
+    headers.push((HOST.as_str(), named.map_or_else(|| host(&request.uri), str::to_owned)));
     for name in request
         .headers
         .keys()
