@@ -67,7 +67,7 @@ pub struct ClientTls {
     pub cipher_suites: Vec<String>,
     /// Has no effect.
     pub include_insecure_cipher_suites: bool,
-    /// Has no effect: without a CA the system's roots are used.
+    /// Whether the system's roots are trusted beside the CA.
     pub include_system_ca_certs_pool: bool,
     /// Has no effect.
     pub curve_preferences: Vec<String>,
@@ -133,7 +133,8 @@ impl ClientTls {
         let mut client = auth.map(Handler::client).transpose()?.cloned().unwrap_or_default();
         client.headers.extend(headers.clone());
         endpoints::headers(&client.headers)?;
-        let http = HttpClientConfig { tls_config: self.config(), ..client.http.clone() };
+        let mut http = HttpClientConfig { tls_config: self.config(), ..client.http.clone() };
+        http.further.system_roots_too = self.include_system_ca_certs_pool;
         Ok((http, client))
     }
 }

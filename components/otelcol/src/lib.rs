@@ -11,6 +11,7 @@ mod names;
 mod output;
 pub mod processor;
 pub mod receiver;
+mod rpc;
 mod server;
 pub mod storage;
 

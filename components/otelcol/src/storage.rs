@@ -2,6 +2,8 @@
 //! storage tells senders that telemetry is safe only when it is there.
 
 use std::any::Any;
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Component as Part, Path, PathBuf};
 use std::time::Duration;
 
@@ -18,6 +20,8 @@ const HANDLER: &str = "otelcol.ExtensionHandler";
 pub struct Storage {
     /// Empty for the exporter's own folder.
     folder: PathBuf,
+    /// Whether queues in it are synchronised.
+    pub(crate) fsync: bool,
 }
 
 impl Storage {
@@ -76,13 +80,13 @@ pub struct Arguments {
     /// Whether the folder is made if it is missing.
     #[syntax(default = true)]
     pub create_directory: bool,
-    /// Has no effect: the process's umask counts.
+    /// The rights that it is made with, less the process's umask.
     #[syntax(default = "0750")]
     pub directory_permissions: String,
     /// Has no effect.
     #[syntax(default = Duration::from_secs(1))]
     pub timeout: Duration,
-    /// Has no effect: `disk_queue > fsync` of the exporter counts.
+    /// Whether what was written is synchronised each second, so that it survives a loss of power too.
     pub fsync: bool,
     /// Has no effect: files that are not needed any more are removed.
     #[syntax(block)]
@@ -133,11 +137,17 @@ impl File {
         let folder = PathBuf::from(&arguments.directory);
         let failed =
             |error: std::io::Error| BuildError::new(format!("directory {:?}: {error}", arguments.directory));
-        // The exporter's queue makes what is missing.
-        if !arguments.directory.is_empty() && !arguments.create_directory {
+        if arguments.create_directory {
+            let mode =
+                u32::from_str_radix(&arguments.directory_permissions, 8).ok().filter(|mode| *mode <= 0o777);
+            let mode =
+                mode.ok_or_else(|| BuildError::new("directory_permissions must be octal, as \"0750\""))?;
+            // The exporter's queue tries again, and tells of a disk that does not work.
+            drop(DirBuilder::new().recursive(true).mode(mode).create(&folder));
+        } else if !arguments.directory.is_empty() {
             std::fs::read_dir(&folder).map_err(failed)?;
         }
-        Ok(Exports { handler: Storage { folder } })
+        Ok(Exports { handler: Storage { folder, fsync: arguments.fsync } })
     }
 }
 
@@ -165,5 +175,27 @@ impl Component for File {
                 Event::Stop(_) => return Ok(()),
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use syntax::{Scope, decode_str};
+
+    use super::*;
+    use crate::exporter::{Retry, SendingQueue};
+
+    #[test]
+    fn the_folder_has_its_rights_and_queues_in_it_are_synchronised() {
+        let parent = tempfile::tempdir().unwrap();
+        let folder = parent.path().join("new");
+        let source = format!("directory = {folder:?}\ndirectory_permissions = \"0700\"\nfsync = true");
+        let storage = File::exports(&decode_str(&source, &Scope::new()).unwrap()).unwrap().handler;
+        assert_eq!(folder.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+        let queue = SendingQueue { storage: Some(storage), ..SendingQueue::defaults().unwrap() };
+        let config = queue.config(otlp::Kind::Logs, "", Path::new("own"), &Retry::defaults().unwrap());
+        assert!(config.buffer.disk.unwrap().fsync);
     }
 }

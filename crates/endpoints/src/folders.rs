@@ -28,7 +28,8 @@ fn receiver(url: &HttpUrl) -> String {
 }
 
 /// The folder of the endpoint with this name.
-pub(crate) fn of_endpoint(data_path: &Path, name: &str) -> PathBuf {
+#[must_use]
+pub fn of_endpoint(data_path: &Path, name: &str) -> PathBuf {
     let safe = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
     // A name that can't be a folder's is told from others that look like it by its hash.
     let folder = match name.chars().all(safe) {

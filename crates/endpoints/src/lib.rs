@@ -19,6 +19,7 @@ mod writer;
 pub use counters::queue_counters;
 pub use datagrams::Datagrams;
 pub use disk_queue::DiskQueue;
+pub use folders::of_endpoint as queue_folder;
 pub use names::{Addressed, check_each};
 pub use outputs::Outputs;
 pub use post::{Address, Answer, EXCERPT, Poster, headers};

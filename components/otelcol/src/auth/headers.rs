@@ -85,6 +85,18 @@ impl FromOrigin {
     }
 }
 
+/// An origin whose telemetry is sent with these headers, each a line `name: value`.
+pub(crate) fn origin_of(from: &[FromOrigin], lines: &str) -> Origin {
+    let mut origin = Origin::default();
+    for (name, value) in lines.lines().filter_map(|line| line.split_once(": ")) {
+        for header in from.iter().filter(|header| &*header.name == name) {
+            let named = if header.is_attribute { &mut origin.attributes } else { &mut origin.headers };
+            named.push((header.source.clone(), value.into()));
+        }
+    }
+    origin
+}
+
 /// See the module.
 pub struct Headers;
 

@@ -1,6 +1,6 @@
 //! `otelcol.auth.sigv4`: requests that are signed for AWS.
 
-use net::{CloudAuthConfig, SigV4Config};
+use net::{CloudAuthConfig, HttpUrl, RoleSession, SigV4Config};
 use syntax::Block;
 
 use super::{Authenticate, Check, Client};
@@ -9,9 +9,9 @@ use crate::output::DebugMetrics;
 /// Signs requests for AWS.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The region; by default, that of the environment.
+    /// The region; by default, the one in the receiver's name, or that of the environment.
     pub region: String,
-    /// The service; by default, `aps` (Managed Service for Prometheus).
+    /// The service; by default, the one in the receiver's name, or `aps` (Managed Service for Prometheus).
     pub service: String,
     /// A role that is taken on.
     #[syntax(block)]
@@ -26,9 +26,9 @@ pub struct Arguments {
 pub struct AssumeRole {
     /// Its ARN; by default, none.
     pub arn: String,
-    /// Has no effect.
+    /// The name of the session; by default, one with the time in it.
     pub session_name: String,
-    /// Has no effect: the region's own service is asked.
+    /// The region whose Security Token Service is asked; by default, `region`.
     pub sts_region: String,
 }
 
@@ -44,16 +44,63 @@ impl Authenticate for SigV4 {
         let signing = <SigV4Config as Block>::defaults().map(|defaults| SigV4Config {
             region: region.clone(),
             role_arn: assume_role.arn.clone(),
-            service_name: if service.is_empty() { defaults.service_name.clone() } else { service.clone() },
+            service_name: service.clone(),
             ..defaults
         });
-        Ok(Client {
-            cloud: CloudAuthConfig { sigv4: signing, ..CloudAuthConfig::default() },
-            ..Client::default()
-        })
+        let mut client = Client::default();
+        client.cloud.sigv4 = signing;
+        client.http.further.session =
+            RoleSession { name: assume_role.session_name.clone(), region: assume_role.sts_region.clone() };
+        Ok(client)
     }
 
     fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
         Err("it is for exporters; receivers can use otelcol.auth.basic or otelcol.auth.bearer".to_owned())
+    }
+}
+
+/// How the names of AWS' receivers begin, with their services (`signingroundtripper.go` of OpenTelemetry's
+/// `sigv4authextension`). The region is the second part of the name.
+const SERVICES: [(&str, &str); 5] = [
+    ("aps-workspaces", "aps"),
+    ("search-", "es"),
+    ("logs", "logs"),
+    ("xray", "xray"),
+    ("monitoring", "monitoring"),
+];
+
+/// Fills in service and region where they are not configured and the receiver's name has them.
+pub(crate) fn for_receiver(cloud: &CloudAuthConfig, url: &HttpUrl) -> CloudAuthConfig {
+    let mut cloud = cloud.clone();
+    let host = url.parsed().host_str().unwrap_or_default();
+    let service = SERVICES.iter().find(|(beginning, _)| host.starts_with(beginning));
+    if let (Some(signing), Some((_, service))) = (&mut cloud.sigv4, service) {
+        let region = host.split('.').nth(1).unwrap_or_default();
+        for (setting, found) in [(&mut signing.service_name, *service), (&mut signing.region, region)] {
+            if setting.is_empty() {
+                setting.push_str(found);
+            }
+        }
+    }
+    cloud
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_receivers_name_says_what_is_not_configured() {
+        for (source, host, expected) in [
+            ("", "xray.eu-west-1.amazonaws.com", ("xray", "eu-west-1")),
+            ("region = \"a\"", "search-shop.eu-west-1.es.amazonaws.com", ("es", "a")),
+            ("service = \"osis\"", "logs.us-east-2.amazonaws.com", ("osis", "us-east-2")),
+            ("", "other.example", ("", "")),
+        ] {
+            let client = SigV4::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap();
+            let signing =
+                for_receiver(&client.cloud, &format!("https://{host}").parse().unwrap()).sigv4.unwrap();
+            assert_eq!((&*signing.service_name, &*signing.region), expected);
+        }
     }
 }

@@ -81,10 +81,15 @@ const CODES: [&str; 17] = [
 /// `rpc_util.go`).
 const TOO_LARGE: &str = "larger than ";
 
+/// The code that a call has ended with, if a server of gRPC has answered.
+pub fn code(answer: &Answer) -> Option<u16> {
+    answer.headers.get("grpc-status")?.to_str().ok()?.parse().ok()
+}
+
 /// Over gRPC.
 pub fn grpc(answer: &Answer) -> Outcome {
     let header = |name: &str| answer.headers.get(name).and_then(|value| value.to_str().ok());
-    let Some(code) = header("grpc-status").and_then(|code| code.parse::<usize>().ok()) else {
+    let Some(code) = code(answer).map(usize::from) else {
         // Something on the way has answered
         // (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>).
         return match http(answer) {

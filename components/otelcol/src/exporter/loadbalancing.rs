@@ -1,6 +1,7 @@
 //! `otelcol.exporter.loadbalancing`: sends each trace to one of several receivers. Which there are, it finds
 //! out itself; those that it knows are endpoints of an exporter that works for it.
 
+mod cloud_map;
 mod resolver;
 
 use std::fs;
@@ -15,21 +16,23 @@ use component::{
 use endpoints::Writing;
 use kubernetes::object::{Endpoints, Object as _};
 use otlp::Kind;
-use prometheus::IntGauge;
 use syntax::{Block, FromValue as _, Value};
 use tokio::task::JoinHandle;
 
 use super::otlp::{Client, Keepalive};
 use super::route::{RoutingKey, endpoint_name};
+use super::waiting::Waiting;
 use super::{Export, Exporting, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
-use resolver::{Resolver, ResolverConfig};
+use resolver::{Counted, Resolver, ResolverConfig};
 
-/// In the component's folder: the last known receivers, one in each line.
+/// In the component's folder: the receivers that may have a queue, one in each line.
 const RECEIVERS: &str = "receivers";
+/// The name of the exporter behind it, and of its folder.
+const BACKENDS: &str = "backends";
 
 /// Sends each trace to one of several receivers.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -98,7 +101,8 @@ pub struct Clients {
     /// Has no effect.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
-    /// Has no effect.
+    /// What requests call the receiver, for proxies that go by it; by default, host and port of its address.
+    /// The certificate has to bear this name, unless `tls` has a `server_name`.
     pub authority: String,
     /// Has no effect.
     pub read_buffer_size: syntax::ByteSize,
@@ -118,6 +122,7 @@ impl Arguments {
         self.resolver.check()?;
         let client = &self.protocol.otlp.client;
         client.compression.check_grpc()?;
+        super::otlp::check_authority(&client.authority)?;
         client.tls.http_client(client.auth.as_ref(), &client.headers).map(drop)
     }
 }
@@ -126,7 +131,7 @@ impl Arguments {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Backends {
     addresses: Vec<String>,
-    /// Those that went while nothing ran. They get nothing new, and their queues are shared out as they end.
+    /// Those that are gone and have left a queue. They get nothing new, and their queues are shared out as they end.
     former: Vec<String>,
     #[syntax(block, required)]
     balancing: Arguments,
@@ -181,7 +186,7 @@ pub struct LoadBalancing {
     arguments: Arguments,
     receiver: Consumer,
     resolver: Resolver,
-    receivers: IntGauge,
+    counted: Counted,
     running: Option<Running>,
 }
 
@@ -209,11 +214,9 @@ impl Component for LoadBalancing {
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let receiver = Receiver::new(setup.id());
         let exports = Exports { input: receiver.clone() };
-        let resolver = Resolver::new(&arguments.resolver);
-        let receivers =
-            setup.metrics().gauge("otelcol_loadbalancer_num_backends", "Receivers that are known.");
-        let receivers = receivers.map_err(BuildError::new)?;
-        Ok((Self { arguments, receiver, resolver, receivers, running: None }, exports))
+        let counted = Counted::new(setup.metrics()).map_err(BuildError::new)?;
+        let resolver = Resolver::new(&arguments.resolver, counted.clone());
+        Ok((Self { arguments, receiver, resolver, counted, running: None }, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -223,7 +226,7 @@ impl Component for LoadBalancing {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         if arguments.resolver != self.arguments.resolver {
-                            self.resolver = Resolver::new(&arguments.resolver);
+                            self.resolver = Resolver::new(&arguments.resolver, self.counted.clone());
                         }
                         self.arguments = arguments;
                         self.follow(context.setup())?;
@@ -248,15 +251,14 @@ impl LoadBalancing {
         if addresses.is_empty() {
             return Ok(());
         }
-        self.receivers.set(addresses.len() as i64);
-        let former = note(setup.data_path(), &addresses);
+        let former = note(setup.data_path(), &self.arguments, &addresses);
         let backends = Backends { addresses, former: Vec::new(), balancing: self.arguments.clone() };
         if let Some(running) = &self.running {
             running.control.update(Arc::new(backends));
             return Ok(());
         }
         let first = Backends { former, ..backends.clone() };
-        let instance = setup.part::<Writing<Export<Balanced>>>("backends", first, setup.services().clone());
+        let instance = setup.part::<Writing<Export<Balanced>>>(BACKENDS, first, setup.services().clone());
         let instance = instance.map_err(RunError::new)?;
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
@@ -294,13 +296,25 @@ impl LoadBalancing {
     }
 }
 
-/// Writes down which receivers there are; gives those of the last time that are gone.
-fn note(folder: &Path, addresses: &[String]) -> Vec<String> {
+/// Writes down which receivers there are, and those that are gone as long as they have a queue: the process
+/// may end before it is shared out. Gives the latter.
+fn note(folder: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<String> {
+    let has_queue = |address: &String| {
+        Kind::ALL.into_iter().filter_map(|kind| target(arguments, address, kind)).any(|target| {
+            let queue = target.queue.place(&endpoints::queue_folder(&folder.join(BACKENDS), &target.name));
+            delivery::is_in_use(&queue) || !delivery::is_drained::<Waiting>(&queue)
+        })
+    };
     let file = folder.join(RECEIVERS);
     let known = fs::read_to_string(&file).unwrap_or_default();
+    let gone = known.lines().map(str::to_owned).filter(|address| !addresses.contains(address));
+    let former: Vec<String> = gone.filter(has_queue).collect();
+    let (new, all) = (file.with_extension("new"), [addresses, &former].concat().join("\n"));
     // The queues lie beside it, and tell of a disk that does not work.
-    drop(fs::create_dir_all(folder).and_then(|()| fs::write(file, addresses.join("\n"))));
-    known.lines().map(str::to_owned).filter(|address| !addresses.contains(address)).collect()
+    drop(
+        fs::create_dir_all(folder).and_then(|()| fs::write(&new, all)).and_then(|()| fs::rename(&new, file)),
+    );
+    former
 }
 
 /// The `input` of exports.

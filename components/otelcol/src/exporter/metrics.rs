@@ -1,15 +1,20 @@
 //! What an exporter counts, under the names of OpenTelemetry's collector
 //! (`exporter/exporterhelper/metadata.yaml`).
 
+use std::time::Duration;
+
 use delivery::{Counters, Status};
 use otlp::Kind;
-use prometheus::{IntCounter, IntGauge};
+use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
+
+use crate::rpc::Calls;
 
 /// The metrics of one kind of telemetry.
 #[derive(Clone)]
 pub(super) struct Metrics {
     pub sent: IntCounter,
     pub failed: IntCounter,
+    pub calls: Calls,
     size: IntGauge,
     capacity: IntGauge,
 }
@@ -38,6 +43,7 @@ impl Metrics {
         Ok(Self {
             sent: counter("sent", "successfully sent to destination.")?,
             failed: counter("send_failed", "that the destination will never have.")?,
+            calls: Calls::new(metrics, "client")?,
             size: metrics
                 .gauge("otelcol_exporter_queue_size", "What waits in the sending queue, in bytes.")?,
             capacity: metrics.gauge("otelcol_exporter_queue_capacity", "What may wait there, in bytes.")?,
@@ -49,6 +55,27 @@ impl Metrics {
         // What is on disk may be in memory, too.
         self.size.set((status.queue_bytes as u64).max(status.disk_bytes) as i64);
         self.capacity.set(capacity as i64);
+    }
+}
+
+/// What `loadbalancing` counts of the requests to one receiver (`exporter/loadbalancingexporter/metadata.yaml`).
+pub(super) struct Backend {
+    latency: HistogramVec,
+    outcomes: IntCounterVec,
+}
+
+impl Backend {
+    pub fn new(metrics: &metrics::Metrics) -> Result<Self, metrics::Error> {
+        const BOUNDS: [f64; 10] = [5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0];
+        let name = "otelcol_loadbalancer_backend_latency_milliseconds";
+        let latency = metrics.histograms(name, "How long requests to a receiver take.", &[], &BOUNDS)?;
+        let name = "otelcol_loadbalancer_backend_outcome_total";
+        Ok(Self { latency, outcomes: metrics.counters(name, "Requests to a receiver.", &["success"])? })
+    }
+
+    pub fn observe(&self, took: Duration, is_delivered: bool) {
+        self.latency.with_label_values::<&str>(&[]).observe(took.as_secs_f64() * 1000.0);
+        self.outcomes.with_label_values(&[if is_delivered { "true" } else { "false" }]).inc();
     }
 }
 

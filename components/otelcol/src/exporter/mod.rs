@@ -12,18 +12,20 @@ pub mod prometheus;
 mod protocol;
 mod queue;
 mod route;
+mod sharing;
 mod waiting;
 
 use std::marker::PhantomData;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ::otlp::{Kind, Otlp, Telemetry};
 use component::{BuildError, Setup};
-use delivery::{Delivery, Drained, Largest, Log, Losses, Opened, Payload as _, Status};
+use delivery::{Delivery, Drained, Largest, Opened, Payload as _, Status};
 use endpoints::{Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Writer};
+use http::HeaderValue;
 use model::flow::{Consume, QueueControl, Room, Signal as _};
 use net::{BodyEncoding, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use syntax::Block;
@@ -32,7 +34,7 @@ use tokio::runtime::Handle;
 use crate::auth::{self, Client};
 use crate::client::Compression;
 use crate::{Consumer, Exports};
-use metrics::Metrics;
+use metrics::{Backend, Metrics};
 use protocol::{Form, Options, Sender};
 pub use queue::{Retry, SendingQueue};
 use route::{Router, RoutingKey};
@@ -143,11 +145,15 @@ impl<E: Exporting> Writer for Export<E> {
         let counters = endpoints::queue_counters(&metrics, Waiting::ROWS).map_err(BuildError::new)?;
         let counted = Metrics::new(&metrics, target.kind, &counters).map_err(BuildError::new)?;
         let config = target.queue.config(target.kind, target.url.as_written(), folder, &target.retry);
+        let backend = E::SHARES_OUT.then(|| Backend::new(&metrics)).transpose().map_err(BuildError::new)?;
+        let mut headers = endpoints::headers(&target.auth.headers).map_err(BuildError::new)?;
+        let host = headers.remove(http::header::HOST);
+        let cloud = auth::sigv4::for_receiver(&target.auth.cloud, &target.url);
         let address = Address {
             url: &target.url,
             http_client: &target.http,
-            cloud_auth: &target.auth.cloud,
-            headers: endpoints::headers(&target.auth.headers).map_err(BuildError::new)?,
+            cloud_auth: &cloud,
+            headers,
             own: &["te", "grpc-encoding", "grpc-timeout"],
             connections: config.queue.max_shards,
             http2: if target.form == Form::Grpc { Http2Use::Always } else { Http2Use::Offered },
@@ -157,10 +163,10 @@ impl<E: Exporting> Writer for Export<E> {
         let memory = config.buffer.memory_bytes as u64;
         let opened = Opened::new(&config, |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
-        let options = target.options(memory);
+        let options = target.options(memory, host);
         counted.show(&queue.status(), options.capacity);
         let largest = Largest::default();
-        let sender = Sender { poster, endpoint: queue.clone(), metrics: counted, options, largest };
+        let sender = Sender { poster, endpoint: queue.clone(), metrics: counted, backend, options, largest };
         let delivery = Running {
             delivery: opened.start(Arc::new(sender), &Handle::current()),
             back: self.router.clone().map(|router| (router, target.clone())),
@@ -176,7 +182,7 @@ impl<E: Exporting> Writer for Export<E> {
 }
 
 impl Target {
-    fn options(&self, memory: u64) -> Options {
+    fn options(&self, memory: u64, host: Option<HeaderValue>) -> Options {
         let encoding = match self.compression {
             Compression::Gzip => BodyEncoding::Http(Encoding::Gzip),
             Compression::Zlib | Compression::Deflate => BodyEncoding::Http(Encoding::Deflate),
@@ -194,6 +200,7 @@ impl Target {
             encoding,
             level: self.level,
             timeout: self.timeout,
+            host,
             largest: self.queue.largest(),
             retries: self.retry.enabled,
             max_elapsed: self.retry.max_elapsed_time,
@@ -333,7 +340,7 @@ impl Sending for Running {
         let gone = self.back.filter(|(router, target)| !router.has(&target.address));
         let Some((router, target)) = gone else { return self.delivery.shutdown(deadline).await };
         let (drained, mut log) = self.delivery.shutdown_for_others(deadline.min(GONE_PATIENCE)).await;
-        let returned = delivery::lend(&mut log, move |log| give_back(log, &router, target.kind)).await;
+        let returned = delivery::lend(&mut log, move |log| sharing::give_back(log, &router, &target)).await;
         Drained {
             on_disk: drained.on_disk.saturating_sub(returned.and_then(Result::ok).unwrap_or(0)),
             ..drained
@@ -343,45 +350,6 @@ impl Sending for Running {
 
 /// What a receiver that is gone may still take: it may be on its way out.
 const GONE_PATIENCE: Duration = Duration::from_secs(2);
-/// What is read from disk at a time.
-const WINDOW: usize = 16 << 20;
-/// How long the queues of the others may take to make room by writing to disk.
-const ROOM_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Whether there is room for what a receiver has left, now or soon. Blocks.
-fn finds_room(router: &Router, kind: Kind) -> bool {
-    let begun = Instant::now();
-    while !router.has_room_everywhere(kind) {
-        if begun.elapsed() > ROOM_PATIENCE {
-            return false;
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    true
-}
-
-/// Sends what is in a log to others; how much that was.
-fn give_back(log: &mut Log<Waiting>, router: &Router, kind: Kind) -> u64 {
-    let mut returned = 0;
-    log.rewind();
-    // What finds no room stays for the receiver, which may come back.
-    while finds_room(router, kind) {
-        let read = log.read_left(WINDOW, &mut Losses::default(), |_| true);
-        if read.is_empty() {
-            break;
-        }
-        let records: Vec<u64> = read.iter().map(|(record, _)| *record).collect();
-        for (_, waiting) in read {
-            returned += waiting.rows() as u64;
-            router.consume(waiting.telemetry_from(kind, 0));
-        }
-        log.acknowledge(&records);
-    }
-    if let Err(error) = log.save() {
-        tracing::warn!(%error, "can't write down what other receivers get: a start with this folder sends it again");
-    }
-    returned
-}
 
 /// What the UI shows of a running component.
 #[derive(Block, Clone, Debug, PartialEq)]

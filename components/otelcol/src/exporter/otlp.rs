@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use http::uri::Authority;
 use net::HttpUrl;
 use otlp::Kind;
 use syntax::{Block, ByteSize, Secret};
@@ -53,7 +54,8 @@ pub struct Client {
     /// Has no effect.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
-    /// Has no effect: the host of `endpoint` is sent.
+    /// What requests call the receiver, for proxies that go by it; by default, host and port of its address.
+    /// The certificate has to bear this name, unless `tls` has a `server_name`.
     pub authority: String,
     /// Has no effect.
     pub read_buffer_size: ByteSize,
@@ -111,9 +113,15 @@ impl Arguments {
 impl Client {
     pub(super) fn validate(&self) -> Result<(), String> {
         self.server()?;
+        check_authority(&self.authority)?;
         self.compression.check_grpc()?;
         self.tls.http_client(self.auth.as_ref(), &self.headers).map(drop)
     }
+}
+
+pub(super) fn check_authority(authority: &str) -> Result<(), String> {
+    let is_right = authority.is_empty() || authority.parse::<Authority>().is_ok();
+    if is_right { Ok(()) } else { Err(format!("authority {authority:?} must be HOST or HOST:PORT")) }
 }
 
 /// See the module.
@@ -138,14 +146,14 @@ pub(super) fn target(
     queue: SendingQueue,
     retry: Retry,
 ) -> Option<Target> {
-    let service = match kind {
-        Kind::Traces => "trace.v1.TraceService",
-        Kind::Metrics => "metrics.v1.MetricsService",
-        Kind::Logs => "logs.v1.LogsService",
-    };
-    let url =
-        format!("{}/opentelemetry.proto.collector.{service}/Export", client.server().ok()?.as_written());
-    let (mut http, auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
+    let url = format!("{}/{}/Export", client.server().ok()?.as_written(), crate::rpc::service(kind));
+    let (mut http, mut auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
+    if let Ok(authority) = client.authority.parse::<Authority>() {
+        auth.headers.insert("host".to_owned(), authority.as_str().into());
+        if http.tls_config.server_name.is_empty() {
+            http.tls_config.server_name = authority.host().trim_matches(['[', ']']).to_owned();
+        }
+    }
     // As grpc-go does. Calls need a tunnel, which proxies are asked for only with TLS.
     http.proxy.proxy_from_environment = url.starts_with("https://");
     Some(Target {

@@ -12,8 +12,13 @@ use otlp::Kind;
 use tokio::time::{Instant, timeout};
 
 use super::answer::{self, Outcome};
-use super::metrics::Metrics;
+use super::metrics::{Backend, Metrics};
 use super::waiting::Waiting;
+use crate::rpc::Call;
+
+/// The codes that gRPC's clients give to calls without an answer (<https://grpc.io/docs/guides/status-codes/>).
+const DEADLINE_EXCEEDED: u16 = 4;
+const UNAVAILABLE: u16 = 14;
 
 /// How requests are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +39,8 @@ pub(super) struct Options {
     pub encoding: BodyEncoding,
     pub level: Option<i32>,
     pub timeout: Duration,
+    /// What requests call the receiver, if not as its address does.
+    pub host: Option<HeaderValue>,
     /// Most items and bytes of a request.
     pub largest: (usize, usize),
     pub retries: bool,
@@ -48,6 +55,8 @@ pub(super) struct Sender {
     pub poster: Poster,
     pub endpoint: Arc<Endpoint<Waiting>>,
     pub metrics: Metrics,
+    /// If the receiver is one of several.
+    pub backend: Option<Backend>,
     pub options: Options,
     pub largest: Largest,
 }
@@ -103,7 +112,11 @@ impl Protocol for Sender {
     }
 
     async fn send(&self, request: &Request, (): &mut (), _: u32) -> Verdict {
+        let begun = Instant::now();
         let outcome = self.post(request).await;
+        if let Some(backend) = &self.backend {
+            backend.observe(begun.elapsed(), matches!(outcome, Outcome::Delivered(..)));
+        }
         let gives_up = !self.options.retries
             || !self.options.max_elapsed.is_zero() && request.since.elapsed() >= self.options.max_elapsed;
         match outcome {
@@ -172,7 +185,20 @@ impl Sender {
             Err(error) => return Outcome::Refused(error.clone()),
         };
         let within = self.options.timeout;
+        let begun = Instant::now();
         let sent = timeout(within, self.poster.post(self.headers(&request.headers), body)).await;
+        if self.options.form == Form::Grpc {
+            let (code, response) = match &sent {
+                // Less the frame of the message.
+                Ok(Ok(answer)) => {
+                    (answer::code(answer).unwrap_or(UNAVAILABLE), answer.body.len().checked_sub(5))
+                }
+                Ok(Err(_)) => (UNAVAILABLE, None),
+                Err(_) => (DEADLINE_EXCEEDED, None),
+            };
+            let sizes = [Some(request.plain), response];
+            self.metrics.calls.observe(&Call { kind: self.options.kind, code, took: begun.elapsed(), sizes });
+        }
         match sent {
             Ok(Ok(answer)) if self.options.form == Form::Grpc => answer::grpc(&answer),
             Ok(Ok(answer)) => answer::http(&answer),
@@ -199,6 +225,7 @@ impl Sender {
             Form::Json => ("application/json", header::CONTENT_ENCODING),
         };
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
+        headers.extend(self.options.host.clone().map(|host| (header::HOST, host)));
         if let Some(name) = self.options.encoding.header() {
             headers.insert(encoding, HeaderValue::from_static(name));
         }

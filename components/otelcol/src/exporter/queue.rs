@@ -1,6 +1,6 @@
 //! The blocks that say how an exporter waits, repeats and gives up.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, QueueConfig, WhenFull};
@@ -116,6 +116,11 @@ impl SendingQueue {
         }
     }
 
+    /// Where the queue of an endpoint with this folder is.
+    pub(super) fn place(&self, folder: &Path) -> PathBuf {
+        self.storage.as_ref().map_or_else(|| folder.to_owned(), |storage| storage.place(folder))
+    }
+
     /// For the queue of one kind of telemetry.
     pub fn config(&self, kind: Kind, url: &str, folder: &Path, retry: &Retry) -> Config {
         let (min, wait) = match &self.batch {
@@ -125,7 +130,8 @@ impl SendingQueue {
             Some(batch) => (batch.min_size, batch.flush_timeout),
             None => (1, Duration::ZERO),
         };
-        let place = self.storage.as_ref().map_or_else(|| folder.to_owned(), |storage| storage.place(folder));
+        let mut disk = self.disk_queue.config(&self.place(folder));
+        disk.fsync |= self.storage.as_ref().is_some_and(|storage| storage.fsync);
         let memory = if self.sizer == "bytes" { self.queue_size as usize } else { 0 };
         Config {
             name: kind.name().into(),
@@ -142,10 +148,7 @@ impl SendingQueue {
                 retry_on_http_429: true,
                 sample_age_limit: Duration::ZERO,
             },
-            buffer: BufferConfig {
-                memory_bytes: DEFAULT_MEMORY_BYTES.max(memory),
-                disk: Some(self.disk_queue.config(&place)),
-            },
+            buffer: BufferConfig { memory_bytes: DEFAULT_MEMORY_BYTES.max(memory), disk: Some(disk) },
             when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Refuse },
         }
     }

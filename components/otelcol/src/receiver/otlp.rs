@@ -1,6 +1,6 @@
 //! `otelcol.receiver.otlp`: takes telemetry over gRPC and HTTP. The servers are those of every [`Push`].
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
@@ -10,13 +10,13 @@ use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp, Telemetry};
-use prometheus::HistogramVec;
 use proto::write;
 use syntax::Block;
 
 use super::grpc::{self, Code};
 use super::taking::{Door, Takes, Way, nobody_gets};
 use crate::output::DebugMetrics;
+use crate::rpc::{Call, Calls};
 use crate::server::{GrpcServer, HttpServer};
 use crate::{Consumer, Output};
 
@@ -92,13 +92,8 @@ impl Arguments {
 pub struct Receiver {
     arguments: ArcSwap<Arguments>,
     door: Door,
-    calls: HistogramVec,
+    calls: Calls,
 }
-
-/// Bounds of durations, in milliseconds: the default of OpenTelemetry's SDKs
-/// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
-const BOUNDS: [f64; 15] =
-    [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
 
 impl Takes for Receiver {
     fn door(&self) -> &Door {
@@ -114,9 +109,7 @@ impl Push for Receiver {
     type Signal = Otlp;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let (name, help) = ("rpc_server_duration_milliseconds", "How long calls of gRPC take.");
-        let calls = setup.metrics().histograms(name, help, &["rpc_grpc_status_code"], &BOUNDS);
-        let calls = calls.map_err(BuildError::new)?;
+        let calls = Calls::new(setup.metrics(), "server").map_err(BuildError::new)?;
         Ok(Self { arguments: ArcSwap::from_pointee(arguments.clone()), door: Door::new(setup)?, calls })
     }
 
@@ -183,11 +176,17 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
     }
     let way = Way::grpc(&grpc.server);
     let begun = Instant::now();
-    let taken = way.take(intake, kind, request, move |_, bytes| received(kind, bytes, false)).await;
+    let size = Arc::new(OnceLock::new());
+    let measured = size.clone();
+    let read = move |_: &_, bytes: bytes::Bytes| {
+        measured.get_or_init(|| bytes.len());
+        received(kind, bytes, false)
+    };
+    let taken = way.take(intake, kind, request, read).await;
     let (code, text) =
         taken.map_or_else(|fault| (fault.codes().0, fault.text()), |()| (Code::Ok, String::new()));
-    let calls = intake.push.calls.with_label_values(&[&*(code as u16).to_string()]);
-    calls.observe(begun.elapsed().as_secs_f64() * 1000.0);
+    let sizes = [size.get().copied(), (code == Code::Ok).then_some(0)];
+    intake.push.calls.observe(&Call { kind, code: code as u16, took: begun.elapsed(), sizes });
     grpc::reply(code, &text)
 }
 

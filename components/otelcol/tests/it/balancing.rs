@@ -20,6 +20,7 @@ struct Balancer {
     input: Consumer,
     control: InstanceControl,
     running: JoinHandle<Result<(), RunError>>,
+    setup: Setup,
 }
 
 fn arguments(receivers: &[Taking]) -> Arguments {
@@ -31,13 +32,17 @@ fn arguments(receivers: &[Taking]) -> Arguments {
 
 impl Balancer {
     async fn start(folder: &Path, receivers: &[Taking]) -> Self {
+        Self::with(folder, arguments(receivers)).await
+    }
+
+    async fn with(folder: &Path, arguments: Arguments) -> Self {
         let setup = Setup::detached("otelcol.exporter.loadbalancing.x", folder, Services::default());
-        let instance = setup.part::<LoadBalancing>("x", arguments(receivers), Services::default()).unwrap();
+        let instance = setup.part::<LoadBalancing>("x", arguments, Services::default()).unwrap();
         let Some(syntax::Value::Object(exports)) = instance.exports else { panic!("no exports") };
         let input = Consumer::from_value(exports.get("input").unwrap()).unwrap();
         let running = tokio::spawn(instance.run);
         until(|| input.room(Kind::Traces) == Room::Free).await;
-        Self { input, control: instance.control, running }
+        Self { input, control: instance.control, running, setup }
     }
 
     /// A span of each trace.
@@ -57,12 +62,14 @@ impl Balancer {
 /// Waits for a span of each trace; the traces of each receiver.
 async fn shares(receivers: &[Taking]) -> Vec<BTreeSet<Vec<u8>>> {
     until(|| receivers.iter().map(|taking| taking.collected.items()).sum::<usize>() == TRACES).await;
-    let share = |taking: &Taking| {
-        let all = taking.collected.take();
-        let scopes = all.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
-        scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
-    };
     receivers.iter().map(share).collect()
+}
+
+/// The traces that a receiver has got since it was last asked.
+fn share(taking: &Taking) -> BTreeSet<Vec<u8>> {
+    let all = taking.collected.take();
+    let scopes = all.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
+    scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
 }
 
 /// Two that take nothing, and two that do.
@@ -81,6 +88,10 @@ async fn what_waited_for_receivers_that_are_replaced_goes_where_the_rest_of_its_
     balancer.control.update(Arc::new(arguments(&new)));
     let waited = shares(&new).await;
     assert!(waited.iter().all(|share| !share.is_empty()), "{waited:?}");
+    let is_counted = |line: &str| {
+        line.starts_with("otelcol_loadbalancer_backend_outcome_total") && line.contains("success=\"true\"")
+    };
+    until(|| balancer.setup.metrics().text().lines().filter(|line| is_counted(line)).count() == 2).await;
     balancer.send();
     assert_eq!(shares(&new).await, waited);
     balancer.stop().await;
@@ -97,5 +108,30 @@ async fn so_it_does_if_they_are_replaced_while_nothing_runs() {
     let waited = shares(&new).await;
     balancer.send();
     assert_eq!(shares(&new).await, waited);
+    balancer.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nothing_stays_behind_if_the_process_is_killed_while_it_shares_out() {
+    let (old, new) = old_and_new();
+    let folder = tempfile::tempdir().unwrap();
+    let balancer = Balancer::start(folder.path(), &old).await;
+    balancer.send();
+    balancer.stop().await;
+    let (path, mut replaced) = (folder.path().to_owned(), arguments(&new));
+    replaced.sending_queue = Some(syntax::decode_str("wait_for_result = true", &Scope::new()).unwrap());
+    // The end of a runtime ends its tasks wherever they are.
+    let killed = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        drop(runtime.block_on(Balancer::with(&path, replaced)));
+    };
+    tokio::task::spawn_blocking(killed).await.unwrap();
+    let balancer = Balancer::start(folder.path(), &new).await;
+    let mut traces = BTreeSet::new();
+    testkit::until("all traces", || {
+        traces.extend(new.iter().flat_map(share));
+        traces.len() == TRACES
+    })
+    .await;
     balancer.stop().await;
 }

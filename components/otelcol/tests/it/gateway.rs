@@ -8,6 +8,7 @@ use http_body_util::{BodyExt as _, Full};
 use model::flow::{Consume as _, Room};
 use net::Http2Use;
 use otlp::{Kind, from_json, to_json};
+use testkit::server::{Server, answer};
 
 use crate::stage::{BOTH, Taking, client, grpc, http, request, telemetry, until};
 
@@ -169,10 +170,50 @@ async fn calls_are_answered_as_the_protocol_says() {
     assert_eq!(headers["grpc-status"], "14");
     assert!(headers.contains_key("grpc-status-details-bin"), "when to come again");
     let metrics = taking.setup.metrics().text();
-    assert!(
-        metrics.contains("rpc_server_duration_milliseconds_count{rpc_grpc_status_code=\"3\"} 2"),
-        "{metrics}"
-    );
+    assert_eq!(value(&metrics, "rpc_server_duration_milliseconds_count{rpc_grpc_status_code=\"3\""), Some(2));
+}
+
+/// That of the first series whose line begins so.
+fn value(metrics: &str, beginning: &str) -> Option<usize> {
+    metrics.lines().find(|line| line.starts_with(beginning))?.rsplit(' ').next()?.parse().ok()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_are_measured_on_both_sides() {
+    let taking = Taking::new(BOTH);
+    let sending = grpc(taking.addresses()[0], "");
+    sending.input.consume(telemetry(Kind::Logs, 100));
+    until(|| sending.setup.metrics().text().contains("rpc_client_response_size_bytes_count")).await;
+    for (side, setup) in [("client", &sending.setup), ("server", &taking.setup)] {
+        let metrics = setup.metrics().text();
+        for (name, expected) in [
+            ("duration_milliseconds_count", 1),
+            ("request_size_bytes_sum", request(Kind::Logs, 100).len()),
+            ("requests_per_rpc_sum", 1),
+            ("response_size_bytes_sum", 0),
+            ("responses_per_rpc_sum", 1),
+        ] {
+            assert_eq!(value(&metrics, &format!("rpc_{side}_{name}")), Some(expected), "{name}\n{metrics}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_call_the_receiver_as_they_are_told() {
+    let server = Server::start(|_| answer(400, "")).await;
+    let grpc = grpc(server.address(), "authority = \"tempo.example:1\"");
+    let http = http(server.address(), "headers = {Host = \"tempo.example:2\"}");
+    for (input, expected) in [(&grpc.input, "tempo.example:1"), (&http.input, "tempo.example:2")] {
+        input.consume(telemetry(Kind::Logs, 1));
+        let mut asked = Vec::new();
+        testkit::until("a request", || {
+            asked = server.take();
+            !asked.is_empty()
+        })
+        .await;
+        let host = asked[0].headers().get("host").map(|host| host.to_str().unwrap());
+        assert_eq!(host.or(asked[0].uri().authority().map(|named| named.as_str())), Some(expected));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

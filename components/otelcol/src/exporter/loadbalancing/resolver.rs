@@ -4,8 +4,11 @@ use std::time::{Duration, Instant};
 
 use kubernetes::object::Endpoints;
 use kubernetes::{Access, Query, Surroundings, View, Watched as _, Watches};
+use prometheus::{GaugeVec, IntCounterVec};
 use syntax::Block;
 use tokio::task::JoinHandle;
+
+use super::cloud_map::{self, CloudMap};
 
 /// How receivers are found.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
@@ -19,6 +22,9 @@ pub struct ResolverConfig {
     /// The pods behind a service of Kubernetes.
     #[syntax(block)]
     pub kubernetes: Option<Kubernetes>,
+    /// The instances of a service in AWS Cloud Map.
+    #[syntax(block)]
+    pub aws_cloud_map: Option<CloudMap>,
 }
 
 /// A list of receivers.
@@ -64,10 +70,17 @@ pub struct Kubernetes {
 
 impl ResolverConfig {
     pub(super) fn check(&self) -> Result<(), String> {
-        let given = [self.listed.is_some(), self.dns.is_some(), self.kubernetes.is_some()];
+        let given = [
+            self.listed.is_some(),
+            self.dns.is_some(),
+            self.kubernetes.is_some(),
+            self.aws_cloud_map.is_some(),
+        ];
         match given.into_iter().filter(|given| *given).count() {
             1 => {}
-            0 => return Err("resolver: a block static, dns or kubernetes is needed".to_owned()),
+            0 => {
+                return Err("resolver: a block static, dns, kubernetes or aws_cloud_map is needed".to_owned());
+            }
             _ => return Err("resolver: only one block is possible".to_owned()),
         }
         if self.listed.as_ref().is_some_and(|listed| listed.hostnames.is_empty()) {
@@ -75,6 +88,13 @@ impl ResolverConfig {
         }
         if self.dns.as_ref().is_some_and(|dns| dns.port.parse::<u16>().is_err()) {
             return Err("resolver > dns: port must be a number up to 65535".to_owned());
+        }
+        if self
+            .aws_cloud_map
+            .as_ref()
+            .is_some_and(|map| map.namespace.is_empty() || map.service_name.is_empty())
+        {
+            return Err("resolver > aws_cloud_map: namespace and service_name must not be empty".to_owned());
         }
         Ok(())
     }
@@ -91,6 +111,62 @@ pub(super) struct Resolver {
     how: How,
     addresses: Vec<String>,
     trouble: Option<String>,
+    counted: Counted,
+}
+
+/// What resolvers count, by their kind (`metadata.yaml` of OpenTelemetry's `loadbalancingexporter`).
+#[derive(Clone)]
+pub(super) struct Counted {
+    receivers: GaugeVec,
+    changes: IntCounterVec,
+    looks: IntCounterVec,
+}
+
+impl Counted {
+    pub fn new(metrics: &metrics::Metrics) -> Result<Self, metrics::Error> {
+        let name = |end: &str| format!("otelcol_loadbalancer_num_{end}");
+        Ok(Self {
+            receivers: metrics.gauges(&name("backends"), "Receivers that are known.", &["resolver"])?,
+            changes: metrics.counters(
+                &name("backend_updates_total"),
+                "Changes of the receivers.",
+                &["resolver"],
+            )?,
+            looks: metrics.counters(
+                &name("resolutions_total"),
+                "Looks for receivers.",
+                &["resolver", "success"],
+            )?,
+        })
+    }
+}
+
+/// When a service was last asked, and the question that is open.
+#[derive(Default)]
+struct Asking(Option<Instant>, Option<JoinHandle<Found>>);
+
+impl Asking {
+    /// The next answer. Cancel-safe.
+    async fn next<F>(&mut self, interval: Duration, ask: impl FnOnce() -> F) -> Found
+    where
+        F: Future<Output = Found> + Send + 'static,
+    {
+        if let Self(Some(asked), None) = self {
+            tokio::time::sleep_until((*asked + interval).into()).await;
+        }
+        // By itself, as whoever waits here has other things to do, too.
+        let task = self.1.get_or_insert_with(|| tokio::spawn(ask()));
+        let found = task.await.unwrap_or_else(|error| Err(error.to_string()));
+        *self = Self(Some(Instant::now()), None);
+        found
+    }
+}
+
+/// As in OpenTelemetry's collector, a time of 0 stands for the default.
+fn or_default(time: &mut Duration, seconds: u64) {
+    if time.is_zero() {
+        *time = Duration::from_secs(seconds);
+    }
 }
 
 type Found = Result<Vec<String>, String>;
@@ -98,21 +174,41 @@ type Found = Result<Vec<String>, String>;
 enum How {
     /// Whether they were told.
     Listed(Static, bool),
-    /// When it was last asked, and the question that is open.
-    Dns(Dns, Option<Instant>, Option<JoinHandle<Found>>),
+    Dns(Dns, Asking),
+    CloudMap(CloudMap, cloud_map::Api, Asking),
     Kubernetes(Kubernetes, Option<View<Endpoints>>),
     Nothing,
 }
 
 impl Resolver {
-    pub fn new(config: &ResolverConfig) -> Self {
+    pub fn new(config: &ResolverConfig, counted: Counted) -> Self {
         let how = match config.clone() {
             ResolverConfig { listed: Some(listed), .. } => How::Listed(listed, false),
-            ResolverConfig { dns: Some(dns), .. } => How::Dns(dns, None, None),
+            ResolverConfig { dns: Some(mut dns), .. } => {
+                or_default(&mut dns.interval, 5);
+                or_default(&mut dns.timeout, 1);
+                How::Dns(dns, Asking::default())
+            }
+            ResolverConfig { aws_cloud_map: Some(mut map), .. } => {
+                or_default(&mut map.interval, 30);
+                or_default(&mut map.timeout, 5);
+                How::CloudMap(map, cloud_map::Api::default(), Asking::default())
+            }
             ResolverConfig { kubernetes: Some(kubernetes), .. } => How::Kubernetes(kubernetes, None),
             _ => How::Nothing,
         };
-        Self { how, addresses: Vec::new(), trouble: None }
+        counted.receivers.reset();
+        Self { how, addresses: Vec::new(), trouble: None, counted }
+    }
+
+    /// As metrics call it.
+    const fn name(&self) -> &'static str {
+        match self.how {
+            How::Listed(..) | How::Nothing => "static",
+            How::Dns(..) => "dns",
+            How::CloudMap(..) => "aws",
+            How::Kubernetes(..) => "k8s",
+        }
     }
 
     /// The receivers that were last found, in order.
@@ -133,15 +229,9 @@ impl Resolver {
                     *told = true;
                     Ok(listed.hostnames.clone())
                 }
-                How::Dns(dns, asked, asking) => {
-                    if let (Some(asked), None) = (*asked, &asking) {
-                        tokio::time::sleep_until((asked + dns.interval).into()).await;
-                    }
-                    // By itself, as whoever waits here has other things to do, too.
-                    let task = asking.get_or_insert_with(|| tokio::spawn(lookup(dns.clone())));
-                    let found = task.await.unwrap_or_else(|error| Err(error.to_string()));
-                    (*asked, *asking) = (Some(Instant::now()), None);
-                    found
+                How::Dns(dns, asking) => asking.next(dns.interval, || lookup(dns.clone())).await,
+                How::CloudMap(map, api, asking) => {
+                    asking.next(map.interval, || cloud_map::discover(map.clone(), api.clone())).await
                 }
                 How::Kubernetes(kubernetes, view) => match view {
                     Some(view) => {
@@ -158,6 +248,8 @@ impl Resolver {
                 },
                 How::Listed(..) | How::Nothing => std::future::pending().await,
             };
+            let name = self.name();
+            self.counted.looks.with_label_values(&[name, if found.is_ok() { "true" } else { "false" }]).inc();
             // What was found before counts until something else is.
             match found {
                 Ok(mut found) if !found.is_empty() => {
@@ -165,6 +257,8 @@ impl Resolver {
                     found.sort();
                     found.dedup();
                     if found != self.addresses {
+                        self.counted.receivers.with_label_values(&[name]).set(found.len() as f64);
+                        self.counted.changes.with_label_values(&[name]).inc();
                         self.addresses = found;
                         return;
                     }

@@ -1,0 +1,121 @@
+//! What waits on disk for a receiver that is gone goes to the others. It stays there until they have it as
+//! safely as what senders bring, so that a crash meanwhile costs nothing.
+
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use delivery::{Log, Losses, Payload as _};
+use model::Receipt;
+use model::flow::Consume as _;
+use otlp::Kind;
+
+use super::Target;
+use super::route::Router;
+use super::waiting::Waiting;
+use crate::auth::headers::{FromOrigin, origin_of};
+
+/// What is read from disk at a time, and so the most that a crash repeats.
+const WINDOW: usize = 16 << 20;
+/// How long the queues of the others may take to write to disk: to make room, and to have it safe.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// Sends what is in the log of `target` to others; how much that was. Blocks.
+pub(super) fn give_back(log: &mut Log<Waiting>, router: &Router, target: &Target) -> u64 {
+    let mut returned = 0;
+    log.rewind();
+    // What the others don't take stays for the next start, or for the receiver, which may come back.
+    while finds_room(router, target.kind) {
+        let read = log.read_left(WINDOW, &mut Losses::default(), |_| true);
+        let (records, pieces): (Vec<u64>, Vec<Waiting>) = read.into_iter().unzip();
+        if pieces.is_empty() || !hand_over(router, target.kind, &target.auth.from_origin, &pieces) {
+            break;
+        }
+        returned += pieces.iter().map(Waiting::rows).sum::<usize>() as u64;
+        log.acknowledge(&records);
+        save(log);
+    }
+    save(log);
+    returned
+}
+
+fn save(log: &mut Log<Waiting>) {
+    if let Err(error) = log.save() {
+        tracing::warn!(%error, "can't write down what other receivers get: a start with this folder sends it again");
+    }
+}
+
+/// Whether there is room for what a receiver has left, now or soon.
+fn finds_room(router: &Router, kind: Kind) -> bool {
+    let begun = Instant::now();
+    while !router.has_room_everywhere(kind) {
+        if begun.elapsed() > PATIENCE {
+            return false;
+        }
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    true
+}
+
+/// Whether the others have all of it.
+fn hand_over(router: &Router, kind: Kind, from: &[FromOrigin], pieces: &[Waiting]) -> bool {
+    let (tell, told) = mpsc::channel();
+    let receipt = Receipt::new(move |is_safe| {
+        let _is_awaited = tell.send(is_safe).is_ok();
+    });
+    for waiting in pieces {
+        let origin = origin_of(from, &waiting.content.headers);
+        router.consume(waiting.telemetry_from(kind, 0).with(Some(Arc::new(origin)), &receipt));
+    }
+    receipt.settle();
+    router.queues(kind, &mut |queue| queue.flush());
+    told.recv_timeout(PATIENCE).unwrap_or(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::flow::{Consume, QueueControl, Signal as _};
+    use otlp::{Otlp, Telemetry};
+    use parking_lot::Mutex;
+
+    use super::super::route::{RoutingKey, endpoint_name};
+    use super::*;
+    use crate::auth::headers::Headers;
+    use crate::auth::{Authenticate as _, of_origin};
+
+    /// A queue that has it safe or loses it, and notes the headers that it would be sent with.
+    struct Other {
+        is_safe: bool,
+        from: Vec<FromOrigin>,
+        headers: Mutex<otlp::Named>,
+    }
+
+    impl Consume<Otlp> for Other {
+        fn consume(&self, telemetry: Telemetry) {
+            *self.headers.lock() = of_origin(&self.from, telemetry.parts()[0].origin.as_deref());
+            if self.is_safe { Otlp::settle(telemetry) } else { Otlp::lose(telemetry) }
+        }
+
+        fn queues(&self, _: Kind, _: &mut dyn FnMut(&dyn QueueControl)) {}
+    }
+
+    #[test]
+    fn it_goes_on_with_its_headers_and_counts_as_handed_over_only_when_it_is_safe() {
+        let source = "header { key = \"a\"\nfrom_context = \"tenant\" }\nheader { key = \"b\"\nfrom_attribute = \"user\" }";
+        let from =
+            Headers::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap().from_origin;
+        let bytes = otlp::from_json(
+            Kind::Traces,
+            br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"s"}]}]}]}"#,
+        );
+        let telemetry = Telemetry::received(Kind::Traces, bytes.unwrap().into()).unwrap();
+        let pieces = [Waiting::new(telemetry, 0, "a: 1\nb: 2\n".into(), false)];
+        for is_safe in [true, false] {
+            let other = Arc::new(Other { is_safe, from: from.clone(), headers: Mutex::default() });
+            let (router, name) = (Router::default(), endpoint_name(Kind::Traces, "other"));
+            let way: Arc<dyn Consume<Otlp>> = other.clone();
+            router.set(RoutingKey::TraceId, &["other".to_owned()], &[(&*name, way)]);
+            assert_eq!(hand_over(&router, Kind::Traces, &from, &pieces), is_safe);
+            assert_eq!(*other.headers.lock(), [("a".into(), "1".into()), ("b".into(), "2".into())]);
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What is measured of gRPC's calls, on both sides, under the names that Alloy has from
+//! `go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc`.
+
+use std::time::Duration;
+
+use otlp::Kind;
+use prometheus::HistogramVec;
+
+/// Bounds of all of them: the default of OpenTelemetry's SDKs
+/// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
+const BOUNDS: [f64; 15] =
+    [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
+const LABELS: [&str; 4] = ["rpc_system", "rpc_service", "rpc_method", "rpc_grpc_status_code"];
+
+/// The service that takes a kind of telemetry.
+pub(crate) const fn service(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Traces => "opentelemetry.proto.collector.trace.v1.TraceService",
+        Kind::Metrics => "opentelemetry.proto.collector.metrics.v1.MetricsService",
+        Kind::Logs => "opentelemetry.proto.collector.logs.v1.LogsService",
+    }
+}
+
+/// A call that has ended.
+pub(crate) struct Call {
+    pub kind: Kind,
+    pub code: u16,
+    pub took: Duration,
+    /// Bytes of request and response without compression, of those that there were.
+    pub sizes: [Option<usize>; 2],
+}
+
+/// The metrics of one side.
+#[derive(Clone)]
+pub(crate) struct Calls {
+    durations: HistogramVec,
+    /// Of requests and of responses.
+    sizes: [HistogramVec; 2],
+    messages: [HistogramVec; 2],
+}
+
+impl Calls {
+    /// `side`: `client` or `server`.
+    pub fn new(metrics: &metrics::Metrics, side: &str) -> Result<Self, metrics::Error> {
+        let of = |name: &str, help: &str, labels: &[&str]| {
+            metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)
+        };
+        Ok(Self {
+            durations: of("duration_milliseconds", "How long calls of gRPC take.", &LABELS)?,
+            sizes: [
+                of("request_size_bytes", "Sizes of requests, without compression.", &LABELS[..3])?,
+                of("response_size_bytes", "Sizes of responses.", &LABELS[..3])?,
+            ],
+            messages: [
+                of("requests_per_rpc", "Requests in a call.", &LABELS)?,
+                of("responses_per_rpc", "Responses in a call.", &LABELS)?,
+            ],
+        })
+    }
+
+    pub fn observe(&self, call: &Call) {
+        let code = call.code.to_string();
+        let labels = ["grpc", service(call.kind), "Export", &code];
+        self.durations.with_label_values(&labels).observe(call.took.as_secs_f64() * 1000.0);
+        for ((size, sizes), messages) in call.sizes.iter().zip(&self.sizes).zip(&self.messages) {
+            messages.with_label_values(&labels).observe(f64::from(size.is_some()));
+            if let Some(size) = size {
+                sizes.with_label_values(&labels[..3]).observe(*size as f64);
+            }
+        }
+    }
+}
