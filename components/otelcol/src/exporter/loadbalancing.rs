@@ -131,7 +131,7 @@ impl Arguments {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Backends {
     addresses: Vec<String>,
-    /// Those that are gone and have left a queue. They get nothing new, and their queues are shared out as they end.
+    /// Those that are gone and have left a queue. They get nothing new; it is shared out as they end.
     former: Vec<String>,
     #[syntax(block, required)]
     balancing: Arguments,

@@ -58,7 +58,8 @@ impl Metrics {
     }
 }
 
-/// What `loadbalancing` counts of the requests to one receiver (`exporter/loadbalancingexporter/metadata.yaml`).
+/// What `loadbalancing` counts of the requests to one receiver
+/// (`exporter/loadbalancingexporter/metadata.yaml`).
 pub(super) struct Backend {
     latency: HistogramVec,
     outcomes: IntCounterVec,
