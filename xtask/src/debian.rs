@@ -13,6 +13,10 @@ use crate::run;
 pub const TEST_PACKAGES: &[&str] = &[
     "prometheus",
     "libfaketime",
+    // Repositories over SSH, for a user without an account.
+    "libnss-wrapper",
+    "openssh-client",
+    "openssh-server",
     // Docker Engine.
     "containerd",
     "docker.io",
@@ -32,6 +36,7 @@ pub const TEST_PACKAGES: &[&str] = &[
     "systemd",
     "prometheus-apache-exporter",
     "prometheus-blackbox-exporter",
+    "prometheus-elasticsearch-exporter",
     "prometheus-mysqld-exporter",
     "prometheus-node-exporter",
     "prometheus-postgres-exporter",

@@ -1,9 +1,10 @@
-//! `import.git`: definitions in a repository. Git's protocol is spoken over the HTTP client of every
-//! component ([`fetch`]), so that it works without the program `git`, and with the same proxies and
-//! certificates.
+//! `import.git`: definitions in a repository. Git's protocol is spoken here ([`fetch`]), so that it works
+//! without the program `git`: over the HTTP client of every component, or through the machine's `ssh`.
 
 mod fetch;
+mod http;
 mod pack;
+mod ssh;
 mod tree;
 
 use std::fmt;
@@ -13,7 +14,7 @@ use std::time::Duration;
 
 use component::remote::Remote;
 use component::{Offer, Setup, Verdict};
-use net::HttpUrl;
+use net::{Environment, HttpUrl};
 use syntax::{Block, Secret};
 
 use crate::Exports;
@@ -26,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The repository's URL, as for `git clone`; with `http` or `https`.
+    /// The repository, as for `git clone`: `https://HOST/PATH`, `USER@HOST:PATH` or `ssh://USER@HOST:PORT/PATH`.
     #[syntax(required)]
     pub repository: RepositoryUrl,
     /// The file or folder in it that has the custom components.
@@ -40,7 +41,8 @@ pub struct Arguments {
     /// A name and a password.
     #[syntax(block)]
     pub basic_auth: Option<GitAuth>,
-    /// Not supported yet.
+    /// A key for SSH. The host must be in `~/.ssh/known_hosts`, `/etc/ssh/ssh_known_hosts`, or else in the
+    /// files that `SSH_KNOWN_HOSTS` names.
     #[syntax(block)]
     pub ssh_key: Option<SshKey>,
 }
@@ -54,48 +56,62 @@ pub struct GitAuth {
     pub password: Secret,
 }
 
-/// A key for repositories over SSH.
+/// A key for repositories over SSH. Without one, `ssh` takes those of its agent and of the user.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct SshKey {
-    /// The user's name.
+    /// The user's name; by default that in `repository`.
     pub username: String,
-    /// The key.
+    /// The private key.
     pub key: Secret,
-    /// The file with the key.
+    /// The file with the private key, unless `key` is given. It is read for each connection.
     pub key_file: String,
     /// The key's passphrase.
     pub passphrase: Secret,
 }
 
-/// The URL of a repository that is fetched over HTTP.
+/// Where a repository is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RepositoryUrl(HttpUrl);
+pub struct RepositoryUrl(Place);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Place {
+    Http(HttpUrl),
+    Ssh(ssh::Address),
+}
 
 impl FromStr for RepositoryUrl {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if !text.starts_with("http://") && !text.starts_with("https://") {
-            return Err(SSH.to_owned());
-        }
-        text.parse().map(Self)
+        let is_http = text.starts_with("http://") || text.starts_with("https://");
+        Ok(Self(if is_http { Place::Http(text.parse()?) } else { Place::Ssh(text.parse()?) }))
     }
 }
 
 impl fmt::Display for RepositoryUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        match &self.0 {
+            Place::Http(url) => url.fmt(f),
+            Place::Ssh(address) => f.write_str(&address.written),
+        }
     }
 }
 
 syntax::impl_text_value!(RepositoryUrl);
 
-const SSH: &str = "is fetched over HTTP only, not over SSH or from a folder; write https://HOST/PATH.git, and a token as password in \
-                   basic_auth";
-
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        if self.ssh_key.is_some() { Err(format!("the repository {SSH}")) } else { Ok(()) }
+        let wrong = match (&self.repository.0, &self.ssh_key) {
+            (Place::Http(_), Some(_)) => "ssh_key is for SSH; write the repository as USER@HOST:PATH.git",
+            (Place::Ssh(_), _) if self.basic_auth.is_some() => {
+                "basic_auth is for HTTP; write the repository as https://HOST/PATH.git, or use ssh_key"
+            }
+            (_, Some(SshKey { username, .. })) if !ssh::is_user(username) => {
+                "username of ssh_key may have letters, digits and ._-+@, and no - in front"
+            }
+            _ => return Ok(()),
+        };
+        Err(wrong.to_owned())
     }
 }
 
@@ -120,8 +136,16 @@ impl Remote for Git {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, String> {
         let basic_auth =
             arguments.basic_auth.clone().map(|GitAuth { username, password }| (username, password));
-        let repository = Repository::new(arguments.repository.0.parsed(), basic_auth)?;
         let folder = setup.data_path().to_owned();
+        let repository = match &arguments.repository.0 {
+            Place::Http(url) => Repository::Http(http::Http::new(url.parsed(), basic_auth)?),
+            Place::Ssh(address) => Repository::Ssh(ssh::Ssh {
+                address: address.clone(),
+                key: arguments.ssh_key.clone(),
+                folder: folder.join("ssh"),
+                environment: Environment::of_process(),
+            }),
+        };
         Ok(Self { arguments, repository, folder, last: None, running: None })
     }
 
@@ -132,7 +156,7 @@ impl Remote for Git {
     async fn read(&mut self) -> Result<Option<Exports>, String> {
         let read = tokio::time::timeout(PATIENCE, self.update()).await;
         let read = read.unwrap_or_else(|_| Err(format!("not fetched within {PATIENCE:?}")));
-        read.map_err(|error| format!("{}: {error}", self.repository.url()))
+        read.map_err(|error| format!("{}: {error}", self.repository.place()))
     }
 }
 

@@ -1,23 +1,14 @@
-//! Git's protocol over HTTP, in the version that every server speaks: what references there are, and a pack
-//! of what one of them names (<https://git-scm.com/docs/http-protocol>,
-//! <https://git-scm.com/docs/pack-protocol>).
+//! Git's protocol, in the version that every server speaks: what references there are, and a pack of what one
+//! of them names (<https://git-scm.com/docs/pack-protocol>).
 
-use bytes::Bytes;
-use http::{Request, Response, StatusCode, header};
-use http_body_util::Full;
-use net::{AnswerBody, BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl};
-use percent_encoding::percent_decode_str;
-use syntax::Secret;
-use url::Url;
-
+use super::http::Http;
 use super::pack::{self, Objects};
+use super::ssh::Ssh;
 
 /// The largest list of references that is read: some hundred thousand.
 const MAX_REFERENCES: usize = 32 << 20;
 /// The largest pack. Repositories with configurations have a few megabytes.
 const MAX_PACK: usize = 256 << 20;
-/// Where the references are.
-const REFERENCES: &str = "info/refs?service=git-upload-pack";
 /// What is asked for: data in packets that also carry errors, and deltas against earlier places of the pack.
 /// Azure DevOps refuses clients without `multi_ack` (<https://github.com/go-git/go-git/issues/64>), which
 /// changes nothing for one that has no commits yet.
@@ -25,14 +16,13 @@ const WISHES: &str = "multi_ack multi_ack_detailed side-band-64k ofs-delta no-pr
 /// What says that the server may give a commit that no reference names.
 const ANY_COMMIT: [&str; 2] = ["allow-reachable-sha1-in-want", "allow-any-sha1-in-want"];
 
-/// How often a server may say that the repository is elsewhere.
-const MAX_MOVES: usize = 5;
+/// Ends a list; by itself it says that nothing is wanted.
+const FLUSH: &str = "0000";
 
 /// A repository on a server.
-pub(super) struct Repository {
-    /// Without a name and password.
-    url: HttpUrl,
-    client: Client,
+pub(super) enum Repository {
+    Http(Http),
+    Ssh(Ssh),
 }
 
 /// A commit that is to be fetched.
@@ -44,59 +34,20 @@ pub(super) struct Found {
 }
 
 impl Repository {
-    /// A name and password in the URL count if there are no others.
-    pub fn new(written: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
-        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let in_url = (!written.username().is_empty()).then(|| {
-            (decoded(written.username()), Secret::new(decoded(written.password().unwrap_or_default())))
-        });
-        let mut url = written.clone();
-        // Can't fail: there is a host.
-        let _ = (url.set_username(""), url.set_password(None));
-        let basic_auth = login.or(in_url);
-        let basic_auth =
-            basic_auth.map(|(username, password)| BasicAuth { username, password, ..BasicAuth::default() });
-        let proxy = net::ProxyConfig::of_environment();
-        let config =
-            HttpClientConfig { basic_auth, proxy, follow_redirects: false, ..HttpClientConfig::default() };
-        let client = Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?;
-        Ok(Self { url: url.as_str().trim_end_matches('/').parse()?, client })
-    }
-
-    pub const fn url(&self) -> &HttpUrl {
-        &self.url
-    }
-
-    /// Asks for the references, where the repository has moved to if it has.
-    async fn references(&mut self) -> Result<Bytes, String> {
-        for _ in 0..MAX_MOVES {
-            let request = self.request("GET", REFERENCES, Bytes::new())?;
-            let response = self.client.send(request).await.map_err(|error| error.to_string())?;
-            if !response.status().is_redirection() {
-                return read(response, MAX_REFERENCES).await;
-            }
-            let place = response.headers().get(header::LOCATION).and_then(|place| place.to_str().ok());
-            let place =
-                place.and_then(|place| self.url.parsed().join(place).ok()).ok_or("it moved to nowhere")?;
-            let is_near =
-                place.host() == self.url.parsed().host() && place.scheme() == self.url.parsed().scheme();
-            match place.as_str().strip_suffix(REFERENCES).filter(|_| is_near) {
-                Some(base) => self.url = base.trim_end_matches('/').parse()?,
-                // A password is for the one that it was given for.
-                None => {
-                    return Err(format!(
-                        "it has moved; write its new URL, {}",
-                        place.origin().ascii_serialization()
-                    ));
-                }
-            }
+    /// Where it is, without a password.
+    pub fn place(&self) -> String {
+        match self {
+            Self::Http(http) => http.url.to_string(),
+            Self::Ssh(ssh) => ssh.address.written.clone(),
         }
-        Err("it moves in a circle".to_owned())
     }
 
     /// Looks a revision up: a tag, a branch, another reference, a commit.
     pub async fn find(&mut self, revision: &str) -> Result<Found, String> {
-        let answer = self.references().await?;
+        let answer = match self {
+            Self::Http(http) => http.references(MAX_REFERENCES).await?,
+            Self::Ssh(ssh) => ssh.ask(FLUSH, MAX_REFERENCES).await?,
+        };
         let mut references: Vec<(&str, &str)> = Vec::new();
         let mut abilities = "";
         for line in packets(&answer).flatten().filter_map(|packet| std::str::from_utf8(packet).ok()) {
@@ -141,12 +92,12 @@ impl Repository {
         if found.is_shallow {
             body += &packet("deepen 1\n");
         }
-        body += "0000";
+        body += FLUSH;
         body += &packet("done\n");
-        let mut request = self.request("POST", "git-upload-pack", body.into())?;
-        let kind = header::HeaderValue::from_static("application/x-git-upload-pack-request");
-        request.headers_mut().insert(header::CONTENT_TYPE, kind);
-        let answer = self.send(request, MAX_PACK).await?;
+        let answer = match self {
+            Self::Http(http) => http.ask(body, MAX_PACK).await?,
+            Self::Ssh(ssh) => ssh.ask(&body, MAX_PACK).await?,
+        };
         let mut pack = Vec::with_capacity(answer.len());
         for packet in packets(&answer).flatten() {
             match packet.split_first() {
@@ -155,32 +106,11 @@ impl Repository {
                 _ if packet.starts_with(b"ERR ") => {
                     return Err(String::from_utf8_lossy(&packet[4..]).trim().to_owned());
                 }
-                // Progress, and what was agreed on.
+                // References, progress, and what was agreed on.
                 _ => {}
             }
         }
         tokio::task::spawn_blocking(move || pack::read(&pack)).await.map_err(|error| error.to_string())?
-    }
-
-    fn request(&self, method: &str, path: &str, body: Bytes) -> Result<Request<Full<Bytes>>, String> {
-        let base = self.url.as_written().trim_end_matches('/');
-        let request = Request::builder().method(method).uri(format!("{base}/{path}"));
-        request.body(Full::new(body)).map_err(|error| error.to_string())
-    }
-
-    async fn send(&self, request: Request<Full<Bytes>>, limit: usize) -> Result<Bytes, String> {
-        read(self.client.send(request).await.map_err(|error| error.to_string())?, limit).await
-    }
-}
-
-async fn read(response: Response<AnswerBody>, limit: usize) -> Result<Bytes, String> {
-    match response.status() {
-        StatusCode::OK => net::read_body(response, limit).await.map_err(|error| error.to_string()),
-        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {
-            // Servers don't tell strangers what there is.
-            Err(format!("{}; look at the URL, and at basic_auth if it is private", response.status()))
-        }
-        status => Err(format!("unexpected status code {status}")),
     }
 }
 

@@ -122,10 +122,16 @@ async fn branches_are_followed_and_tags_and_commits_stay() {
 }
 
 #[test]
-fn other_ways_than_http_are_refused_with_the_remedy() {
-    for repository in ["git@github.com:a/b.git", "ssh://h/b", "/srv/b.git"] {
-        let body = format!("repository = {repository:?}\npath = \"x\"");
+fn what_does_not_go_together_is_refused_with_the_remedy() {
+    for (repository, login, remedy) in [
+        ("/srv/b.git", "", "write https://HOST/PATH.git"),
+        ("git://h/b", "", "write https://HOST/PATH.git"),
+        ("git@h:b", "basic_auth { }", "or use ssh_key"),
+        ("https://h/b", "ssh_key { }", "USER@HOST:PATH.git"),
+        ("git@h:b", "ssh_key { username = \"-v\" }", "no - in front"),
+    ] {
+        let body = format!("repository = {repository:?}\npath = \"x\"\n{login}");
         let error = Running::start(import_components::COMPONENTS, "import.git", &body).err().unwrap();
-        assert!(error.contains("write https://HOST/PATH.git"), "{error}");
+        assert!(error.contains(remedy), "{error}");
     }
 }

@@ -1,0 +1,94 @@
+//! A repository over HTTP (<https://git-scm.com/docs/http-protocol>).
+
+use bytes::Bytes;
+use http::{Request, Response, StatusCode, header};
+use http_body_util::Full;
+use net::{AnswerBody, BasicAuth, Client, ClientOptions, HttpClientConfig, HttpUrl};
+use percent_encoding::percent_decode_str;
+use syntax::Secret;
+use url::Url;
+
+/// Where the references are.
+const REFERENCES: &str = "info/refs?service=git-upload-pack";
+/// How often a server may say that the repository is elsewhere.
+const MAX_MOVES: usize = 5;
+
+/// The way to a repository.
+pub(super) struct Http {
+    /// Without a name and password.
+    pub url: HttpUrl,
+    client: Client,
+}
+
+impl Http {
+    /// A name and password in the URL count if there are no others.
+    pub fn new(written: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
+        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let in_url = (!written.username().is_empty()).then(|| {
+            (decoded(written.username()), Secret::new(decoded(written.password().unwrap_or_default())))
+        });
+        let mut url = written.clone();
+        // Can't fail: there is a host.
+        let _ = (url.set_username(""), url.set_password(None));
+        let basic_auth = login.or(in_url);
+        let basic_auth =
+            basic_auth.map(|(username, password)| BasicAuth { username, password, ..BasicAuth::default() });
+        let proxy = net::ProxyConfig::of_environment();
+        let config =
+            HttpClientConfig { basic_auth, proxy, follow_redirects: false, ..HttpClientConfig::default() };
+        let client = Client::new(&config, ClientOptions::default()).map_err(|error| error.to_string())?;
+        Ok(Self { url: url.as_str().trim_end_matches('/').parse()?, client })
+    }
+
+    /// Asks for the references, where the repository has moved to if it has.
+    pub async fn references(&mut self, limit: usize) -> Result<Bytes, String> {
+        for _ in 0..MAX_MOVES {
+            let request = self.request("GET", REFERENCES, Bytes::new())?;
+            let response = self.client.send(request).await.map_err(|error| error.to_string())?;
+            if !response.status().is_redirection() {
+                return read(response, limit).await;
+            }
+            let place = response.headers().get(header::LOCATION).and_then(|place| place.to_str().ok());
+            let place =
+                place.and_then(|place| self.url.parsed().join(place).ok()).ok_or("it moved to nowhere")?;
+            let is_near =
+                place.host() == self.url.parsed().host() && place.scheme() == self.url.parsed().scheme();
+            match place.as_str().strip_suffix(REFERENCES).filter(|_| is_near) {
+                Some(base) => self.url = base.trim_end_matches('/').parse()?,
+                // A password is for the one that it was given for.
+                None => {
+                    return Err(format!(
+                        "it has moved; write its new URL, {}",
+                        place.origin().ascii_serialization()
+                    ));
+                }
+            }
+        }
+        Err("it moves in a circle".to_owned())
+    }
+
+    /// Sends a request to `git-upload-pack`.
+    pub async fn ask(&self, body: String, limit: usize) -> Result<Bytes, String> {
+        let mut request = self.request("POST", "git-upload-pack", body.into())?;
+        let kind = header::HeaderValue::from_static("application/x-git-upload-pack-request");
+        request.headers_mut().insert(header::CONTENT_TYPE, kind);
+        read(self.client.send(request).await.map_err(|error| error.to_string())?, limit).await
+    }
+
+    fn request(&self, method: &str, path: &str, body: Bytes) -> Result<Request<Full<Bytes>>, String> {
+        let base = self.url.as_written().trim_end_matches('/');
+        let request = Request::builder().method(method).uri(format!("{base}/{path}"));
+        request.body(Full::new(body)).map_err(|error| error.to_string())
+    }
+}
+
+async fn read(response: Response<AnswerBody>, limit: usize) -> Result<Bytes, String> {
+    match response.status() {
+        StatusCode::OK => net::read_body(response, limit).await.map_err(|error| error.to_string()),
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {
+            // Servers don't tell strangers what there is.
+            Err(format!("{}; look at the URL, and at basic_auth if it is private", response.status()))
+        }
+        status => Err(format!("unexpected status code {status}")),
+    }
+}

@@ -1,0 +1,290 @@
+//! A repository over SSH. The machine's `ssh` carries git's protocol, as it does for `git` itself (ADR 23).
+
+use std::fs;
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::str::FromStr;
+
+use bytes::Bytes;
+use net::Environment;
+use percent_encoding::percent_decode_str;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::Command;
+use url::Url;
+
+use super::SshKey;
+
+/// How much of what `ssh` says beside the data is looked at: a banner, and some lines.
+const MAX_REMARKS: usize = 16 << 10;
+/// How many of its last lines are told.
+const TOLD_LINES: usize = 3;
+
+/// Nobody is asked anything, and no host is trusted or noted that is not known already.
+const OPTIONS: [&str; 6] = [
+    "StrictHostKeyChecking=yes",
+    "UpdateHostKeys=no",
+    "UserKnownHostsFile=/dev/null",
+    "PreferredAuthentications=publickey",
+    "NumberOfPasswordPrompts=1",
+    "ConnectTimeout=20",
+];
+
+/// What `ssh` runs to learn a passphrase; it takes one in no other way.
+const ASKPASS: &str = "#!/bin/sh\nprintf '%s\\n' \"$COLLECTOR_SSH_PASSPHRASE\"\n";
+
+/// `ssh://user@host:port/path` or `user@host:path`. No part can be taken for an option, here or there.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Address {
+    pub written: String,
+    user: String,
+    host: String,
+    port: u16,
+    path: String,
+}
+
+impl FromStr for Address {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let address = if text.starts_with("ssh://") { Self::of_url(text) } else { Self::of_short(text) };
+        let is_sound = |Self { user, host, path, .. }: &Self| {
+            is_user(user)
+                && is_name(host, "._-:")
+                && !(path.is_empty() || path.starts_with('-') || path.contains(char::is_control))
+        };
+        let remedy = "is no address of a repository on a server; write https://HOST/PATH.git, \
+                      USER@HOST:PATH.git or ssh://USER@HOST:PORT/PATH.git";
+        address.filter(is_sound).ok_or_else(|| remedy.to_owned())
+    }
+}
+
+impl Address {
+    fn of_url(text: &str) -> Option<Self> {
+        let url = Url::parse(text).ok().filter(|url| url.password().is_none())?;
+        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        // `/~me/x` is below a home folder.
+        let path = url.path().strip_prefix('/').filter(|path| path.starts_with('~')).unwrap_or(url.path());
+        Some(Self {
+            written: text.to_owned(),
+            user: decoded(url.username()),
+            host: url.host_str()?.trim_matches(['[', ']']).to_owned(),
+            port: url.port().unwrap_or(22),
+            path: decoded(path),
+        })
+    }
+
+    /// Alloy also reads a port in it: `git@host:2222:path`.
+    fn of_short(text: &str) -> Option<Self> {
+        let (login, rest) = text.split_once(':').filter(|_| !text.contains("://"))?;
+        let (user, host) = login.rsplit_once('@').unwrap_or(("", login));
+        let with_port = rest.split_once(':').and_then(|(port, path)| Some((port.parse().ok()?, path)));
+        let (port, path) = with_port.unwrap_or((22, rest));
+        let [written, user, host, path] = [text, user, host, path].map(str::to_owned);
+        Some(Self { written, user, host, port, path })
+    }
+}
+
+/// Whether it is a user's name, or nothing.
+pub(super) fn is_user(text: &str) -> bool {
+    text.is_empty() || is_name(text, "._-+@")
+}
+
+/// Whether it has letters, digits and these characters alone, and does not begin as an option does.
+fn is_name(text: &str, others: &str) -> bool {
+    !text.is_empty()
+        && !text.starts_with('-')
+        && text.chars().all(|one| one.is_ascii_alphanumeric() || others.contains(one))
+}
+
+/// The way to a repository.
+pub(super) struct Ssh {
+    pub address: Address,
+    pub key: Option<SshKey>,
+    /// Holds the key while `ssh` runs.
+    pub folder: PathBuf,
+    pub environment: Environment,
+}
+
+/// A folder that is removed with this.
+struct Scratch(PathBuf);
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        // What is left is removed before the next use.
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+impl Scratch {
+    fn new(folder: &Path) -> io::Result<Self> {
+        drop(Self(folder.to_owned()));
+        fs::create_dir_all(folder.parent().unwrap_or(folder))?;
+        fs::DirBuilder::new().mode(0o700).create(folder)?;
+        std::path::absolute(folder).map(Self)
+    }
+
+    fn write(&self, name: &str, mode: u32, content: &[u8]) -> io::Result<()> {
+        fs::OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(self.0.join(name))?
+            .write_all(content)
+    }
+}
+
+impl Ssh {
+    /// Sends a request to `git-upload-pack`. Its answer begins with the references, whatever is asked.
+    pub async fn ask(&self, request: &str, limit: usize) -> Result<Bytes, String> {
+        let mut command = self.command();
+        let _key = self.log_in(&mut command).await?;
+        let Address { host, path, .. } = &self.address;
+        // The server's shell reads it.
+        let path = path.replace('\'', "'\\''").replace('!', "'\\!'");
+        command.args(["--", host, &format!("git-upload-pack '{path}'")]);
+        match run(command, request, limit).await? {
+            Ok(answer) => Ok(answer),
+            Err(remarks) => Err(self.explained(&remarks).await),
+        }
+    }
+
+    fn program(&self, name: &str) -> Command {
+        let mut command = Command::new(name);
+        command.envs(self.environment.get("PATH").map(|path| ("PATH", path)));
+        command.args(["-p", &self.address.port.to_string()]);
+        command
+    }
+
+    fn command(&self) -> Command {
+        let mut command = self.program("ssh");
+        command.args(["-F", "/dev/null", "-T"]).args(OPTIONS.iter().flat_map(|option| ["-o", *option]));
+        // This option takes names as they are; that for a user's files replaces `%h` and the like.
+        let quoted = |file: &String| format!("\"{}\"", file.replace('\\', "\\\\").replace('"', "\\\""));
+        let files: Vec<String> = self.known_hosts().iter().map(quoted).collect();
+        command.args(["-o", &format!("GlobalKnownHostsFile={}", files.join(" "))]);
+        let own = self.key.as_ref().map(|key| &key.username).filter(|user| !user.is_empty());
+        let user = own.unwrap_or(&self.address.user);
+        if !user.is_empty() {
+            command.args(["-l", user]);
+        }
+        command
+    }
+
+    /// The files that Alloy looks into: `getDefaultKnownHostsFiles` in
+    /// <https://github.com/go-git/go-git/blob/master/plumbing/transport/ssh/auth_method.go>.
+    fn known_hosts(&self) -> Vec<String> {
+        let named = self.environment.get("SSH_KNOWN_HOSTS").unwrap_or_default();
+        let mut files: Vec<String> =
+            named.split(':').filter(|file| !file.is_empty()).map(str::to_owned).collect();
+        if files.is_empty() {
+            files.extend(self.environment.get("HOME").map(|home| format!("{home}/.ssh/known_hosts")));
+            files.push("/etc/ssh/ssh_known_hosts".to_owned());
+        }
+        let absolute =
+            |file: String| std::path::absolute(&file).map_or(file, |path| path.display().to_string());
+        files.into_iter().map(absolute).collect()
+    }
+
+    /// Gives `ssh` the key. A file is copied too: `ssh` refuses one that others may read, as mounted ones are.
+    async fn log_in(&self, command: &mut Command) -> Result<Option<Scratch>, String> {
+        let key = self.key.as_ref().filter(|key| !key.key.is_empty() || !key.key_file.is_empty());
+        let Some(SshKey { key, key_file, passphrase, .. }) = key else {
+            command.args(["-o", "BatchMode=yes"]);
+            return Ok(None);
+        };
+        let key = if key.is_empty() {
+            let read = tokio::fs::read_to_string(key_file).await;
+            read.map_err(|error| format!("key_file {key_file} can't be read: {error}"))?
+        } else {
+            key.expose().to_owned()
+        };
+        let write = || -> io::Result<Scratch> {
+            let scratch = Scratch::new(&self.folder)?;
+            // OpenSSH takes no key whose last line has no end.
+            scratch.write("key", 0o600, format!("{}\n", key.trim().replace('\r', "")).as_bytes())?;
+            scratch.write("askpass", 0o700, ASKPASS.as_bytes())?;
+            Ok(scratch)
+        };
+        let scratch =
+            write().map_err(|error| format!("{} can't be written: {error}", self.folder.display()))?;
+        command.current_dir(&scratch.0).args([
+            "-i",
+            "key",
+            "-o",
+            "IdentitiesOnly=yes",
+            "-o",
+            "IdentityAgent=none",
+        ]);
+        // Before OpenSSH 8.4 it is a display that makes it ask a program.
+        command
+            .env("SSH_ASKPASS", scratch.0.join("askpass"))
+            .env("SSH_ASKPASS_REQUIRE", "force")
+            .env("DISPLAY", "none");
+        command.env("COLLECTOR_SSH_PASSPHRASE", passphrase.expose());
+        Ok(Some(scratch))
+    }
+
+    /// Why `ssh` has failed, and the remedy.
+    async fn explained(&self, remarks: &str) -> String {
+        let (host, files) = (&self.address.host, self.known_hosts().join(" or "));
+        if remarks.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
+            return format!(
+                "{host} shows another host key than {files} has; ask its owner whether it has changed, and only then replace the line"
+            );
+        }
+        if remarks.contains("host key is known for") {
+            let line = self.host_key().await.unwrap_or_else(|| format!("what `ssh-keyscan {host}` prints"));
+            return format!(
+                "the host key of {host} is not known; if its owner confirms it, add this line to {files}: {line}"
+            );
+        }
+        let lines: Vec<&str> = remarks.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let told = lines[lines.len().saturating_sub(TOLD_LINES)..].join(" ");
+        match told.contains("Permission denied (") {
+            true => format!("{told} Look at username, key and passphrase in ssh_key"),
+            false if told.is_empty() => "ssh has failed without a word".to_owned(),
+            false => told,
+        }
+    }
+
+    /// The line of `known_hosts` for the key that the server shows now.
+    async fn host_key(&self) -> Option<String> {
+        let mut command = self.program("ssh-keyscan");
+        command.args(["--", &self.address.host]);
+        let lines = run(command, "", MAX_REMARKS).await.ok()?.ok()?;
+        let lines = std::str::from_utf8(&lines).ok()?.lines().filter(|line| !line.starts_with('#'));
+        lines.min_by_key(|line| (!line.contains(" ssh-ed25519 "), *line)).map(str::to_owned)
+    }
+}
+
+/// What a program puts out for an input; if it fails, what it has said beside that. It ends with the future.
+async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<Bytes, String>, String> {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    let mut child = command.spawn().map_err(|error| {
+        format!("the program ssh can't be started: {error}; install OpenSSH's client, or use https://")
+    })?;
+    let (Some(mut stdin), Some(stdout), Some(stderr)) =
+        (child.stdin.take(), child.stdout.take(), child.stderr.take())
+    else {
+        return Err("ssh has no pipes".to_owned());
+    };
+    let write = async move {
+        // Why it does not listen is in its remarks.
+        let _ = stdin.write_all(input.as_bytes()).await;
+        Ok::<(), String>(())
+    };
+    let ((), answer, remarks) = tokio::try_join!(write, read(stdout, limit), read(stderr, MAX_REMARKS))?;
+    let status = child.wait().await.map_err(|error| error.to_string())?;
+    Ok(if status.success() { Ok(answer.into()) } else { Err(String::from_utf8_lossy(&remarks).into_owned()) })
+}
+
+async fn read(from: impl AsyncRead + Unpin, limit: usize) -> Result<Vec<u8>, String> {
+    let mut bytes = Vec::new();
+    from.take(limit as u64 + 1).read_to_end(&mut bytes).await.map_err(|error| error.to_string())?;
+    if bytes.len() > limit { Err(format!("the server sends more than {limit} bytes")) } else { Ok(bytes) }
+}
+
+#[cfg(test)]
+mod tests;

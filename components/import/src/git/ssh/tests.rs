@@ -1,0 +1,179 @@
+//! Addresses, and OpenSSH's own server and client.
+
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
+
+use syntax::Secret;
+use tokio::net::TcpListener;
+use tokio::task::JoinHandle;
+
+use super::*;
+use crate::git::fetch::Repository;
+
+#[test]
+fn addresses_are_read_as_git_reads_them() {
+    for (text, wanted) in [
+        ("git@github.com:a/b.git", ("git", "github.com", 22, "a/b.git")),
+        ("host:/srv/it's", ("", "host", 22, "/srv/it's")),
+        ("me@corp@host:2222:a", ("me@corp", "host", 2222, "a")),
+        ("ssh://me@host:7999/a%20b/c", ("me", "host", 7999, "/a b/c")),
+        ("ssh://[::1]/~me/a", ("", "::1", 22, "~me/a")),
+    ] {
+        let Address { user, host, port, path, .. } = text.parse().unwrap();
+        assert_eq!((&*user, &*host, port, &*path), wanted);
+    }
+}
+
+#[test]
+fn what_could_be_an_option_is_no_address() {
+    for text in [
+        "-v:a",
+        "-v@host:a",
+        "host:-v",
+        "ssh://-v/a",
+        "ssh://%2Dv@host/a",
+        "a b:c",
+        "host:",
+        "ssh://me:pw@host/a",
+    ] {
+        assert!(text.parse::<Address>().is_err(), "{text}");
+    }
+}
+
+/// `sshd` for each connection, with a repository and the user `git`, who needs no account.
+struct Server {
+    folder: tempfile::TempDir,
+    debian: PathBuf,
+    port: u16,
+    accepting: JoinHandle<()>,
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.accepting.abort();
+    }
+}
+
+/// Has a character that the server's shell must not take for its own.
+const REPOSITORY: &str = "team's";
+/// Root's `sshd` would need an account and a folder of the machine.
+const NOBODY: u32 = 65534;
+
+impl Server {
+    async fn start() -> Self {
+        let debian = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
+        let debian = debian.expect("run the tests with `cargo xtask test`, which brings OpenSSH");
+        let folder = tempfile::tempdir().unwrap();
+        let own = folder.path().metadata().unwrap();
+        let (user, group) = if own.uid() == 0 { (NOBODY, NOBODY) } else { (own.uid(), own.gid()) };
+        let script = format!(
+            r#"for key in host other plain; do ssh-keygen -q -t ed25519 -N '' -f $key; done
+            ssh-keygen -q -t ed25519 -a 1 -N 'open sesame' -f locked
+            cat plain.pub locked.pub > authorized
+            echo "git:x:{user}:{group}::$PWD:/bin/sh" > passwd; echo 'git:x:{group}:' > group
+            cp "$0"/usr/sbin/sshd "$0"/usr/lib/*/libnss_wrapper.so .
+            for lacking in "$0"/usr/lib/*/libwrap.so.0; do [ ! -e "$lacking" ] || cp "$lacking" .; done
+            git init -q -b main "{REPOSITORY}"; cd "{REPOSITORY}"; echo one > a.alloy; git add .
+            git -c user.name=a -c user.email=a@b commit -qm one
+            chown -R {user}:{group} .."#
+        );
+        let mut prepare = Command::new("sh");
+        prepare.args(["-ec", &script]).arg(&debian).current_dir(&folder).env("PATH", path(&debian));
+        assert!(prepare.status().await.unwrap().success());
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (port, at) = (listener.local_addr().unwrap().port(), folder.path().to_owned());
+        let accepting = tokio::spawn(async move {
+            let mut servers = Vec::new();
+            while let Ok((connection, _)) = listener.accept().await {
+                let connection = connection.into_std().unwrap();
+                connection.set_nonblocking(false).unwrap();
+                let mut sshd = Command::new(at.join("sshd"));
+                sshd.args([
+                    "-i",
+                    "-f",
+                    "/dev/null",
+                    "-oStrictModes=no",
+                    "-oAuthorizedKeysFile=authorized",
+                    "-h",
+                ]);
+                sshd.arg(at.join("host")).uid(user).gid(group).current_dir(&at).kill_on_drop(true);
+                sshd.env("LD_PRELOAD", at.join("libnss_wrapper.so")).env("LD_LIBRARY_PATH", &at);
+                sshd.env("NSS_WRAPPER_PASSWD", at.join("passwd")).env("NSS_WRAPPER_GROUP", at.join("group"));
+                sshd.stdin(OwnedFd::from(connection.try_clone().unwrap())).stdout(OwnedFd::from(connection));
+                servers.push(sshd.spawn().unwrap());
+            }
+        });
+        Self { folder, debian, port, accepting }
+    }
+
+    fn file(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn trust(&self, key: &str) {
+        let key = fs::read_to_string(self.file(key)).unwrap();
+        fs::write(self.file("known hosts"), format!("[127.0.0.1]:{} {key}", self.port)).unwrap();
+    }
+
+    fn key(&self, name: &str, passphrase: &str) -> SshKey {
+        let key = Secret::new(fs::read_to_string(self.file(name)).unwrap().trim());
+        SshKey {
+            username: "git".to_owned(),
+            key,
+            key_file: String::new(),
+            passphrase: Secret::new(passphrase),
+        }
+    }
+
+    /// The file of the newest commit.
+    async fn read(&self, repository: &str, key: SshKey) -> Result<String, String> {
+        let known = self.file("known hosts").display().to_string();
+        let mut repository = Repository::Ssh(Ssh {
+            address: format!("ssh://other@127.0.0.1:{}/~/{repository}", self.port).parse()?,
+            key: Some(key),
+            folder: self.file("ssh"),
+            environment: Environment::of([("SSH_KNOWN_HOSTS", &*known), ("PATH", &*path(&self.debian))]),
+        });
+        let found = repository.find("main").await;
+        assert!(!self.file("ssh").exists(), "the key does not stay");
+        let (found, into) = (found?, tempfile::tempdir().unwrap());
+        let into = into.path().join("commit");
+        crate::git::tree::check_out(&repository.fetch(&found).await?, &found.commit, &into, None)?;
+        Ok(fs::read_to_string(into.join("a.alloy")).unwrap())
+    }
+}
+
+fn path(debian: &Path) -> String {
+    format!("{}/usr/bin:{}", debian.display(), std::env::var("PATH").unwrap())
+}
+
+#[tokio::test]
+async fn only_a_host_whose_key_is_known_is_asked() {
+    let server = Server::start().await;
+    let read = || server.read(REPOSITORY, server.key("plain", ""));
+    let unknown = read().await.unwrap_err();
+    assert!(unknown.starts_with("the host key of 127.0.0.1 is not known"), "{unknown}");
+    assert!(!server.file("known hosts").exists());
+    fs::write(server.file("known hosts"), format!("{}\n", unknown.rsplit(": ").next().unwrap())).unwrap();
+    assert_eq!(read().await.unwrap(), "one\n");
+    server.trust("other.pub");
+    let changed = read().await.unwrap_err();
+    assert!(changed.contains("shows another host key"), "{changed}");
+}
+
+#[tokio::test]
+async fn keys_come_as_text_or_file_and_may_be_locked() {
+    let server = Server::start().await;
+    server.trust("host.pub");
+    assert_eq!(server.read(REPOSITORY, server.key("locked", "open sesame")).await.unwrap(), "one\n");
+    fs::set_permissions(server.file("plain"), fs::Permissions::from_mode(0o644)).unwrap();
+    let key_file = server.file("plain").display().to_string();
+    let mounted = SshKey { key: Secret::default(), key_file, ..server.key("plain", "") };
+    assert_eq!(server.read(REPOSITORY, mounted).await.unwrap(), "one\n");
+    for key in [server.key("locked", "hunter2"), server.key("locked", ""), server.key("other", "")] {
+        let refused = server.read(REPOSITORY, key).await.unwrap_err();
+        assert!(refused.contains("passphrase in ssh_key") && !refused.contains("hunter2"), "{refused}");
+    }
+    let missing = server.read("nowhere", server.key("plain", "")).await.unwrap_err();
+    assert!(missing.contains("does not appear to be a git repository"), "{missing}");
+}
