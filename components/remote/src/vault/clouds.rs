@@ -1,6 +1,7 @@
 //! Logins at Vault as a machine of a cloud: the cloud gives a proof, and Vault checks it. What is sent is in
 //! <https://developer.hashicorp.com/vault/api-docs/auth>, under each method's "Login".
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,10 +11,12 @@ use bytes::Bytes;
 use http::Request;
 use http::request::Builder;
 use http_body_util::Full;
-use net::{Client, ClientOptions, CloudAuthConfig, Environment, GoogleIamConfig, HttpClientConfig};
+use net::{
+    Client, ClientOptions, CloudAuthConfig, Environment, GoogleIamConfig, HttpClientConfig, SigV4Config,
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
-use syntax::Block;
+use syntax::{Block, Secret};
 
 /// Where all three clouds tell a machine who it is.
 const METADATA: &str = "169.254.169.254";
@@ -24,24 +27,28 @@ const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 const CLAIM_LASTS: Duration = Duration::from_secs(600);
 /// The version that Vault's own client asks Azure for.
 const AZURE_VERSION: &str = "2021-05-01";
+/// What Vault is to ask AWS in our name.
+const WHO_AM_I: &str = "Action=GetCallerIdentity&Version=2011-06-15";
+/// The region of STS' global address, which Vault asks unless it is told otherwise.
+const GLOBAL_REGION: &str = "us-east-1";
 /// How long a cloud may take for a proof.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// As an instance of AWS.
+/// As a role or user of AWS, or as one of its instances.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "AuthAws::check")]
 pub struct AuthAws {
-    /// `ec2`. `iam` is refused.
+    /// `iam` for whoever's keys AWS' tools find, `ec2` for the instance.
     #[syntax(required, name = "type")]
     pub kind: String,
-    /// Has no effect.
+    /// For `iam`: the region of the STS that Vault asks.
     #[syntax(default = "us-east-1")]
     pub region: String,
-    /// The role; without it, that which is called as the instance's image.
+    /// The role; without it, that which is called as the IAM principal or the instance's image.
     pub role: String,
-    /// Has no effect.
+    /// For `iam`: Vault's `iam_server_id_header_value`, which binds the proof to this server.
     pub iam_server_id_header: String,
-    /// Which proof is sent: `pkcs7` or `identity`.
+    /// For `ec2`, which proof is sent: `pkcs7` or `identity`.
     #[syntax(default = "pkcs7")]
     pub ec2_signature_type: String,
     /// Where the method is mounted.
@@ -138,20 +145,66 @@ fn json_of(text: &str) -> Value {
 impl AuthAws {
     fn check(&self) -> Result<(), String> {
         match (&*self.kind, &*self.ec2_signature_type) {
-            ("ec2", "pkcs7" | "identity") => Ok(()),
-            ("ec2", other) => {
+            ("ec2" | "iam", "pkcs7" | "identity") => Ok(()),
+            ("ec2" | "iam", other) => {
                 Err(format!("unrecognized ec2_signature_type {other:?}; write pkcs7 or identity"))
             }
-            ("iam", _) => {
-                Err("type \"iam\" is not supported; use type \"ec2\" or auth.kubernetes, or let Vault \
-                               Agent log in and give its token to auth.token through local.file"
-                    .to_owned())
-            }
-            (other, _) => Err(format!("unrecognized type {other:?}; write ec2")),
+            (other, _) => Err(format!("unrecognized type {other:?}; write iam or ec2")),
         }
     }
 
     pub(super) async fn proof(&self, clouds: &Clouds) -> Result<Value, String> {
+        let mut proof = if self.kind == "iam" {
+            self.of_principal(clouds).await?
+        } else {
+            self.of_instance(clouds).await?
+        };
+        if !self.role.is_empty() {
+            proof["role"] = self.role.clone().into();
+        }
+        Ok(proof)
+    }
+
+    /// A signed question to STS, which Vault sends: it learns who we are, and not our key.
+    async fn of_principal(&self, clouds: &Clouds) -> Result<Value, String> {
+        let region = if self.region.is_empty() { GLOBAL_REGION } else { &self.region };
+        let url = match region {
+            GLOBAL_REGION => "https://sts.amazonaws.com/".to_owned(),
+            china if china.starts_with("cn-") => format!("https://sts.{china}.amazonaws.com.cn/"),
+            other => format!("https://sts.{other}.amazonaws.com/"),
+        };
+        let mut request =
+            Request::post(&url).header("content-type", "application/x-www-form-urlencoded; charset=utf-8");
+        if !self.iam_server_id_header.is_empty() {
+            request = request.header("x-vault-aws-iam-server-id", &self.iam_server_id_header);
+        }
+        let request = request.body(Full::new(Bytes::from(WHO_AM_I)));
+        let request = request.map_err(|error| format!("region or iam_server_id_header: {error}"))?;
+        let config = SigV4Config {
+            region: region.to_owned(),
+            access_key: String::new(),
+            secret_key: Secret::default(),
+            profile: String::new(),
+            role_arn: String::new(),
+            external_id: String::new(),
+            use_fips_sts_endpoint: false,
+            service_name: "sts".to_owned(),
+        };
+        let options = ClientOptions { environment: clouds.environment.clone(), ..ClientOptions::default() };
+        let request = net::aws_signed(request, &config, &options).await?;
+        let headers = request.headers().iter();
+        let headers: BTreeMap<_, _> = headers
+            .map(|(name, value)| (name.as_str(), [String::from_utf8_lossy(value.as_bytes())]))
+            .collect();
+        Ok(json!({
+            "iam_http_request_method": "POST",
+            "iam_request_url": STANDARD.encode(url),
+            "iam_request_headers": STANDARD.encode(json!(headers).to_string()),
+            "iam_request_body": STANDARD.encode(WHO_AM_I),
+        }))
+    }
+
+    async fn of_instance(&self, clouds: &Clouds) -> Result<Value, String> {
         let base = clouds.metadata("AWS_EC2_METADATA_SERVICE_ENDPOINT");
         let wanted = Request::put(format!("{base}/latest/api/token"));
         // Instances that give no token are asked without one.
@@ -171,9 +224,6 @@ impl AuthAws {
             _ => json!({ "pkcs7": part("pkcs7").await?.trim() }),
         };
         proof["nonce"] = clouds.nonce().await?.into();
-        if !self.role.is_empty() {
-            proof["role"] = self.role.clone().into();
-        }
         Ok(proof)
     }
 }
@@ -303,7 +353,36 @@ mod tests {
             auth("ec2", "identity").proof(&clouds).await.unwrap(),
             json!({ "role": "r", "identity": "ZG9jdW1lbnQ=", "signature": "signature", "nonce": nonce })
         );
-        assert!(auth("iam", "pkcs7").check().unwrap_err().contains("auth.token"));
+    }
+
+    #[tokio::test]
+    async fn a_role_of_aws_shows_a_signed_request_and_not_its_key() {
+        let environment = Environment::of([
+            ("AWS_ACCESS_KEY_ID", "id"),
+            ("AWS_SECRET_ACCESS_KEY", "hunter2"),
+            ("AWS_SESSION_TOKEN", "session"),
+        ]);
+        let clouds = Clouds { environment, google_signer: String::new(), folder: PathBuf::new() };
+        for (region, host) in
+            [("us-east-1", "sts.amazonaws.com"), ("eu-west-3", "sts.eu-west-3.amazonaws.com")]
+        {
+            let body = format!("type = \"iam\"\nregion = {region:?}\niam_server_id_header = \"vault\"");
+            let auth: AuthAws = syntax::decode_str(&body, &syntax::Scope::new()).unwrap();
+            let proof = auth.proof(&clouds).await.unwrap();
+            let part = |name: &str| {
+                String::from_utf8(STANDARD.decode(proof[name].as_str().unwrap()).unwrap()).unwrap()
+            };
+            assert_eq!(part("iam_request_url"), format!("https://{host}/"));
+            assert_eq!(part("iam_request_body"), WHO_AM_I);
+            assert!(!part("iam_request_headers").contains("hunter2") && proof.get("nonce").is_none());
+            let headers = json_of(&part("iam_request_headers"));
+            assert_eq!(headers["x-vault-aws-iam-server-id"], json!(["vault"]));
+            let signed = format!(
+                "/{region}/sts/aws4_request, SignedHeaders=content-type;host;x-amz-date;x-amz-security-token;\
+                 x-vault-aws-iam-server-id, Signature="
+            );
+            assert!(headers["authorization"][0].as_str().unwrap().contains(&signed), "{headers}");
+        }
     }
 
     #[tokio::test]

@@ -17,7 +17,7 @@ pub enum AuthBlock {
     Token(AuthToken),
     /// As a role of machines.
     Approle(AuthAppRole),
-    /// As an instance of AWS.
+    /// As a role or user of AWS, or as one of its instances.
     Aws(AuthAws),
     /// As a machine of Azure.
     Azure(AuthAzure),
