@@ -266,6 +266,7 @@ pub struct Snowflake {
     /// Has no effect.
     pub private_key_password: Secret,
     /// Has no effect.
+    #[syntax(default = "ACCOUNTADMIN")]
     pub role: String,
     /// Has no effect.
     pub exclude_deleted_tables: bool,

@@ -80,16 +80,24 @@ pub struct Common {
     /// What the name begins with.
     #[syntax(default = "loki_process_custom_".to_owned())]
     pub prefix: String,
-    /// After such a time without a line, a stream is no longer shown.
-    #[syntax(default = Duration::from_secs(300))]
+    /// After such a time without a line, a stream is no longer shown. `0s`, as `convert` writes it, is the
+    /// default.
+    #[syntax(default = IDLE)]
     pub max_idle_duration: Duration,
     /// Only lines whose value is this one count.
     pub value: String,
 }
 
+/// How long a stream without lines is shown, as in Alloy and Promtail.
+const IDLE: Duration = Duration::from_secs(300);
+
 impl Common {
+    const fn idle(&self) -> Duration {
+        if self.max_idle_duration.is_zero() { IDLE } else { self.max_idle_duration }
+    }
+
     fn check(&self) -> Result<(), String> {
-        if self.max_idle_duration < Duration::from_secs(1) {
+        if self.idle() < Duration::from_secs(1) {
             return Err("max_idle_duration must be greater or equal than 1s".to_owned());
         }
         Desc::new(self.full_name(), "x".to_owned(), Vec::new(), HashMap::new())
@@ -342,7 +350,7 @@ impl Collector for Shown {
     fn collect(&self) -> Vec<MetricFamily> {
         let mut state = self.state.lock();
         let State { block: Some(block), streams, .. } = &mut *state else { return Vec::new() };
-        let idle = block.common().max_idle_duration;
+        let idle = block.common().idle();
         let metrics: Vec<Metric> = streams.values().map(|stream| stream.metric(block, &self.desc)).collect();
         streams.retain(|_, stream| stream.changed.elapsed() < idle);
         if metrics.is_empty() {

@@ -98,7 +98,9 @@ impl Body {
         report: &mut Report,
     ) -> &mut Self {
         let mut deeper = HashMap::<&str, Section>::new();
-        let mut section = with_small_action(with_authorization(section, schema), schema);
+        let section =
+            if schema.field("authorization").is_some() { with_authorization(section) } else { section };
+        let mut section = with_small_action(section, schema);
         if self.line == 0 {
             self.line = section.0.iter().map(|(_, node)| node.line).find(|line| *line > 0).unwrap_or(0);
         }
@@ -254,11 +256,9 @@ fn is_needed(schema: &Schema, field: &Field) -> bool {
 }
 
 /// The old spelling of a bearer token becomes a block, as in Alloy's converters.
-fn with_authorization(mut section: Section, schema: &Schema) -> Section {
+pub fn with_authorization(mut section: Section) -> Section {
     for (old, new) in [("bearer_token", "credentials"), ("bearer_token_file", "credentials_file")] {
-        if schema.field("authorization").is_some()
-            && let Some(token) = section.take(old)
-        {
+        if let Some(token) = section.take(old) {
             let kind = Node { line: token.line, value: Value::Scalar("Bearer".to_owned(), true) };
             let block = Section(vec![("type".to_owned(), kind), (new.to_owned(), token)]);
             section.put("authorization", Value::Map(block));

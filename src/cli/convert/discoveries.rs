@@ -26,6 +26,15 @@ pub fn discoveries(
                 report.unsupported(&format!("{kind} service discovery"), node.line);
                 continue;
             };
+            if kind == "nomad" {
+                let label = numbered(label, at);
+                report.error(format!(
+                    "line {}: nomad service discovery is left out, as by Alloy: add `{name} \"{label}\" {{ }}` with these \
+                     settings, and `{name}.{label}.targets` to the job's targets",
+                    node.line
+                ));
+                continue;
+            }
             let mut body = Body::at(node.line);
             let (label, mut config) = (numbered(label, at), report.section(&key, node));
             match &*kind {

@@ -60,12 +60,17 @@ fn duration(text: &str) -> String {
 
 /// A size as Promtail takes it, in any case and always in powers of 1024: `1kB` is `"1KiB"`.
 pub fn size(text: &str) -> String {
+    readable_size(text).unwrap_or_else(|| quoted(text))
+}
+
+/// The same; none if it is no size.
+pub fn readable_size(text: &str) -> Option<String> {
     let unit = text.trim_start_matches(|one: char| one.is_ascii_digit() || one == '.');
     let prefix = unit.trim().to_lowercase();
     let prefix = prefix.trim_end_matches('b').trim_end_matches('i');
     let power = ["", "k", "m", "g", "t"].iter().position(|known| *known == prefix);
     let number = text[..text.len() - unit.len()].parse::<f64>().ok().filter(|size| *size >= 0.0);
-    let (Some(power), Some(number)) = (power, number) else { return quoted(text) };
+    let (power, number) = (power?, number?);
     let mut bytes = (number * 1024_f64.powi(power as i32)) as u64; // whole bytes, as there
     let mut written = String::new();
     for (shift, unit) in [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB"), (0, "B")] {
@@ -74,7 +79,7 @@ pub fn size(text: &str) -> String {
             bytes &= (1 << shift) - 1;
         }
     }
-    quoted(if written.is_empty() { "0B" } else { &written })
+    Some(quoted(if written.is_empty() { "0B" } else { &written }))
 }
 
 /// `[a, b]`

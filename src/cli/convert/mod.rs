@@ -199,6 +199,11 @@ impl Report {
         self.note(&format!("line {line}: {what} is left out: {instead}"));
     }
 
+    /// What to add by hand where Alloy's result, which is written, does not do what the file did.
+    fn advise(&mut self, line: usize, difference: &str, place: &str, addition: &str) {
+        self.note(&format!("line {line}: {difference}: to keep it as it was, give {place} `{addition}`"));
+    }
+
     /// Something that is a little different.
     fn note(&mut self, text: &str) {
         self.add(format!("(Warning) {text}"));

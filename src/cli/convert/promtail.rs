@@ -218,6 +218,9 @@ impl<'a> Job<'a> {
         }
         for (section, component, block) in SOURCES {
             if let Some(node) = self.config.take(section) {
+                if section == "journal" {
+                    self.tell_position(node.line, report);
+                }
                 self.source(section, component, block, node.section(), out, report);
             }
         }
@@ -225,6 +228,12 @@ impl<'a> Job<'a> {
             self.docker(&numbered(&self.label, at), node.section(), out, report);
         }
         report.rest("scrape_configs", self.config);
+    }
+
+    fn tell_position(&self, line: usize, report: &mut Report) {
+        let place = format!("loki.source.journal.{} a block `legacy_position` with", self.label);
+        let lines = format!("file = {}` and `name = {}", self.global.positions, quoted(&self.name));
+        report.advise(line, "the journal is read again, not from Promtail's position", &place, &lines);
     }
 
     fn only_own_pods(&mut self) {
@@ -286,11 +295,6 @@ impl<'a> Job<'a> {
         }
         if section == "loki_push_api" {
             server_blocks(&mut config);
-        }
-        if section == "journal" {
-            let mut position = Body::default();
-            position.set("file", &*self.global.positions).set("name", quoted(&self.name));
-            body.add("legacy_position", position);
         }
         if let Some(block) = block {
             let mut outer = Section::default();

@@ -48,30 +48,44 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
             body.add(&name, stage);
         }
     }
-    if name == "drop" {
-        join_sources(&mut section);
-        let size = section.take_text("longer_than");
-        section.0.extend(size.map(|size| {
-            let value = Value::Expression(expression::size(&size));
-            ("longer_than".to_owned(), Node { line: 0, value })
-        }));
+    if name == "drop"
+        && let Err((key, line)) = of_drop(&mut section)
+    {
+        report
+            .error(format!("line {line}: pipeline stage drop is left out, as Promtail can't read its {key}"));
+        return None;
     }
     body.fill(nested(), section, &DIALECT, &format!("pipeline stage {name}"), report);
     Some((block, body))
 }
 
-/// Several sources of a drop stage are one text here.
-fn join_sources(section: &mut Section) {
-    let sources = section.get("source").cloned().map(Node::items).unwrap_or_default();
-    let sources: Option<Vec<String>> = sources.into_iter().map(Node::text).collect();
-    if let Some(sources) = sources.filter(|sources| !sources.is_empty()) {
-        drop(section.take("source"));
-        section.put("source", Value::text(sources.join(",")));
+/// Several sources of a drop stage are one text here, and its size has our units.
+///
+/// # Errors
+/// The key that can't be read, and its line.
+fn of_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
+    if let Some(node) = section.take("source") {
+        let line = node.line;
+        let sources: Option<Vec<String>> = node.items().into_iter().map(Node::text).collect();
+        let sources = sources.ok_or(("source", line))?;
+        if !sources.is_empty() {
+            section.put("source", Value::text(sources.join(",")));
+        }
     }
+    if let Some(Node { line, value: Value::Scalar(text, _) }) = section.get("older_than") {
+        syntax::parse_duration(text).map_err(|_| ("older_than", *line))?;
+    }
+    if let Some(Node { line, value: Value::Scalar(text, _) }) = section.get("longer_than").cloned() {
+        let size = expression::readable_size(&text).ok_or(("longer_than", line))?;
+        drop(section.take("longer_than"));
+        section.put("longer_than", Value::Expression(size));
+    }
+    Ok(())
 }
 
 /// Metrics are named by their keys there, and by an argument here.
-fn metrics(metrics: Section, report: &mut Report) -> Body {
+fn metrics(mut metrics: Section, report: &mut Report) -> Body {
+    metrics.0.sort_by(|one, other| one.0.cmp(&other.0));
     let mut body = Body::default();
     let schema = block::schema("loki.process").and_then(|schema| schema.field("stage.metrics")?.nested);
     for (name, node) in metrics.0 {
@@ -83,11 +97,15 @@ fn metrics(metrics: Section, report: &mut Report) -> Body {
             continue;
         };
         section.lift("config");
-        section.put("name", Value::Scalar(name, true));
         if !section.has("prefix") {
-            section.put("prefix", Value::Scalar(PREFIX.to_owned(), true));
+            let addition = format!("prefix = \"{PREFIX}\"");
+            report.advise(line, "the metric's name begins otherwise", &format!("{block} {name}"), &addition);
         }
+        section.put("name", Value::Scalar(name, true));
         let mut inner = Body::default();
+        if !section.has("max_idle_duration") {
+            inner.set("max_idle_duration", "\"0s\"");
+        }
         inner.fill(nested(), section, &DIALECT, "pipeline stage metrics", report);
         body.add(&block, inner);
     }

@@ -152,11 +152,11 @@ fn stages_and_clients_of_promtail_become_components() {
         "__address__ = \"localhost\"",
         "legacy_positions_file = \"/var/log/positions.yaml\"",
         "batch_size = \"1KiB476B\"",
-        "prefix ",
+        "max_idle_duration = \"0s\"",
     ] {
         assert!(text.contains(part), "{part} is not in\n{text}");
     }
-    assert!(report.is_empty(), "{report:?}");
+    assert!(report.len() == 1 && report[0].ends_with("lines `prefix = \"promtail_custom_\"`"), "{report:?}");
 }
 
 #[test]
@@ -271,7 +271,10 @@ fn variables_in_stages_need_promtails_flag() {
     let (text, report) = converted(Format::Promtail, file);
     assert!(text.contains("\"${ZONE}\"") && report[0].contains("line 5: ${ZONE} stays text"), "{report:?}");
     let (text, report) = converted_with(Format::Promtail, file, "-config.expand-env=true");
-    assert!(text.contains("zone = coalesce(sys.env(\"ZONE\"), \"\")") && report.is_empty(), "{text}");
+    assert!(
+        text.contains("zone = coalesce(sys.env(\"ZONE\"), \"\")") && !report.concat().contains("ZONE"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -315,33 +318,63 @@ fn the_agents_server_traces_and_newer_integrations_are_converted() {
     assert!(report.is_empty(), "{report:?}");
 }
 
-/// Alloy's pairs that have another result here, and why. The list may only shrink.
-const OTHERWISE: [(&[&str], &str); 7] = [
-    (&["prometheus/unsupported"], "Nomad's discovery is converted"),
-    (
-        &["promtail/journal", "promtail/journal_relabel", "promtail/source_pipeline_example"],
-        "a journal keeps its position",
-    ),
-    (&["promtail/pipeline_stages_drop"], "a wrong stage is reported and stays, so that it can be mended"),
-    (
-        &["static_linux/promtail_metrics"],
-        "metrics keep their prefix; Alloy refuses its own max_idle_duration",
-    ),
-    (&["static/integrations"], "probes keep their probe_timeout_offset, which Alloy makes 0s"),
-    (&["static_windows/integrations", "static_windows/promtail_prom"], "they are converted on Windows"),
-    (
-        &[
-            "static-v2/integrations_v2",
-            "static-v2/unsupported",
-            "static-v2_windows/integrations_v2",
-            "static/prom_remote_write",
-            "static/prom_scrape",
-            "static/sanitize",
-            "static_linux/promtail_prom",
-        ],
-        "endpoints get no name with a hash of Go's structs, which changes with Alloy's versions",
-    ),
-];
+#[test]
+fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
+    let clients = "clients: [{url: http://l}]\nscrape_configs:\n- job_name: a\n  journal: {}";
+    for (format, file, absent, wanted) in [
+        (
+            Format::Promtail,
+            clients,
+            "legacy_position",
+            "`file = \"/var/log/positions.yaml\"` and `name = \"a\"`",
+        ),
+        (
+            Format::Promtail,
+            &*format!("{clients}\n  pipeline_stages: [{{drop: {{older_than: soon}}}}]"),
+            "stage.drop",
+            "(Error) line 5: pipeline stage drop is left out, as Promtail can't read its older_than",
+        ),
+        (
+            Format::Prometheus,
+            "scrape_configs: [{job_name: a, nomad_sd_configs: [{}]}]",
+            "nomad",
+            "add `discovery.nomad \"a\" { }`",
+        ),
+        (
+            Format::Static,
+            "integrations:\n  blackbox: {enabled: true, config_file: b, probe_timeout_offset: 2}",
+            "\"2s\"",
+            "line 2: probes have more time: to keep it as it was, give \
+             prometheus.exporter.blackbox.integrations_blackbox `probe_timeout_offset = \"2s\"`",
+        ),
+    ] {
+        let mut report = Report::default();
+        let text = convert(file, Some(format), "", false, &mut report).unwrap();
+        assert!(
+            !text.contains(absent) && report.lines.concat().contains(wanted),
+            "{text}{:#?}",
+            report.lines
+        );
+    }
+}
+
+/// The first sum is Alloy's; the second is that of JSON written by hand after Prometheus' structs.
+#[test]
+fn the_agents_endpoints_keep_their_names() {
+    let (text, _) = converted(
+        Format::Static,
+        "metrics:\n  global: {remote_write: [{url: 'http://localhost:9009/api/prom/push'}]}\n  configs:\n  \
+         - name: a\n  - name: b\n  - name: c\n    remote_write:\n    - {url: 'http://m', name: own}\n    \
+         - url: 'http://m/?a&b'\n      bearer_token: t\n      headers: {b: 1, a: x}\n      remote_timeout: 90s\n      \
+         tls_config: {ca_file: /c}\n      write_relabel_configs: [{source_labels: [x], action: Drop}]",
+    );
+    assert_eq!(text.matches("\"a-04b53d\"").count(), 2, "{text}");
+    assert_has(&text, &["name = \"own\"", "name = \"c-0b884a\""]);
+}
+
+/// Alloy's result for this file is another on Windows, where this program does not run, than on Linux: the
+/// same file is the pair `static_linux/promtail_prom`.
+const ON_WINDOWS: &str = "static_windows/promtail_prom";
 
 /// For whoever has a checkout of Alloy: `ALLOY_CHECKOUT=… cargo test alloys_pairs -- --nocapture`. Results
 /// that differ are written beside the wanted files.
@@ -372,10 +405,7 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         }
     }
     println!("{same} the same, {} not, {lacking} lack a component", other.len());
-    other.sort();
-    let mut known: Vec<&str> = OTHERWISE.iter().flat_map(|(pairs, _)| pairs.iter().copied()).collect();
-    known.sort_unstable();
-    assert_eq!(other, known);
+    assert_eq!(other, [ON_WINDOWS]);
 }
 
 fn pairs_in(folder: &Path) -> Vec<PathBuf> {

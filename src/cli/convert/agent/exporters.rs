@@ -1,6 +1,8 @@
 //! What an integration says about its exporter, as the arguments of that component.
 
-use syntax::{FieldKind, Schema};
+use std::time::Duration;
+
+use syntax::{FieldKind, Schema, format_duration};
 
 use super::super::block::{self, Body};
 use super::super::prometheus::DIALECT;
@@ -54,7 +56,7 @@ pub fn write(
         config.rename(from, to);
     }
     match exporter {
-        "blackbox" => blackbox(&mut config),
+        "blackbox" => blackbox(&mut config, &format!("{name}.{label}"), report),
         "cloudwatch" => cloudwatch(&mut config, report),
         "snmp" => snmp(&mut config),
         _ => {}
@@ -78,11 +80,18 @@ fn as_text(config: &mut Section, key: &str) {
     }
 }
 
-fn blackbox(config: &mut Section) {
+/// Alloy's converter takes the seconds of the offset for nanoseconds. Up to half a second, which every scrape
+/// leaves here, that changes nothing.
+fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
+    const OFFSET: &str = "probe_timeout_offset";
     as_text(config, "blackbox_config");
-    if let Some(seconds) = config.take_text("probe_timeout_offset") {
-        config.put("probe_timeout_offset", Value::text(format!("{seconds}s")));
+    let line = config.get(OFFSET).map_or(0, |node| node.line);
+    let text = config.take_text(OFFSET).unwrap_or("0".to_owned());
+    let Ok(seconds) = text.parse::<f64>() else { return report.unsupported(OFFSET, line) };
+    if seconds > 0.5 {
+        report.advise(line, "probes have more time", id, &format!("{OFFSET} = \"{seconds}s\""));
     }
+    config.put(OFFSET, Value::text(format_duration(Duration::from_nanos(seconds as u64))));
 }
 
 /// The labels of a target stand beside its address.

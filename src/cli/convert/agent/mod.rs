@@ -3,6 +3,7 @@
 
 mod exporters;
 mod integrations;
+mod names;
 mod receivers;
 mod traces;
 
@@ -24,6 +25,9 @@ const TLS: [&str; 8] = [
     "min_version",
     "max_version",
 ];
+
+/// Certificates from Windows' store.
+const WINDOWS_FILTER: &str = "windows_certificate_filter";
 
 /// What integrations take over from the section `metrics`.
 struct Metrics {
@@ -47,16 +51,20 @@ pub fn convert(mut config: Section, extra: Extra, report: &mut Report) -> Vec<St
 
 fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> Metrics {
     let mut global = metrics.take_section("global");
-    let writes = global.take("remote_write");
+    let mut writes = global.take("remote_write");
     let mut instances = Vec::new();
     for instance in metrics.take_list("configs") {
         let mut instance = report.section("metrics configs", instance);
         let name = instance.take_text("name").unwrap_or_default();
         // Nothing is filtered here.
         instance.0.retain(|(key, node)| key != "host_filter" || node.truth() != Some(false));
-        if !instance.has("remote_write") {
-            instance.insert("remote_write", writes.clone());
-        }
+        // The endpoints of all keep the names that they get from the first instance that has none of its own.
+        let mut own = instance.take("remote_write");
+        let endpoints = own.as_mut().or(writes.as_mut()).map(|endpoints| {
+            names::give(endpoints, &name);
+            endpoints.clone()
+        });
+        instance.insert("remote_write", endpoints);
         if instance.has("remote_write") {
             instances.push(name.clone());
         }
@@ -102,7 +110,11 @@ fn server(mut server: Section, report: &mut Report) -> Vec<String> {
     for (key, node) in &known {
         tls.set(key, expression(node, "any"));
     }
-    if !known.is_empty() {
+    let filter = given.take(WINDOWS_FILTER).map(|node| windows_filter(node, report));
+    if let Some(filter) = &filter {
+        tls.add(WINDOWS_FILTER, filter.clone());
+    }
+    if !known.is_empty() || filter.is_some() {
         blocks.push(block::setting("http", Body::default().add("tls", tls)));
     }
     report.rest("server http_tls_config", given);
@@ -110,4 +122,31 @@ fn server(mut server: Section, report: &mut Report) -> Vec<String> {
         report.warning(&format!("server {key}"), node.line, "see the flags --server.http.*");
     }
     blocks
+}
+
+fn windows_filter(node: Node, report: &mut Report) -> Body {
+    const SERVER: &[&str] =
+        &["store", "system_store", "issuer_common_names", "template_id", "refresh_interval"];
+    const CLIENT: &[&str] = &["issuer_common_names", "subject_regex", "template_id"];
+    report.error(format!(
+        "line {}: {WINDOWS_FILTER} is for Alloy on Windows: here, write cert_file and key_file in its place",
+        node.line
+    ));
+    let (mut given, mut filter) = (report.section(WINDOWS_FILTER, node), Body::default());
+    for (side, keys) in [("server", SERVER), ("client", CLIENT)] {
+        let (mut section, mut body) = (given.take_section(side), Body::default());
+        if section.0.is_empty() {
+            continue;
+        }
+        if side == "server" {
+            section.inherit(Section::of([("refresh_interval", Value::text("0s"))]));
+        }
+        for (key, node) in section.take_all(keys).0 {
+            body.set(&key, expression(&node, if key == "refresh_interval" { "duration" } else { "string" }));
+        }
+        report.rest(WINDOWS_FILTER, section);
+        filter.add(side, body);
+    }
+    report.rest(WINDOWS_FILTER, given);
+    filter
 }
