@@ -10,6 +10,10 @@ use runtime::{Controller, Options, Source};
 use syntax::{Block, Stability, Value};
 use tokio::runtime::Runtime;
 
+/// As in the program.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() {
     divan::main();
 }

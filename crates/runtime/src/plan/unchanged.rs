@@ -1,5 +1,5 @@
 //! Whether a block means what it meant in the graph that runs. Then it is neither checked nor decoded again,
-//! so that a change costs little for all that it leaves alone. Where a block stands in its file doesn't count.
+//! so that a change costs little for all that it leaves alone. Its place in the file doesn't count.
 
 use std::mem::discriminant;
 use std::sync::Arc;
