@@ -15,6 +15,7 @@ use crate::mounts::{Asked, Mount};
 const PATIENCE: Duration = Duration::from_secs(5);
 /// File systems that are shown, and with `ext` and `nfs` all whose names begin so.
 const KINDS: [&str; 5] = ["btrfs", "overlay", "tmpfs", "xfs", "zfs"];
+const NO_NVM: &str = "Always 0, as in Alloy: persistent memory is not looked at.";
 
 pub struct Machine {
     pub places: Places,
@@ -68,8 +69,13 @@ impl Machine {
             ("machine_cpu_sockets", "Processors.", sockets),
             ("machine_memory_bytes", "Memory of the machine.", self.memory("MemTotal")),
             ("machine_swap_bytes", "Swap space of the machine.", self.memory("SwapTotal")),
+            ("machine_nvm_avg_power_budget_watts", NO_NVM, 0.0),
         ];
         facts.into_iter().for_each(|(name, help, value)| out.gauge(name, help).add(&labels, value));
+        let family = out.gauge("machine_nvm_capacity", NO_NVM);
+        for mode in ["app_direct_mode", "memory_mode"] {
+            family.add(&[&labels[..], &[("mode", mode)]].concat(), 0.0);
+        }
         let release = fs::read_to_string(self.places.root.join("etc/os-release")).unwrap_or_default();
         let system = release.lines().find_map(|line| line.strip_prefix("PRETTY_NAME="));
         let kernel = rustix::system::uname();

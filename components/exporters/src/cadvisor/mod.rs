@@ -1,9 +1,9 @@
 //! `prometheus.exporter.cadvisor`: what containers and other control groups use. Names and labels are those
 //! of cAdvisor 0.54 (<https://github.com/google/cadvisor/blob/master/docs/storage/prometheus.md>).
 //!
-//! It departs from cAdvisor where that says what is not so: metrics of its load reader, which is off, are
-//! left out rather than 0; times of disks are in seconds, as their names say; and a container's disks show
-//! what the container does, not all that the disk does.
+//! It departs from cAdvisor where that says what is not so: what is not known, such as the load or the
+//! reads of a tmpfs, is left out rather than 0; times of disks are in seconds, as their names say; and a
+//! container's disks show what the container does, not all that the disk does.
 
 mod containerd;
 mod group;

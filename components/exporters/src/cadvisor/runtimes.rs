@@ -35,8 +35,8 @@ pub struct Known {
     pub has_network: bool,
     /// When it was made, as a Unix time.
     pub created: Option<f64>,
-    /// None without a health check.
-    pub is_healthy: Option<bool>,
+    /// Whether it has a health check that succeeds.
+    pub is_healthy: bool,
     /// Folders with what it has written; the first is that of its files.
     pub written: Vec<PathBuf>,
 }
@@ -165,7 +165,6 @@ impl Runtimes {
             labels.insert("restartcount".to_owned(), details.restart_count.to_string());
         }
         let created = details.created.parse::<jiff::Timestamp>();
-        let health = details.state.health.status;
         let upper = details.graph_driver.data.get("UpperDir").map(PathBuf::from);
         let log = PathBuf::from(details.log_path);
         let log = log.parent().filter(|folder| folder.is_absolute()).map(PathBuf::from);
@@ -177,7 +176,7 @@ impl Runtimes {
             pid: details.state.pid,
             has_network: !details.host_config.network_mode.starts_with("container:"),
             created: created.ok().map(|time| time.as_second() as f64),
-            is_healthy: (!health.is_empty() && health != "none").then(|| health == "healthy"),
+            is_healthy: details.state.health.status == "healthy",
             // Without the first, nobody knows where its files are.
             written: upper.map(|upper| std::iter::once(upper).chain(log).collect()).unwrap_or_default(),
         }

@@ -79,10 +79,9 @@ impl Reader<'_> {
         let made = self.container.and_then(|container| container.created);
         let start = made.unwrap_or_else(|| self.oldest().min(now).max(self.machine.boot)).floor();
         page.gauge("container_start_time_seconds", "When it was made, as a Unix time.", start);
-        if let Some(is_healthy) = self.container.and_then(|container| container.is_healthy) {
-            let help = "Whether its health check succeeds.";
-            page.gauge("container_health_state", help, f64::from(u8::from(is_healthy)));
-        }
+        let is_healthy = self.container.is_some_and(|container| container.is_healthy);
+        let help = "Whether it has a health check that succeeds.";
+        page.gauge("container_health_state", help, f64::from(u8::from(is_healthy)));
     }
 
     /// When the oldest of its folders changed. Groups inside it change the folder, but not a file in it.
@@ -242,8 +241,7 @@ impl Reader<'_> {
             for scope in ["container", "hierarchy"] {
                 let (name, help) = ("container_memory_failures_total", "Pages that were not there.");
                 let labels = [("failure_type", kind), ("scope", scope)];
-                let all = stat.0.get(&format!("total_{kind}")).filter(|_| scope == "hierarchy");
-                page.add(name, help, Kind::Counter, &labels, all.copied().unwrap_or_else(|| stat.of(kind)));
+                page.add(name, help, Kind::Counter, &labels, stat.of(kind));
             }
         }
     }
@@ -538,6 +536,7 @@ impl Reader<'_> {
             number("pids.max"),
         );
         let pid = self.container.map(|container| container.pid).filter(|pid| *pid != 0);
+        let pid = pid.or(self.group.is_root().then_some(1));
         let limits = pid
             .and_then(|pid| fs::read_to_string(self.machine.places.proc.join(format!("{pid}/limits"))).ok());
         let limit =

@@ -55,8 +55,9 @@ pub fn info(info: Option<&Value>, url: &str, out: &mut Families) {
         ("version", text(version, "number")),
         ("lucene_version", text(version, "lucene_version")),
     ];
-    out.gauge("elasticsearch_clusterinfo_version_info", "Which version runs; the value is 1.")
-        .add(&labels, 1.0);
+    // The reference never gives it a value.
+    out.gauge("elasticsearch_clusterinfo_version_info", "Which version runs; the value is 0.")
+        .add(&labels, 0.0);
 }
 
 pub fn health(health: &Value, _: &str, out: &mut Families) {

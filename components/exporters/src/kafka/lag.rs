@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::questions::Place;
 
-/// The ends of partitions, as earlier scrapes have found them.
+/// The ends of partitions, and when a scrape has last found each.
 pub struct Lags {
     seen: BTreeMap<Place, VecDeque<(i64, Instant)>>,
     most: usize,
@@ -32,9 +32,9 @@ impl Lags {
             if seen.back().is_some_and(|(last, _)| last > end) {
                 seen.clear();
             }
-            if seen.back().is_none_or(|(last, _)| last < end) {
-                seen.push_back((*end, now));
-            }
+            // A message that comes after a quiet day is not a day old.
+            seen.pop_back_if(|(last, _)| last == end);
+            seen.push_back((*end, now));
             if seen.len() > self.most {
                 seen.pop_front();
             }
@@ -45,11 +45,11 @@ impl Lags {
     pub fn of(&self, place: &Place, offset: i64, now: Instant) -> Option<Lag> {
         let seen = self.seen.get(place)?;
         let ((first, since), (last, until)) = (*seen.front()?, *seen.back()?);
-        if offset >= last {
-            return Some(Lag { time: Duration::ZERO, is_between: true });
-        }
         if first == last {
             return None;
+        }
+        if offset >= last {
+            return Some(Lag { time: Duration::ZERO, is_between: true });
         }
         let after = seen.partition_point(|(known, _)| *known <= offset);
         // Before all that is known, the average speed counts.
@@ -82,5 +82,16 @@ mod tests {
         );
         lags.see(&BTreeMap::from([(place.clone(), 5)]), at(20));
         assert_eq!(lags.of(&place, 1, at(20)), None);
+    }
+
+    #[test]
+    fn a_quiet_time_does_not_count() {
+        let (place, start) = (("a".to_owned(), 0), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut lags = Lags::new(9);
+        for (end, seconds) in [(100, 0), (100, 3600), (101, 3660)] {
+            lags.see(&BTreeMap::from([(place.clone(), end)]), at(seconds));
+        }
+        assert_eq!(lags.of(&place, 100, at(3660)).map(|lag| lag.time.as_secs()), Some(60));
     }
 }

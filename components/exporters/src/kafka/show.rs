@@ -83,7 +83,7 @@ fn groups(cluster: &Cluster, ends: &BTreeMap<Place, i64>, lags: &Lags, now: Inst
                 gauge,
                 behind as f64,
             );
-            if let Some(lag) = lags.of(place, *offset, now).filter(|_| *offset >= 0) {
+            if let Some(lag) = lags.of(place, *offset, now) {
                 let help = "Milliseconds since the message was written that it has read last, about.";
                 add("kafka_consumer_lag_millis", help, gauge, lag.time.as_millis() as f64);
                 let (name, help) = if lag.is_between {

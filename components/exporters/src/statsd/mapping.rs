@@ -166,7 +166,9 @@ impl Mappings {
             What::Gauge { .. } => "gauge",
             What::Observer => "observer",
         };
-        self.asked += 1.0;
+        // One that stands for several counts as those, all but the first of which are known.
+        self.asked += f64::from(event.times);
+        self.found += f64::from(event.times) - 1.0;
         let key = (event.name.clone(), kind);
         if let Some(mapped) = self.known.get(&key) {
             self.found += 1.0;

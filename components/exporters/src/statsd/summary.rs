@@ -11,10 +11,18 @@ const ERROR: f64 = 0.001;
 const MAX_BINS: u32 = 8192;
 /// Values below it are as good as 0: a nanosecond.
 const SMALLEST: f64 = 1e-9;
+/// So many values are kept as they are, as Go's client does before it estimates.
+const MAX_EXACT: usize = 500;
 
-/// Sketches of times that follow one another; the oldest is dropped for a new one.
+/// What was observed in a time: the latest values, and a sketch of those before.
+struct Part {
+    exact: Vec<f64>,
+    earlier: DDSketch,
+}
+
+/// Times that follow one another; the oldest is dropped for a new one.
 pub struct Recent {
-    parts: VecDeque<DDSketch>,
+    parts: VecDeque<Part>,
     /// How long one takes values.
     step: Duration,
     since: Instant,
@@ -24,23 +32,37 @@ impl Recent {
     pub fn new(max_age: Duration, parts: usize) -> Self {
         let parts = parts.clamp(1, 100);
         let step = (max_age / parts as u32).max(Duration::from_millis(1));
-        Self { parts: (0..parts).map(|_| sketch()).collect(), step, since: Instant::now() }
+        Self { parts: (0..parts).map(|_| part()).collect(), step, since: Instant::now() }
     }
 
     pub fn observe(&mut self, value: f64, times: u32) {
         self.turn();
-        if let Some(newest) = self.parts.back_mut() {
-            (0..times).for_each(|_| newest.add(value));
+        let Some(Part { exact, earlier }) = self.parts.back_mut() else { return };
+        for _ in 0..times {
+            if exact.len() == MAX_EXACT {
+                exact.drain(..).for_each(|value| earlier.add(value));
+            }
+            exact.push(value);
         }
     }
 
     /// The quantiles' values; none if nothing was observed of late.
     pub fn quantiles(&mut self, quantiles: &[f64]) -> Vec<f64> {
         self.turn();
+        let mut exact: Vec<f64> = self.parts.iter().flat_map(|part| &part.exact).copied().collect();
+        if self.parts.iter().all(|part| part.earlier.count() == 0) {
+            exact.sort_by(f64::total_cmp);
+            let rank = |quantile: &f64| ((quantile * exact.len() as f64).ceil() as usize).saturating_sub(1);
+            return quantiles
+                .iter()
+                .map(|quantile| exact.get(rank(quantile)).copied().unwrap_or(f64::NAN))
+                .collect();
+        }
         let mut all = sketch();
+        exact.into_iter().for_each(|value| all.add(value));
         for part in &self.parts {
             // All have the same configuration.
-            let _ = all.merge(part);
+            let _ = all.merge(&part.earlier);
         }
         // The sketch counts ranks from 0 to the last; a quantile is the smallest value that so many are not
         // above.
@@ -60,7 +82,7 @@ impl Recent {
         let steps = (self.since.elapsed().as_nanos() / self.step.as_nanos()) as usize;
         for _ in 0..steps.min(self.parts.len()) {
             self.parts.pop_front();
-            self.parts.push_back(sketch());
+            self.parts.push_back(part());
         }
         if steps > 0 {
             self.since += self.step * u32::try_from(steps).unwrap_or(u32::MAX);
@@ -68,6 +90,25 @@ impl Recent {
     }
 }
 
+fn part() -> Part {
+    Part { exact: Vec::new(), earlier: sketch() }
+}
+
 fn sketch() -> DDSketch {
     DDSketch::new(Config::new(ERROR, MAX_BINS, SMALLEST))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn few_values_give_exact_quantiles_and_many_close_ones() {
+        let mut recent = Recent::new(Duration::from_secs(6000), 5);
+        assert!(recent.quantiles(&[0.5])[0].is_nan());
+        (1..=100).for_each(|value| recent.observe(f64::from(value), 2));
+        assert_eq!(recent.quantiles(&[0.0, 0.5, 0.99, 1.0]), [1.0, 50.0, 99.0, 100.0]);
+        (101..=1000).for_each(|value| recent.observe(f64::from(value), 2));
+        assert!((recent.quantiles(&[0.9])[0] - 900.0).abs() <= 900.0 * ERROR);
+    }
 }

@@ -26,7 +26,7 @@ fn samples_of_all_kinds_are_counted() {
     assert_eq!(shown("", "a:1|c:2|c\r\n"), ["a 3"]);
     let summary = shown("", "t:1000:2000:4000|ms|@0.5");
     assert_eq!(summary[..2], ["t_count 6", "t_sum 14"]);
-    assert!(summary[2].starts_with("t{quantile=\"0.5\"} 1.99"), "{summary:?}");
+    assert_eq!(summary[2], "t{quantile=\"0.5\"} 2");
 }
 
 #[test]
