@@ -1,14 +1,18 @@
 //! Exporters beside those whose place they take: the same names, types, labels and values of the same server
 //! at the same time. What is left out by name is about the exporter itself, or other in Debian's version of
-//! it than in Alloy's.
+//! it than in Alloy's. Tests of what Debian lacks are ignored unless asked for: `beside/parts/bring` takes
+//! minutes.
 
+mod containers;
 mod databases;
 mod machine;
 mod profiles;
 mod servers;
+mod services;
+mod stores;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use loadtest::process::{Process, Signal};
@@ -28,7 +32,9 @@ fn series(page: &str) -> Series {
         if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|rest| rest.split_once(' ')) {
             return Some((format!("{name} TYPE {kind}"), 0.0));
         }
-        let (name, value) = line.rsplit_once(' ').filter(|_| !line.starts_with('#'))?;
+        let end = line.rfind("} ").map(|at| at + 1).or_else(|| line.find(' '));
+        let (name, rest) = line.split_at(end.filter(|_| !line.starts_with('#'))?);
+        let value = rest.split_whitespace().next()?; // a time may follow
         let (name, labels) = name.split_once('{').unwrap_or((name, "}"));
         let labels =
             labels.trim_end_matches(['}', ',']).split("\",").map(|label| label.trim_end_matches('"'));
@@ -48,10 +54,10 @@ async fn scrape(url: &str) -> Series {
     series(&page)
 }
 
-/// Fails for what ours lacks, or has with another value though theirs stayed the same meanwhile. The machine
+/// What ours lacks, or has with another value though theirs stayed the same meanwhile. The machine
 /// is busy with other tests, so that only what differs each time counts. Series with one of `except` in name
 /// or labels don't count, and at least `least` do.
-async fn assert_same(theirs: &str, ours: &str, least: usize, except: &[&str]) {
+async fn differences(theirs: &str, ours: &str, least: usize, except: &[&str]) -> String {
     let counts = |name: &str| {
         !ITSELF.iter().any(|start| name.starts_with(start))
             && !except.iter().chain(&["_build_info"]).any(|part| name.contains(part))
@@ -71,12 +77,46 @@ async fn assert_same(theirs: &str, ours: &str, least: usize, except: &[&str]) {
         let now: BTreeMap<_, _> =
             now.map(|(name, value)| (name.clone(), (value, own.get(&name).copied()))).collect();
         if now.is_empty() {
-            return;
+            return String::new();
         }
         differing = Some(now);
     }
     let lines = differing.into_iter().flatten().map(|(name, values)| format!("{name} {values:?}\n"));
-    panic!("{theirs} and {ours} differ in\n{}", lines.collect::<String>());
+    format!("{theirs} and {ours} differ in\n{}", lines.collect::<String>())
+}
+
+/// Fails for [`differences`].
+async fn assert_same(theirs: &str, ours: &str, least: usize, except: &[&str]) {
+    let found = differences(theirs, ours, least, except).await;
+    assert!(found.is_empty(), "{found}");
+}
+
+/// The same, and ours has nothing more.
+async fn assert_equal(theirs: &str, ours: &str, least: usize, except: &[&str]) {
+    let found = differences(theirs, ours, least, except).await + &differences(ours, theirs, 0, except).await;
+    assert!(found.is_empty(), "{found}");
+}
+
+/// The folder of a server or an exporter that Debian lacks, which is brought the first time.
+async fn part(name: &str) -> String {
+    let bring = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/beside/parts/bring");
+    let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
+    let done = Command::new(bring).args([parts, name]).output().await.unwrap();
+    let said = [done.stdout, done.stderr].concat();
+    assert!(done.status.success(), "{name} can't be brought: {}", String::from_utf8_lossy(&said));
+    format!("{parts}/{name}")
+}
+
+/// Sends a server something that it has to accept, and gives its answer.
+async fn send(method: &str, url: &str, headers: &[(&str, &str)], body: impl ToString) -> String {
+    let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+    let request = http::Request::builder().method(method).uri(url);
+    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+    let answer = client.send(request.body(Bytes::from(body.to_string()).into()).unwrap()).await.unwrap();
+    let status = answer.status();
+    let text = String::from_utf8_lossy(&net::read_body(answer, 1 << 20).await.unwrap()).into_owned();
+    assert!(status.is_success(), "{method} {url}: {status} {text}");
+    text
 }
 
 /// The folder of a test, and the programs that run in it.
@@ -110,7 +150,15 @@ impl Bench {
         self.with_libraries(Command::new(debian_file(words.next().unwrap())), words)
     }
 
-    /// The same for one that refuses to run as root: it takes itself for nobody, and may read what we may.
+    /// Any other program, in the same way.
+    fn program(&self, line: &str) -> Command {
+        let mut words = line.split_whitespace();
+        let mut command = Command::new(words.next().unwrap());
+        command.args(words).current_dir(self.folder.path());
+        command
+    }
+
+    /// One of Debian's that refuses to run as root: it takes itself for nobody, and may read what we may.
     fn command_of_nobody(&self, line: &str) -> Command {
         if !rustix::process::geteuid().is_root() {
             return self.command(line);
@@ -152,9 +200,20 @@ impl Bench {
         url
     }
 
-    async fn collector(&mut self, config: &str, variable: Option<(&str, &str)>) {
+    /// The same for one that is a [`part`]. `PORT` must be among the arguments.
+    async fn brought(&mut self, name: &str, arguments: &str, variables: &[(&str, &str)]) -> String {
+        let port = free_port();
+        let arguments = arguments.replace("PORT", &port.to_string());
+        let mut command = self.program(&format!("{}/bin/{name} {arguments}", part(name).await));
+        command.envs(variables.iter().copied());
+        let url = format!("http://127.0.0.1:{port}/metrics");
+        self.start(name, command).ready(&url, PATIENCE).await.unwrap();
+        url
+    }
+
+    async fn collector(&mut self, config: &str, variables: impl IntoIterator<Item = (&str, &str)>) {
         let mut command = Command::new(collector());
-        command.arg("run").arg(format!("--server.http.listen-addr=127.0.0.1:{}", self.port)).envs(variable);
+        command.arg("run").arg(format!("--server.http.listen-addr=127.0.0.1:{}", self.port)).envs(variables);
         command
             .arg(format!("--storage.path={}", self.path("data")))
             .arg(self.write("config/all.alloy", config));

@@ -6,7 +6,7 @@ use loadtest::process::Signal;
 use tokio::process::Command;
 
 use super::{Bench, assert_same, scrape};
-use crate::support::{PATIENCE, debian, debian_file, pause, until};
+use crate::support::{PATIENCE, collector, debian, debian_file, pause, until};
 
 fn flags(collectors: &[&str]) -> String {
     collectors.iter().map(|name| format!(" --collector.{name}")).collect()
@@ -88,6 +88,21 @@ async fn a_machine_with_what_this_one_lacks() {
         "method=RelLockOwner",
     ];
     assert_same(&theirs, &bench.ours("unix.a"), 350, &except).await;
+}
+
+/// What seldom changes is not read at each scrape, and still the first one after a change has it.
+#[tokio::test]
+async fn changes_of_devices_and_mounts_show_at_once() {
+    let bench = Bench::new();
+    let own = "unshare --net --mount --pid --fork --kill-child --mount-proc";
+    let may =
+        bench.program(&format!("{own} sh -c")).arg("command -v ip curl && ip link add type veth").output();
+    if !may.await.is_ok_and(|output| output.status.success()) {
+        return eprintln!("skipped: only root can make devices and mounts of its own, with ip and curl");
+    }
+    let script = bench.write("changes.sh", include_str!("changes.sh"));
+    let done = bench.program(&format!("{own} sh {script}")).arg(collector()).output().await.unwrap();
+    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }
 
 #[tokio::test]
@@ -205,7 +220,7 @@ async fn a_bus_that_is_missing_or_hangs_fails_systemd_alone() {
     let mut bench = Bench::new();
     let socket = bench.path("bus");
     let config = "prometheus.exporter.unix \"a\" { set_collectors = [\"systemd\", \"uname\"] }";
-    bench.collector(config, Some(("DBUS_SYSTEM_BUS_ADDRESS", &format!("unix:path={socket}")))).await;
+    bench.collector(config, Some(("DBUS_SYSTEM_BUS_ADDRESS", &*format!("unix:path={socket}")))).await;
     let fails_alone = async |why: &str| {
         until(why, PATIENCE, || async {
             let shown = bench.hasty_scrape("unix.a").await;

@@ -1,0 +1,289 @@
+//! StatsD's clients, Consul, GitHub and CloudWatch.
+
+use std::io::Write as _;
+
+use bytes::Bytes;
+use serde_json::{Value, json};
+use testkit::server::{Server, answer};
+
+use super::{Bench, assert_equal, part, scrape, send};
+use crate::support::{PATIENCE, free_port, get, until};
+
+const MAPPINGS: &str = r#"mappings:
+- {match: "web.*.*.requests", name: web_requests_total, labels: {site: $1, status: $2, job: web}}
+- match: "web.*.time"
+  name: web_seconds
+  observer_type: histogram
+  histogram_options: {buckets: [0.01, 0.25, 1]}
+  labels: {site: $1}
+- match: 'queue\.(\w+)\.(in|out)'
+  match_type: regex
+  name: "queue_${2}_total"
+  labels: {queue: $1}
+- match: "db.*"
+  name: db_seconds
+  summary_options: {quantiles: [{quantile: 0.75, error: 0.001}]}
+  labels: {statement: $1}
+- {match: "size.*", name: size_bytes, scale: 1024, match_metric_type: gauge, labels: {of: $1}}
+- {match: "own.*", name: own, honor_labels: true, labels: {zone: mapped}}
+- {match: "debug.*", action: drop, name: dropped}
+"#;
+/// Of each kind and dialect, mapped and not, and some that are wrong.
+const LINES: &str = "web.shop.200.requests:3|c web.shop.200.requests:1|c|@0.1 web.shop.time:200|ms \
+    web.shop.time:5|ms|@0.5 web.blog.time:0.7|h queue.mail.in:2|c db.select:30|ms db.select:10|ms db.select:20|d \
+    size.cache:2|g size.other:1|c own.a:1|c|#zone:sent own.b:1|c debug.x:1|c plain.name-x:4|g plain.name-x:+2|g \
+    plain.name-x:-0.5|g 9lives:1|c dog:1|c|#a:b,c.d:e:f influx,a=b,c=d:2|c librato#a=b:3|c signal.[a=b]fx:4|c \
+    several:1|c:2|c packed:1:2:3|ms|#a:b timer:320|ms users:7|s negative:-1|c dog:1|g no_value bad:x|c bad:1|z \
+    bad:1|c|@x mixed,a=b:1|c|#c:d empty:1|c|#a:,:b last:1|c";
+
+#[tokio::test]
+#[ignore = "builds statsd_exporter with Go"]
+async fn statsd() {
+    let (mut bench, ports) = (Bench::new(), [free_port(), free_port()]);
+    let file = bench.write("mappings.yml", MAPPINGS);
+    let [their_address, own] = ports.map(|port| format!("127.0.0.1:{port}"));
+    let flags = format!(
+        "--web.listen-address=127.0.0.1:PORT --statsd.listen-udp={their_address} \
+         --statsd.listen-tcp={their_address} --statsd.mapping-config={file}"
+    );
+    let theirs = bench.brought("statsd_exporter", &flags, &[]).await;
+    let config = format!(
+        "prometheus.exporter.statsd \"a\" {{\nlisten_udp = {own:?}\nlisten_tcp = {own:?}\nmapping_config_path = {file:?}\n}}"
+    );
+    bench.collector(&config, None).await;
+    let ours = bench.ours("statsd.a");
+    let lines = LINES.replace(' ', "\n") + "\n";
+    for (address, page) in [(&their_address, &theirs), (&own, &ours)] {
+        let has = async |count| scrape(page).await.get("last{}") == Some(&count);
+        until("it listens", PATIENCE, async || {
+            std::net::TcpStream::connect(address)
+                .and_then(|mut stream| stream.write_all(lines.as_bytes()))
+                .is_ok()
+        })
+        .await;
+        until("lines over TCP are counted", PATIENCE, async || has(1.0).await).await;
+        std::net::UdpSocket::bind("127.0.0.1:0").unwrap().send_to(lines.as_bytes(), address).unwrap();
+        until("lines over UDP are counted", PATIENCE, async || has(2.0).await).await;
+    }
+    // Ours has no queue.
+    assert_equal(&theirs, &ours, 50, &["event_queue_flushed_total{"]).await;
+}
+
+#[tokio::test]
+#[ignore = "builds consul_exporter with Go, and brings Consul from conda-forge"]
+async fn consul() {
+    let (mut bench, [port, raft, lan, wan]) = (Bench::new(), [(); 4].map(|()| free_port()));
+    let ports =
+        json!({ "http": port, "server": raft, "serf_lan": lan, "serf_wan": wan, "dns": -1, "grpc": -1 });
+    let config = json!({ "ports": ports, "disable_update_check": true, "node_name": "first" });
+    let file = bench.write("consul.json", &config.to_string());
+    let server =
+        format!("{}/bin/consul agent -dev -bind=127.0.0.1 -config-file={file}", part("consul").await);
+    bench.start("server", bench.program(&server));
+    let url = format!("http://127.0.0.1:{port}");
+    until("Consul knows itself", PATIENCE, async || {
+        get(&format!("{url}/v1/health/service/consul")).await.1.contains("serfHealth")
+    })
+    .await;
+    for (node, service, status) in [("a", "web", "passing"), ("b", "web", "critical"), ("b", "db", "warning")]
+    {
+        let id = format!("{service}-{node}");
+        let entry = json!({
+            "Node": node,
+            "Address": "127.0.0.1",
+            "Service": { "ID": id, "Service": service, "Tags": ["v1", "blue", "v1"] },
+            "Checks": [
+                { "CheckID": id, "Name": "answers", "Status": status, "ServiceID": id },
+                { "CheckID": "disk", "Name": "has room", "Status": status },
+            ],
+        });
+        send("PUT", &format!("{url}/v1/catalog/register"), &[], entry).await;
+    }
+    for (key, value) in
+        [("shop/limit", "2.5"), ("shop/name", "tea"), ("shop/hidden", "1"), ("other/limit", "3")]
+    {
+        send("PUT", &format!("{url}/v1/kv/{key}"), &[], value).await;
+    }
+    let config = format!(
+        "prometheus.exporter.consul \"a\" {{\nserver = {url:?}\ntimeout = \"30s\"\nkv_prefix = \"shop\"\nkv_filter = \"limit|name\"\n}}"
+    );
+    bench.collector(&config, None).await;
+    let flags = format!(
+        "--web.listen-address=127.0.0.1:PORT --consul.server={url} --consul.timeout=30s --kv.prefix=shop \
+         --kv.filter=limit|name"
+    );
+    let theirs = bench.brought("consul_exporter", &flags, &[]).await;
+    assert_equal(&theirs, &bench.ours("consul.a"), 40, &[]).await;
+    bench.assert_follows("server", "consul.a", "consul_up{}").await;
+    assert_equal(&theirs, &bench.ours("consul.a"), 1, &[]).await;
+}
+
+/// As <https://docs.github.com/en/rest> has repositories, releases, pull requests, pages and limits.
+fn github_answers(request: &http::Request<Bytes>) -> http::Response<Bytes> {
+    let repository = |owner: &str, name: &str, number: u32| {
+        let license = if number > 1 { json!({ "key": "mit" }) } else { Value::Null };
+        json!({
+            "name": name, "owner": { "login": owner }, "license": license, "language": (number > 1).then_some("Rust"),
+            "archived": number == 2, "private": number == 3, "fork": number == 1, "forks": 10 + number,
+            "stargazers_count": 20 + number, "open_issues": 30 + number, "subscribers_count": 40 + number, "size": 50,
+        })
+    };
+    let is_second = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "page=2"));
+    let asset =
+        |name, count| json!({ "name": name, "download_count": count, "created_at": "2026-01-02T03:04:05Z" });
+    let body = match request.uri().path() {
+        _ if request.headers()["authorization"] != "token sesame" => return answer(401, "{}"),
+        "/repos/ann/tea" => repository("ann", "tea", 3),
+        "/repos/ann/tea/releases" => {
+            json!([{ "name": "First", "tag_name": "v1", "assets": [asset("tea.deb", 5), asset("tea.rpm", 6)] }])
+        }
+        "/repos/ann/tea/pulls" => json!([{ "user": { "login": "bob" } }, { "user": { "login": "eve" } }]),
+        "/users/bob/repos" => json!([repository("bob", "cups", 1)]),
+        "/orgs/shop/repos" if is_second => json!([repository("shop", "till", 4)]),
+        "/orgs/shop/repos" => json!([repository("shop", "web", 2)]),
+        "/rate_limit" => json!({}),
+        _ => return answer(404, "{}"),
+    };
+    let mut answer = http::Response::builder();
+    if request.uri().path().starts_with("/orgs") && !is_second {
+        let second =
+            format!("<http://{}/orgs/shop/repos?page=2>", request.headers()["host"].to_str().unwrap());
+        answer = answer.header("link", format!("{second}; rel=\"next\", {second}; rel=\"last\""));
+    }
+    for (name, value) in [("limit", 5000), ("remaining", 4321), ("reset", 1_800_000_000)] {
+        answer = answer.header(format!("x-ratelimit-{name}"), value);
+    }
+    answer.body(body.to_string().into()).unwrap()
+}
+
+#[tokio::test]
+#[ignore = "builds github-exporter with Go"]
+async fn github() {
+    let (mut bench, server) = (Bench::new(), Server::start(github_answers).await);
+    let url = server.url("");
+    let config = format!(
+        "prometheus.exporter.github \"a\" {{\napi_url = {url:?}\napi_token = \"sesame\"\n\
+         repositories = [\"ann/tea\"]\norganizations = [\"shop\"]\nusers = [\"bob\"]\n}}"
+    );
+    bench.collector(&config, None).await;
+    let variables = [
+        ("API_URL", &*url),
+        ("GITHUB_TOKEN", "sesame"),
+        ("REPOS", "ann/tea"),
+        ("ORGS", "shop"),
+        ("USERS", "bob"),
+    ];
+    let theirs = bench.brought("github_exporter", "127.0.0.1:PORT", &variables).await;
+    assert_equal(&theirs, &bench.ours("github.a"), 29, &[]).await;
+}
+
+/// Two queues, of which one is looked for, with metrics of them and of a namespace of one's own.
+/// Unlike CloudWatch, moto minds the order of dimensions.
+const AWS_ACCOUNT: &str = r#"
+import boto3, datetime
+boto3.client("iam").create_account_alias(AccountAlias="shop")
+then = datetime.datetime.now(datetime.timezone.utc) - datetime.timedelta(minutes=20)
+def put(namespace, name, values, **dimensions):
+    dimensions = [{"Name": name, "Value": value} for name, value in dimensions.items()]
+    data = [{"MetricName": name, "Dimensions": dimensions, "Value": value, "Timestamp": then} for value in values]
+    boto3.client("cloudwatch").put_metric_data(Namespace=namespace, MetricData=data)
+for name, stage in [("orders", "live"), ("trials", "test")]:
+    boto3.client("sqs").create_queue(QueueName=name, tags={"Stage": stage, "cost-center": "7"})
+    put("AWS/SQS", "NumberOfMessagesSent", [3, 5], QueueName=name)
+put("Shop", "CupsSold.Total", [1, 2, 6], Branch="east", TeaKind="green")
+put("Shop", "CupsSold.Total", [4], TeaKind="black")
+"#;
+const AWS_JOBS: &str = r#"prometheus.exporter.cloudwatch "a" {
+    sts_region = "eu-west-1"
+    discovery_exported_tags = { "AWS/SQS" = ["cost-center", "Missing"] }
+    discovery {
+        type = "AWS/SQS"
+        regions = ["eu-west-1"]
+        search_tags = { Stage = "^li" }
+        custom_tags = { team = "tea" }
+        metric {
+            name = "NumberOfMessagesSent"
+            statistics = ["Sum", "Average"]
+            period = "1m"
+            length = "1h"
+        }
+    }
+    static "green" {
+        namespace = "Shop"
+        regions = ["eu-west-1"]
+        dimensions = { TeaKind = "green", Branch = "east" }
+        metric {
+            name = "CupsSold.Total"
+            statistics = ["Maximum", "SampleCount"]
+            period = "1m"
+            length = "1h"
+        }
+        metric {
+            name = "Spilled"
+            statistics = ["Sum"]
+            period = "1m"
+            length = "1h"
+        }
+    }
+    custom_namespace "cups" {
+        namespace = "Shop"
+        regions = ["eu-west-1"]
+        metric {
+            name = "CupsSold.Total"
+            statistics = ["Sum", "Minimum"]
+            period = "1m"
+            length = "1h"
+        }
+    }
+}"#;
+/// The same, as Alloy hands it to the reference.
+const YACE_JOBS: &str = r"apiVersion: v1alpha1
+sts-region: eu-west-1
+discovery:
+  exportedTagsOnMetrics: {AWS/SQS: [cost-center, Missing]}
+  jobs:
+  - type: AWS/SQS
+    regions: [eu-west-1]
+    searchTags: [{key: Stage, value: ^li}]
+    customTags: [{key: team, value: tea}]
+    metrics: [{name: NumberOfMessagesSent, statistics: [Sum, Average], period: 60, length: 3600, nilToZero: true}]
+static:
+- name: green
+  namespace: Shop
+  regions: [eu-west-1]
+  dimensions: [{name: Branch, value: east}, {name: TeaKind, value: green}]
+  metrics:
+  - {name: CupsSold.Total, statistics: [Maximum, SampleCount], period: 60, length: 3600, nilToZero: true}
+  - {name: Spilled, statistics: [Sum], period: 60, length: 3600, nilToZero: true}
+customNamespace:
+- name: cups
+  namespace: Shop
+  regions: [eu-west-1]
+  metrics: [{name: CupsSold.Total, statistics: [Sum, Minimum], period: 60, length: 3600, nilToZero: true}]
+";
+
+#[tokio::test]
+#[ignore = "builds yet-another-cloudwatch-exporter with Go, and brings moto with pip"]
+async fn cloudwatch() {
+    let (mut bench, port, moto) = (Bench::new(), free_port(), part("moto").await);
+    let url = format!("http://127.0.0.1:{port}");
+    let server = bench.program(&format!("{moto}/bin/moto_server -H 127.0.0.1 -p {port}"));
+    bench.start("server", server).ready(&format!("{url}/moto-api/"), PATIENCE).await.unwrap();
+    // Nobody but moto is asked, whatever account the machine has.
+    let variables = [
+        ("AWS_ENDPOINT_URL", &*url),
+        ("AWS_ACCESS_KEY_ID", "tests"),
+        ("AWS_SECRET_ACCESS_KEY", "sesame"),
+        ("AWS_DEFAULT_REGION", "eu-west-1"),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+    ];
+    let mut fill = bench.program(&format!("{moto}/bin/python -c"));
+    let filled = fill.arg(AWS_ACCOUNT).envs(variables).output().await.unwrap();
+    assert!(filled.status.success(), "{}", String::from_utf8_lossy(&filled.stderr));
+    bench.collector(AWS_JOBS, variables).await;
+    let flags =
+        format!("--listen-address=127.0.0.1:PORT --config.file={}", bench.write("yace.yml", YACE_JOBS));
+    let theirs = bench.brought("yace", &flags, &variables).await;
+    until("the reference has looked", PATIENCE, async || get(&theirs).await.1.contains("aws_")).await;
+    assert_equal(&theirs, &bench.ours("cloudwatch.a"), 9, &["yace_"]).await;
+}

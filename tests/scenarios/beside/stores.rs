@@ -1,0 +1,137 @@
+//! Kafka, OpenSearch and MongoDB.
+
+use serde_json::json;
+
+use super::{Bench, assert_equal, part, scrape, send};
+use crate::support::{PATIENCE, free_port, get, until};
+
+const JAVA: &str = "java -Xmx400m -XX:+UseSerialGC -XX:TieredStopAtLevel=1";
+
+#[tokio::test]
+#[ignore = "builds kafka_exporter with Go, and brings Kafka with Maven"]
+async fn kafka() {
+    let (mut bench, port, controller, kafka) = (Bench::new(), free_port(), free_port(), part("kafka").await);
+    let settings = format!(
+        "process.roles=broker,controller node.id=1 controller.quorum.voters=1@127.0.0.1:{controller} \
+         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller} \
+         controller.listener.names=CONTROLLER log.dirs=topics log.cleaner.enable=false \
+         offsets.topic.replication.factor=1 offsets.topic.num.partitions=1 group.initial.rebalance.delay.ms=0"
+    );
+    let file = bench.write("kafka.properties", &settings.replace(' ', "\n"));
+    let java = format!("{JAVA} -cp {kafka}:{kafka}/jars/*");
+    let format = format!("{java} kafka.tools.StorageTool format -t c2hvcC1vZi10ZWEtMDAwMQ -c {file}");
+    let formatted = bench.program(&format).output().await.unwrap();
+    assert!(formatted.status.success(), "{formatted:?}");
+    bench.start("server", bench.program(&format!("{java} kafka.Kafka {file}")));
+    bench.start("client", bench.program(&format!("{java} Orders 127.0.0.1:{port}")));
+    let config = format!("prometheus.exporter.kafka \"a\" {{ kafka_uris = [\"127.0.0.1:{port}\"] }}");
+    bench.collector(&config, None).await;
+    let ours = bench.ours("kafka.a");
+    until("the client has filled it", 3 * PATIENCE, async || {
+        bench.process("client").log_tail().contains("filled")
+    })
+    .await;
+    let flags =
+        format!("--web.listen-address=127.0.0.1:PORT --kafka.server=127.0.0.1:{port} --kafka.version=2.0.0");
+    let theirs = bench.brought("kafka_exporter", &flags, &[]).await;
+    assert_equal(&theirs, &ours, 50, &[]).await;
+    // Once partitions have grown, both guess how late groups are, each by its own clock.
+    bench.write("more", "");
+    until("the client has sent more", PATIENCE, async || {
+        bench.process("client").log_tail().contains("grown")
+    })
+    .await;
+    assert_equal(&theirs, &ours, 55, &["lag_millis{"]).await;
+    let late = async |page| {
+        scrape(page).await.into_keys().filter(|name| name.contains("lag_millis{")).collect::<Vec<_>>()
+    };
+    assert_eq!(late(&theirs).await, late(&ours).await);
+}
+
+#[tokio::test]
+#[ignore = "brings OpenSearch with Maven"]
+async fn elasticsearch() {
+    let (mut bench, port, search) = (Bench::new(), free_port(), part("opensearch").await);
+    bench.write("config/log4j2.properties", "");
+    let server = format!(
+        "{JAVA} -cp {search}:{search}/jars/* Search path.home=. path.repo=copies network.host=127.0.0.1 \
+         http.port={port} transport.port={} discovery.type=single-node http.type=netty4 transport.type=netty4 \
+         cluster.routing.allocation.disk.threshold_enabled=false",
+        free_port()
+    );
+    let url = format!("http://127.0.0.1:{port}");
+    let is_ready = format!("{url}/_cluster/health?wait_for_status=green");
+    bench.start("server", bench.program(&server)).ready(&is_ready, 3 * PATIENCE).await.unwrap();
+    for (path, body) in [
+        ("orders", json!({ "settings": { "number_of_shards": 2 }, "aliases": { "current": {} } })),
+        ("orders/_doc/1?refresh", json!({ "what": "tea", "cups": 2 })),
+        ("orders/_doc/2?refresh", json!({ "what": "coffee" })),
+        ("old", json!({ "settings": { "blocks.read_only_allow_delete": true, "number_of_replicas": 0 } })),
+        ("_index_template/logs", json!({ "index_patterns": ["logs"], "data_stream": {} })),
+        ("logs/_create/1?refresh", json!({ "@timestamp": "2026-01-02T03:04:05Z" })),
+        ("_snapshot/copies", json!({ "type": "fs", "settings": { "location": "first" } })),
+        ("_snapshot/copies/monday?wait_for_completion=true", json!({ "indices": "orders" })),
+        ("_cluster/settings", json!({ "persistent": { "cluster.routing.allocation.enable": "primaries" } })),
+    ] {
+        send("PUT", &format!("{url}/{path}"), &[("content-type", "application/json")], body).await;
+    }
+    get(&format!("{url}/orders/_search?q=tea")).await;
+    let all = "all indices indices_settings cluster_settings shards snapshots data_stream slm";
+    let block = |label: &str, more: String| {
+        format!(
+            "prometheus.exporter.elasticsearch {label:?} {{\naddress = {url:?}\ntimeout = \"30s\"\n{more}}}\n"
+        )
+    };
+    let more = all.split(' ').map(|name| format!("{name} = true\n")).collect();
+    bench.collector(&(block("usual", String::new()) + &block("all", more)), None).await;
+    let more: String = all.split(' ').map(|name| format!(" --es.{name}")).collect();
+    // Alloy leaves the first three out, and each has its own clock.
+    let except =
+        ["elasticsearch_scrape_", "elasticsearch_version", "node_shards_", "last_retrieval_success_ts{"];
+    for (label, more, least) in [("usual", "", 200), ("all", &more, 500)] {
+        let theirs =
+            bench.reference("elasticsearch", &format!("--es.uri={url} --es.timeout=30s{more}"), None).await;
+        assert_equal(&theirs, &bench.ours(&format!("elasticsearch.{label}")), least, &except).await;
+    }
+    bench.assert_follows("server", "elasticsearch.usual", "elasticsearch_cluster_health_up{}").await;
+}
+
+/// Makes a replica set of the server in the first argument, with something in it.
+const MONGODB_CONTENT: &str = r#"
+import pymongo, sys, time
+server = pymongo.MongoClient(sys.argv[1], directConnection=True, serverSelectionTimeoutMS=60000)
+server.admin.command("replSetInitiate", {"_id": "tea", "members": [{"_id": 0, "host": sys.argv[1]}]})
+while not server.is_primary or not server.admin.command("hello")["isWritablePrimary"]:
+    time.sleep(0.1)
+server.shop.orders.insert_many([{"what": "tea", "cups": cups} for cups in range(5)])
+server.shop.orders.create_index([("cups", -1)])
+list(server.shop.orders.find({"cups": 2}))
+server.admin.command("createUser", "watcher", pwd="sesame", roles=["clusterMonitor", "readAnyDatabase", {"role": "read", "db": "local"}])
+"#;
+
+#[tokio::test]
+#[ignore = "builds mongodb_exporter with Go, and brings MongoDB from conda-forge"]
+async fn mongodb() {
+    let (mut bench, port, mongod) = (Bench::new(), free_port(), part("mongod").await);
+    let server = format!(
+        "{mongod}/bin/mongod --dbpath . --bind_ip 127.0.0.1 --port {port} --nounixsocket --replSet tea"
+    );
+    bench.start("server", bench.program(&server));
+    let mut fill = bench.program(&format!("{mongod}/python/bin/python -c"));
+    let filled = fill.args([MONGODB_CONTENT, &format!("127.0.0.1:{port}")]).output().await.unwrap();
+    assert!(filled.status.success(), "{}", String::from_utf8_lossy(&filled.stderr));
+    let uri = format!("mongodb://watcher:sesame@127.0.0.1:{port}/");
+    let config =
+        format!("prometheus.exporter.mongodb \"a\" {{\nmongodb_uri = {uri:?}\ndiscovering_mode = true\n}}");
+    bench.collector(&config, None).await;
+    let flags = format!(
+        "--web.listen-address=127.0.0.1:PORT --mongodb.uri={uri} --collect-all --compatible-mode --discovering-mode \
+         --collector.profile-time-ts=0"
+    );
+    let theirs = bench.brought("mongodb_exporter", &flags, &[]).await;
+    // Backups of Percona are not looked at.
+    assert_equal(&theirs, &bench.ours("mongodb.a"), 3000, &["collector_scrape_time_ms{", "mongodb_pbm_"])
+        .await;
+    bench.process("server").stop(PATIENCE).await.unwrap();
+    assert_eq!(scrape(&bench.ours("mongodb.a")).await["mongodb_up{}"], 0.0);
+}
