@@ -23,7 +23,7 @@ pub(crate) struct Graph {
     pub secrets: Secrets,
     /// In evaluation order.
     nodes: Vec<Arc<Node>>,
-    index: BTreeMap<Arc<str>, usize>,
+    index: Arc<BTreeMap<Arc<str>, usize>>,
     folders: OnceLock<Arc<HashSet<PathBuf>>>,
 }
 
@@ -75,8 +75,8 @@ pub(crate) enum Missing {
 }
 
 impl Graph {
-    /// The graph of a plan.
-    pub fn of(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets) -> Self {
+    /// The graph of a plan that follows `old`.
+    pub fn of(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets, old: &Self) -> Self {
         let mut dependants: HashMap<Arc<str>, Vec<Arc<str>>> = HashMap::new();
         for node in &plan {
             for dependency in &node.dependencies {
@@ -103,7 +103,11 @@ impl Graph {
             })
         };
         let nodes: Vec<Arc<Node>> = plan.into_iter().map(join).collect();
-        let index = nodes.iter().enumerate().map(|(index, node)| (node.id.clone(), index)).collect();
+        let index = if nodes.iter().map(|node| &node.id).eq(old.nodes.iter().map(|node| &node.id)) {
+            old.index.clone()
+        } else {
+            Arc::new(nodes.iter().enumerate().map(|(index, node)| (node.id.clone(), index)).collect())
+        };
         Self { sources, secrets, nodes, index, folders: OnceLock::new() }
     }
 

@@ -117,7 +117,7 @@ impl Engine {
         if !nodes.iter().any(|node| matches!(node.kind, Kind::Setting(Setting::Logging))) {
             self.evaluator.logging.set(&LoggingConfig::default());
         }
-        let graph = Arc::new(Graph::of(nodes, sources.clone(), secrets));
+        let graph = Arc::new(Graph::of(nodes, sources.clone(), secrets, &self.graph));
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
         let is_first = self.running.is_none();
@@ -245,7 +245,8 @@ impl Engine {
         }
         self.start(&graph, updates);
         drop(open_gate);
-        drop(old);
+        // Many thousand nodes take their time, for which nobody has to wait.
+        self.data.spawn_blocking(move || drop(old));
     }
 
     /// Stops components in the background; a gate that is dropped is open.

@@ -1,6 +1,7 @@
 //! The order in which nodes can be evaluated, and the cycles in which they can't: strongly connected
 //! components after Tarjan, which come out with whoever is referred to before whoever refers.
 
+use std::cell::LazyCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -14,8 +15,9 @@ const MAX_SHOWN: usize = 8;
 /// The evaluation order: dependencies first, settings before components, else as in the source. Notes every
 /// cycle; the order of its members means nothing.
 pub(super) fn order(nodes: &[PlannedNode], findings: &mut Diagnostics) -> Vec<usize> {
-    let index: HashMap<&Arc<str>, usize> =
-        nodes.iter().enumerate().map(|(index, node)| (&node.id, index)).collect();
+    let index = LazyCell::new(|| {
+        nodes.iter().enumerate().map(|(index, node)| (&node.id, index)).collect::<HashMap<&Arc<str>, usize>>()
+    });
     let edges: Vec<Vec<usize>> = nodes
         .iter()
         .map(|node| {

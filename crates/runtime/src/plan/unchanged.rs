@@ -90,10 +90,9 @@ impl Scopes<'_> {
 
     fn name(&self, name: &str) -> bool {
         // Each load warns of variables that are not set and of deprecated names.
-        if name == "sys" || self.new.replacement(name).is_some() {
-            return false;
-        }
         match (self.new.lookup(name), self.old.lookup(name)) {
+            _ if name == "sys" => false,
+            (Some(Value::Function(_)), _) if self.new.replacement(name).is_some() => false,
             (Some(new), Some(old)) => is_same_value(new, old),
             (new, old) => new.is_none() && old.is_none(),
         }
