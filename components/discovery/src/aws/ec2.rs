@@ -6,17 +6,15 @@ use std::time::Duration;
 use component::Target;
 use syntax::Block;
 
-use super::{Account, Service};
+use super::{Account, MAX_PAGES, Service};
 use crate::found::Found;
-use crate::polled::{Answered, Polled, query};
+use crate::polled::{Answered, Polled};
 use net::xml::{self, Node};
 
 /// The version of the API (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/>).
-const VERSION: &str = "2016-11-15";
+pub(super) const VERSION: &str = "2016-11-15";
 /// Instances in one answer; the most that `DescribeInstances` gives.
 const A_PAGE: &str = "1000";
-/// Answers to one question, far above what an account may have.
-const MAX_PAGES: usize = 10_000;
 
 /// Discovers instances at Amazon EC2. They need the permission `ec2:DescribeInstances`, and
 /// `ec2:DescribeAvailabilityZones` for `__meta_ec2_availability_zone_id`.
@@ -90,7 +88,8 @@ impl Polled for Ec2 {
         }
         let (mut targets, mut token) = (Vec::new(), String::new());
         for _ in 0..MAX_PAGES {
-            let answer = self.ask("DescribeInstances", &self.question(&token)).await?;
+            let question = self.question(&token);
+            let answer = self.service.xml(("DescribeInstances", VERSION), &question).await?;
             let document = xml::read(&answer)?;
             let root = document.root_element();
             let reservations = xml::child(root, "reservationSet").ok_or("the answer has no instances")?;
@@ -121,16 +120,8 @@ impl Ec2 {
         question
     }
 
-    async fn ask(&mut self, action: &str, parameters: &[(String, String)]) -> Result<String, String> {
-        let fixed = [("Action", action), ("Version", VERSION)];
-        let parameters = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        let question = query(fixed.into_iter().chain(parameters));
-        let kind = "application/x-www-form-urlencoded; charset=utf-8";
-        xml::text(&self.service.ask(kind, &[], question).await?)
-    }
-
     async fn zones(&mut self) -> Result<HashMap<String, String>, String> {
-        let answer = self.ask("DescribeAvailabilityZones", &[]).await?;
+        let answer = self.service.xml(("DescribeAvailabilityZones", VERSION), &[]).await?;
         let document = xml::read(&answer)?;
         let zones = xml::child(document.root_element(), "availabilityZoneInfo");
         let zones = zones.into_iter().flat_map(|zones| xml::all(zones, "item"));

@@ -7,12 +7,9 @@ use http::HeaderName;
 use serde_json::{Value, json};
 use syntax::Block;
 
-use super::{Account, Service};
+use super::{Account, MAX_PAGES, Service};
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, list};
-
-/// Answers to one question, far above what an account may have.
-const MAX_PAGES: usize = 10_000;
 
 /// Discovers instances at Amazon Lightsail. They need the permission `lightsail:GetInstances`.
 #[derive(Block, Clone, Debug, PartialEq)]

@@ -1,9 +1,14 @@
 //! Discoveries at AWS: `discovery.ec2`, `discovery.lightsail`, and `discovery.aws`, which is either of them
-//! by its role. What they share is who asks, and where.
+//! or finds clusters, by its role. What they share is who asks, and where.
 
 pub mod any;
 pub mod ec2;
+mod ecs;
+mod elasticache;
+mod fields;
 pub mod lightsail;
+mod msk;
+mod rds;
 
 use std::time::Duration;
 
@@ -11,10 +16,15 @@ use bytes::Bytes;
 use component::discovery::check_interval;
 use http::header::CONTENT_TYPE;
 use http::{HeaderName, Request};
-use net::{Api, ClientOptions, CloudAuthConfig, HttpClientConfig, SigV4Config};
+use net::{Api, ClientOptions, CloudAuthConfig, HttpClientConfig, SigV4Config, xml};
+use serde_json::Value;
 use syntax::{Block, Secret};
 
-use crate::polled::{cloud_api, patience};
+use crate::found::at;
+use crate::polled::{cloud_api, patience, query};
+
+/// Answers to one question, far above what an account may have.
+const MAX_PAGES: usize = 10_000;
 
 /// Who asks AWS, and where. Without keys, those that AWS' own tools find: environment variables, profiles,
 /// the instance's role.
@@ -116,4 +126,61 @@ impl Service {
         let answer = api.client.ask(request, patience(self.account.refresh_interval)).await;
         answer.map(|answer| answer.body).map_err(|error| error.to_string())
     }
+
+    /// The answer of a service that speaks XML, to an action of a version of its API.
+    async fn xml(
+        &mut self,
+        (action, version): (&str, &str),
+        parameters: &[(String, String)],
+    ) -> Result<String, String> {
+        let parameters = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let question = query([("Action", action), ("Version", version)].into_iter().chain(parameters));
+        xml::text(&self.ask("application/x-www-form-urlencoded; charset=utf-8", &[], question).await?)
+    }
+
+    /// All pages of such an answer. `token` is the parameter that asks for the next one.
+    async fn xml_pages(
+        &mut self,
+        action: (&str, &str),
+        parameters: &[(String, String)],
+        token: &str,
+    ) -> Result<Vec<String>, String> {
+        let (mut pages, mut next) = (Vec::new(), String::new());
+        while pages.len() < MAX_PAGES {
+            let page = self.xml(action, &[parameters, &[(token.to_owned(), next)]].concat()).await?;
+            next = {
+                let page = xml::read(&page)?;
+                let root = page.root_element();
+                if root.tag_name().name() != format!("{}Response", action.0) {
+                    return Err(format!("the answer is none to {}", action.0));
+                }
+                // EC2 has it elsewhere than the others.
+                [xml::at(root, "nextToken"), xml::at(root, &format!("{}Result/{token}", action.0))].concat()
+            };
+            pages.push(page);
+            if next.is_empty() {
+                return Ok(pages);
+            }
+        }
+        Err(format!("{} has more than {MAX_PAGES} pages", action.0))
+    }
+
+    /// All pages of what is at a path, in JSON.
+    async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, String> {
+        self.region().await?;
+        let (_, api) = self.found.as_ref().ok_or("no region")?;
+        let pages = api.pages(api.below(path, ""), patience(self.account.refresh_interval), |_, _, page| {
+            let next = at(page, "/nextToken");
+            (!next.is_empty()).then(|| api.below(path, &query([("nextToken", next)])))
+        });
+        pages.await.map_err(|error| error.to_string())
+    }
 }
+
+/// A list in an answer, which AWS may leave out when it is empty.
+fn items<'a>(answer: &'a Value, name: &str) -> &'a [Value] {
+    answer[name].as_array().map_or(&[], Vec::as_slice)
+}
+
+#[cfg(test)]
+mod tests;
