@@ -187,7 +187,7 @@ impl Ssh {
         files.into_iter().map(absolute).collect()
     }
 
-    /// Gives `ssh` the key. A file is copied too: `ssh` refuses one that others may read, as mounted ones are.
+    /// Gives `ssh` the key. A file is copied too: it refuses one that others may read, as mounted ones are.
     async fn log_in(&self, command: &mut Command) -> Result<Option<Scratch>, String> {
         let key = self.key.as_ref().filter(|key| !key.key.is_empty() || !key.key_file.is_empty());
         let Some(SshKey { key, key_file, passphrase, .. }) = key else {
