@@ -5,7 +5,9 @@
 mod der;
 mod explain;
 mod pem;
+#[cfg(feature = "all")]
 mod provider;
+#[cfg(feature = "all")]
 mod signatures;
 pub(crate) mod verify;
 
@@ -22,8 +24,15 @@ use crate::error::ConfigError;
 use crate::file::Stamp;
 pub(crate) use explain::explain;
 pub(crate) use pem::Pem;
+#[cfg(feature = "all")]
 pub(crate) use provider::provider;
 use verify::{Anything, PinnedToo};
+
+/// The provider of every connection, in both directions.
+#[cfg(not(feature = "all"))]
+pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
 
 /// Makes TLS configurations as the files change.
 pub(crate) struct TlsSource {
