@@ -5,7 +5,7 @@ use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 
 /// A larger piece goes on by itself.
-pub(crate) const SMALL: usize = 16 << 10;
+pub(crate) const SMALL: usize = 32 << 10;
 /// What is gathered before it goes on.
 const FULL: usize = 128 << 10;
 /// And so many pieces at most: each costs more memory on its way than its lines.

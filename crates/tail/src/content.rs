@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::ops::Deref;
 use std::os::unix::fs::FileExt as _;
+#[cfg(target_os = "linux")]
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
 use bzip2::read::MultiBzDecoder;
@@ -113,7 +115,7 @@ pub(crate) struct Packed {
 
 impl Content {
     pub fn open(path: &Path, format: Option<Format>) -> io::Result<Self> {
-        let file = File::open(path)?;
+        let file = open(path)?;
         let Some(format) = format else { return Ok(Self::Plain(file)) };
         let unpacked = format.unpack(file.try_clone()?)?;
         Ok(Self::Packed(Box::new(Packed { file, format, unpacked, from: 0, kept: Vec::new() })))
@@ -145,6 +147,16 @@ impl Content {
         head.memory.truncate(head.length);
         Ok(head.memory)
     }
+}
+
+/// Opens a file so that reading leaves its time of access alone: for one that grows, each read would write to
+/// the file system's journal. Only its owner and root may ask for that (open(2)).
+fn open(path: &Path) -> io::Result<File> {
+    #[cfg(target_os = "linux")]
+    if let Ok(file) = File::options().read(true).custom_flags(libc::O_NOATIME).open(path) {
+        return Ok(file);
+    }
+    File::open(path)
 }
 
 /// Reads until `room` is full or the file ends; how many bytes.

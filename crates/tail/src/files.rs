@@ -21,6 +21,9 @@ use crate::reader::Round;
 
 /// How soon to ask again for room.
 const FULL: Duration = Duration::from_millis(50);
+/// To find and fetch what is new in a file costs as much as a hundred lines. So each file that has grown keeps
+/// the next round off for this long, up to four times the usual pause.
+const REST: Duration = Duration::from_millis(10);
 /// How often positions of files are looked for that have gone.
 const CLEAN: Duration = Duration::from_secs(3600);
 /// A file that is no longer wanted is read for so long: its last lines may have come just before, as those of
@@ -172,7 +175,7 @@ impl Files {
         let path_label = options.path_label;
         let mut round =
             Round { next, buffer, bundle, path_label, now: time, lines: 0, cut: 0, unsaved: None };
-        let mut pause = options.min_pause;
+        let (mut soon, mut grown) = (None, 0);
         let leaving_now = leaving.values_mut().filter(|leaving| !leaving.is_finished);
         let leaving_now = leaving_now.map(|leaving| (&mut leaving.follower, leaving.until <= now));
         for (follower, is_last) in due(followers, now).map(|follower| (follower, false)).chain(leaving_now) {
@@ -182,16 +185,17 @@ impl Files {
                 continue;
             }
             if next.room(()) != Room::Free {
-                pause = pause.min(FULL);
+                soon.get_or_insert(FULL.min(options.min_pause));
                 follower.has_more = true;
                 continue;
             }
             let lines = round.lines;
             follower.read(known, options, now, is_last, &mut round);
             if follower.has_more {
-                pause = Duration::ZERO;
+                soon = Some(Duration::ZERO);
             }
             if let Some(reader) = follower.readers.back().filter(|_| round.lines > lines) {
+                grown += 1;
                 observer.read(
                     &follower.path,
                     round.lines - lines,
@@ -204,7 +208,8 @@ impl Files {
         self.cut += round.cut;
         self.unsaved = round.unsaved;
         self.end_round(now, observer);
-        pause
+        let usual = self.options.min_pause;
+        soon.unwrap_or_else(|| (REST * grown).clamp(usual, usual.saturating_mul(4)))
     }
 
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {

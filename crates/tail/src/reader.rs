@@ -79,14 +79,21 @@ impl Drop for Reader {
     }
 }
 
+/// What a file needs while its lines are under way.
+struct Busy {
+    ledger: Ledger<u64>,
+    /// The labels of the lines.
+    stream: Labels,
+}
+
 pub(crate) struct Reader {
     content: Content,
     pub hold: Hold,
     pub mark: Mark,
     /// Up to here lines were handed on.
     pub offset: u64,
-    /// There while lines are under way: most files are quiet.
-    ledger: Option<Ledger<u64>>,
+    /// Most files are quiet.
+    busy: Option<Box<Busy>>,
     /// Known when there is a first byte.
     writing: Option<Writing>,
     configured: &'static Encoding,
@@ -105,13 +112,17 @@ impl Reader {
             hold,
             offset: mark.safe,
             mark,
-            ledger: None,
+            busy: None,
             writing: None,
             configured,
             at_end: false,
             left: None,
             seen: (0, 0),
         }
+    }
+
+    fn ledger(&self) -> Option<&Ledger<u64>> {
+        self.busy.as_ref().map(|busy| &busy.ledger)
     }
 
     /// The same text is to be read from another file.
@@ -130,7 +141,7 @@ impl Reader {
         finish: bool,
         round: &mut Round<'_>,
     ) -> io::Result<()> {
-        if let Some(safe) = self.ledger.as_ref().and_then(Ledger::take_lost) {
+        if let Some(safe) = self.ledger().and_then(Ledger::take_lost) {
             self.offset = safe;
             self.at_end = false;
         }
@@ -211,11 +222,13 @@ impl Reader {
         self.note(positions);
         let text = writing.split(&round.buffer[..length]);
         let entries = text.entries(time);
-        let receipt = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.safe)).receipt(end);
-        // Lines keep the name under which their file was first read.
-        let mut stream = labels.to_builder();
-        stream.set(round.path_label, &self.hold.path);
-        let stream = stream.build();
+        let busy = self.busy.get_or_insert_with(|| {
+            // Lines keep the name under which their file was first read.
+            let mut stream = labels.to_builder();
+            stream.set(round.path_label, &self.hold.path);
+            Box::new(Busy { ledger: Ledger::new(self.mark.safe), stream: stream.build() })
+        });
+        let (receipt, stream) = (busy.ledger.receipt(end), busy.stream.clone());
         round.lines += entries.len() as u64;
         self.offset = end;
         if length <= SMALL {
@@ -242,18 +255,18 @@ impl Reader {
 
     /// Writes down up to where everything is safe; it is saved with the next change.
     pub fn note(&mut self, positions: &mut Positions) {
-        if let Some(ledger) = &self.ledger {
+        if let Some(Busy { ledger, .. }) = self.busy.as_deref() {
             // In this order: a receipt may be settled in between.
             let is_settled = ledger.is_settled();
             self.mark.settle(ledger.safe());
-            self.ledger.take_if(|_| is_settled);
+            self.busy.take_if(|_| is_settled);
         }
         positions.set(self.hold.slot, &self.mark.text());
     }
 
     /// Whether something has become safe that is not noted.
     pub fn has_news(&self) -> bool {
-        self.ledger.as_ref().is_some_and(|ledger| ledger.safe() != self.mark.safe)
+        self.ledger().is_some_and(|ledger| ledger.safe() != self.mark.safe)
     }
 
     /// Whether no path leads to the file any more.
@@ -266,7 +279,7 @@ impl Reader {
 
     /// Whether everything that was handed on is safe.
     pub fn is_settled(&self) -> bool {
-        self.ledger.as_ref().is_none_or(Ledger::is_settled)
+        self.ledger().is_none_or(Ledger::is_settled)
     }
 
     /// Whether the file still begins as it did. What is packed does not change.

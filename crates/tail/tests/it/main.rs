@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod pace;
 mod rotation;
 mod schedule;
 mod support;

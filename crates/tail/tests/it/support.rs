@@ -93,7 +93,7 @@ impl Sink {
 }
 
 /// Hears nothing.
-struct Deaf;
+pub struct Deaf;
 
 impl Observer for Deaf {
     fn read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}

@@ -82,7 +82,7 @@ pub struct Decompression {
 /// How often to look at files.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct FileWatch {
-    /// For files that grow.
+    /// For files that grow. If many do, it is 10 ms for each of them, and at most four times this.
     #[syntax(default = Duration::from_millis(250))]
     pub min_poll_frequency: Duration,
     /// For files that are quiet. After a minute without a change it is a second at least.

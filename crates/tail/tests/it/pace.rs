@@ -1,0 +1,26 @@
+//! How soon the next round comes.
+
+use std::time::{Duration, Instant};
+
+use model::Labels;
+use tail::{Files, Options, Target};
+
+use crate::support::{Deaf, Sink};
+
+#[test]
+fn the_more_files_grow_the_later_the_next_round_comes_up_to_a_second() {
+    for (count, millis) in [(1, 250), (25, 250), (50, 500), (200, 1000)] {
+        let folder = tempfile::tempdir().unwrap();
+        let target = |number| {
+            let path = folder.path().join(format!("{number}.log"));
+            std::fs::write(&path, "a line\n").unwrap();
+            Target { path: path.to_str().unwrap().into(), labels: Labels::empty() }
+        };
+        let (sink, now) = (Sink::default(), Instant::now());
+        let mut files = Files::open(&folder.path().join("data"), Options::default()).unwrap();
+        files.follow((0..count).map(target), now);
+        let pause = files.round(now, &sink, &mut Deaf);
+        assert_eq!((pause, sink.lines().len()), (Duration::from_millis(millis), count));
+        assert_eq!(files.round(now + pause, &sink, &mut Deaf), Duration::from_millis(250), "none has grown");
+    }
+}
