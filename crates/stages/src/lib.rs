@@ -42,7 +42,7 @@ pub use self::regex::compile;
 use row::Row;
 pub use stage::StageBlock;
 use stage::{Pipeline, Tools};
-use streams::Streams;
+use streams::{Batch, Streams};
 pub use timestamp::rfc3339;
 
 /// Where log lines can be sent.
@@ -113,26 +113,26 @@ impl Transform for Process {
     }
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
-        let mut rows = Vec::with_capacity(lines.entries.len());
+        let mut rows = Batch::new(&self.streams, lines.entries.len());
         for row in rows_of(lines) {
             self.pipeline.run(row, &mut |row| rows.push(row));
         }
-        self.streams.hand_on(&mut rows, lines.receipt, next);
+        rows.hand_on(lines.receipt, next);
     }
 
     fn follow(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
-        let (mut rows, mut passed) = (Vec::new(), 0);
+        let (mut rows, mut passed) = (Batch::new(&self.streams, 1), 0);
         for row in rows_of(lines) {
             passed = self.pipeline.follow(row, &mut |row| rows.push(row));
         }
-        self.streams.hand_on(&mut rows, lines.receipt, next);
+        rows.hand_on(lines.receipt, next);
         self.names.get(passed).map(|name| format!("stage {} ({name})", passed + 1))
     }
 
     fn release(&self, all: bool, next: &Fanout<Logs>) {
-        let mut rows = Vec::new();
+        let mut rows = Batch::new(&self.streams, 0);
         self.pipeline.release(all, &mut |row| rows.push(row));
-        self.streams.hand_on(&mut rows, &Receipt::default(), next);
+        rows.hand_on(&Receipt::default(), next);
     }
 
     fn keeps(&self) -> bool {

@@ -11,7 +11,7 @@ use model::logs::{Entry, Lines, Logs, Pairs};
 use model::{Labels, Receipt};
 use parking_lot::Mutex;
 
-use super::row::{Origin, Row, RowLabels};
+use super::row::{Origin, Row, RowLabels, Text};
 
 /// Label sets that are kept. A label that is new in every line would fill any cache.
 const MAX_KNOWN: usize = 10_000;
@@ -41,50 +41,103 @@ struct Known {
     labels: Labels,
 }
 
-impl Streams {
-    /// Hands the rows on as a batch. `receipt` is that of the batch that they came with.
-    pub fn hand_on(&self, rows: &mut [Row<'_>], receipt: &Receipt, next: &Fanout<Logs>) {
-        if rows.is_empty() {
-            return;
+/// Rows that have passed the stages. Of each only what goes on is kept, so that the next row finds the memory of
+/// the rest in the processor's cache.
+pub(super) struct Batch<'a> {
+    known: &'a Streams,
+    lines: Vec<Line<'a>>,
+    streams: Vec<Labels>,
+    places: HashMap<Labels, u32>,
+    /// Lines come in few streams, mostly: the newest label sets, with their places.
+    recent: VecDeque<(RowLabels<'a>, u32)>,
+    metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
+    /// Those of earlier batches of which lines were kept.
+    receipts: Vec<Receipt>,
+}
+
+/// As [`Entry`], with a text that may be its own.
+struct Line<'a> {
+    time: i64,
+    text: Text<'a>,
+    stream: u32,
+    metadata: u32,
+}
+
+impl<'a> Batch<'a> {
+    /// With room for so many rows.
+    pub fn new(known: &'a Streams, rows: usize) -> Self {
+        Self {
+            known,
+            lines: Vec::with_capacity(rows),
+            streams: Vec::new(),
+            places: HashMap::new(),
+            recent: VecDeque::new(),
+            metadata: Vec::new(),
+            receipts: Vec::new(),
         }
-        let receipt = combined(rows, receipt);
-        let mut streams: Vec<Labels> = Vec::new();
-        let mut places: HashMap<Labels, u32> = HashMap::new();
-        let mut numbers: Vec<u32> = Vec::with_capacity(rows.len());
-        // Lines come in few streams, mostly: rows with the newest label sets.
-        let mut recent: VecDeque<usize> = VecDeque::with_capacity(RECENT);
-        for (at, row) in rows.iter().enumerate() {
-            if let Some(same) = recent.iter().find(|same| rows[**same].labels.is(&row.labels)) {
-                numbers.push(numbers[*same]);
-                continue;
-            }
-            recent.truncate(RECENT - 1);
-            recent.push_front(at);
-            let labels = self.labels(&row.labels);
-            let number = *places.entry_ref(&*labels).or_insert_with(|| {
-                streams.push(labels.clone().into_owned());
-                streams.len() as u32 - 1
-            });
-            numbers.push(number);
-        }
-        let metadata: Vec<Vec<(&str, &str)>> = rows
-            .iter()
-            .filter(|row| !row.metadata.is_empty())
-            .map(|row| row.metadata.iter().map(|(name, value)| (&**name, &**value)).collect())
-            .collect();
-        let metadata: Vec<Pairs<'_>> = metadata.iter().map(Vec::as_slice).collect();
-        let mut with_metadata = 0;
-        let mut entries = Vec::with_capacity(rows.len());
-        for (row, stream) in rows.iter().zip(numbers) {
-            let has_metadata = !row.metadata.is_empty();
-            with_metadata += u32::from(has_metadata);
-            let metadata = if has_metadata { with_metadata } else { 0 };
-            entries.push(Entry { time: row.time, line: &row.line, stream, metadata });
-        }
-        next.consume(Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt: &receipt });
-        receipt.settle();
     }
 
+    pub fn push(&mut self, row: Row<'a>) {
+        if let Origin::Held(mut held) = row.origin {
+            self.receipts.append(&mut held.take());
+        }
+        let mut metadata = 0;
+        if !row.metadata.is_empty() {
+            self.metadata.push(row.metadata);
+            metadata = self.metadata.len() as u32;
+        }
+        let stream = self.place(row.labels);
+        self.lines.push(Line { time: row.time, text: row.line, stream, metadata });
+    }
+
+    fn place(&mut self, of_row: RowLabels<'a>) -> u32 {
+        if let Some((_, place)) = self.recent.iter().find(|(recent, _)| recent.is(&of_row)) {
+            return *place;
+        }
+        let labels = self.known.labels(&of_row);
+        let place = *self.places.entry_ref(&*labels).or_insert_with(|| {
+            self.streams.push(labels.clone().into_owned());
+            self.streams.len() as u32 - 1
+        });
+        self.recent.truncate(RECENT - 1);
+        self.recent.push_front((of_row, place));
+        place
+    }
+
+    /// Hands the rows on. `receipt` is that of the batch that they came with.
+    pub fn hand_on(mut self, receipt: &Receipt, next: &Fanout<Logs>) {
+        if self.lines.is_empty() {
+            return;
+        }
+        self.receipts.push(receipt.clone());
+        let receipt = Receipt::of_all(self.receipts);
+        let metadata: Vec<Vec<(&str, &str)>> = self
+            .metadata
+            .iter()
+            .map(|pairs| pairs.iter().map(|(name, value)| (&**name, &**value)).collect())
+            .collect();
+        let metadata: Vec<Pairs<'_>> = metadata.iter().map(Vec::as_slice).collect();
+        let entries: Vec<Entry<'_>> = self
+            .lines
+            .iter()
+            .map(|line| Entry {
+                time: line.time,
+                line: &line.text,
+                stream: line.stream,
+                metadata: line.metadata,
+            })
+            .collect();
+        next.consume(Lines {
+            entries: &entries,
+            streams: &self.streams,
+            metadata: &metadata,
+            receipt: &receipt,
+        });
+        receipt.settle();
+    }
+}
+
+impl Streams {
     fn labels<'a>(&self, row: &'a RowLabels<'_>) -> Cow<'a, Labels> {
         if row.changes.is_empty() {
             return Cow::Borrowed(&row.base);
@@ -117,16 +170,4 @@ impl Streams {
         known.insert_unique(hash, entry, |known| known.hash);
         Cow::Owned(labels)
     }
-}
-
-/// One receipt for all rows: that of the batch, and those of earlier batches of which lines were kept.
-fn combined(rows: &mut [Row<'_>], receipt: &Receipt) -> Receipt {
-    let mut receipts = Vec::new();
-    for row in rows {
-        if let Origin::Held(held) = &mut row.origin {
-            receipts.append(&mut held.take());
-        }
-    }
-    receipts.push(receipt.clone());
-    Receipt::of_all(receipts)
 }
