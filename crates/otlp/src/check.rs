@@ -4,7 +4,7 @@
 use proto::wire::{Malformed, Reader, Value};
 use proto::write;
 
-use crate::schema::{Field, Holds, Message};
+use crate::schema::{Field, Holds, Message, PAIR};
 
 /// Messages within messages: as deep as decoders with types go (prost's `RECURSION_LIMIT`).
 pub(crate) const MAX_DEPTH: u32 = 100;
@@ -38,6 +38,8 @@ fn walk(mut rest: Reader<'_>, message: &'static Message, depth: u32, items: &mut
     while let Some((number, value)) = rest.field()? {
         let Some(field) = message.field(number) else { continue };
         match (field.holds, value) {
+            (Holds::Message(inner), Value::Bytes(content))
+                if std::ptr::eq(inner, &PAIR) && is_plain_pair(content.rest()) => {}
             (Holds::Message(inner), Value::Bytes(content)) => walk(content, inner, depth - 1, items)?,
             (Holds::Text, Value::Bytes(text)) => {
                 // Most texts are short and ASCII, which is seen sooner.
@@ -49,6 +51,14 @@ fn walk(mut rest: Reader<'_>, message: &'static Message, depth: u32, items: &mut
         }
     }
     Ok(())
+}
+
+/// Whether an attribute is as most are: a short key, then a short text. Tags and lengths are below 128 then,
+/// so that one look tells whether all of it is ASCII.
+fn is_plain_pair(pair: &[u8]) -> bool {
+    let [0x0a, key, rest @ ..] = pair else { return false };
+    let Some([0x12, value, 0x0a, length, text @ ..]) = rest.get(usize::from(*key)..) else { return false };
+    usize::from(*length) == text.len() && usize::from(*value) == text.len() + 2 && pair.is_ascii()
 }
 
 /// Whether a value is of the field's type.
@@ -92,6 +102,29 @@ pub(crate) fn mend(mut rest: Reader<'_>, message: &'static Message, depth: u32, 
                 write::message(number, out, |out| mend(content, inner, depth - 1, out));
             }
             _ => out.extend_from_slice(&from[..from.len() - rest.rest().len()]),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn no_attribute_passes_the_short_way_that_would_fail_the_long_one(
+            key in "[a-z]{0,140}",
+            text in "[a-zü]{0,140}",
+            damage in proptest::option::of((0_usize..20, any::<u8>())),
+        ) {
+            let mut pair = Vec::new();
+            crate::value::write_pair(&key, &text.as_str().into(), &mut pair);
+            if let Some((at, byte)) = damage.filter(|(at, _)| *at < pair.len()) {
+                pair[at] = byte;
+            }
+            prop_assert!(!is_plain_pair(&pair) || check(&pair, &PAIR).is_ok());
         }
     }
 }

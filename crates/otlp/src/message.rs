@@ -67,8 +67,20 @@ pub struct Message<'a> {
     /// As it came; counts until it is opened.
     content: &'a [u8],
     fields: Vec<(u32, Raw<'a>)>,
+    /// The most common edit does not open it.
+    added: Option<Added>,
     is_open: bool,
     is_changed: bool,
+}
+
+/// New attributes of a message that is not open.
+#[derive(Clone, Debug)]
+struct Added {
+    number: u32,
+    /// Where in the content the older ones end.
+    at: usize,
+    /// Whole fields.
+    fields: Vec<u8>,
 }
 
 impl<'a> Message<'a> {
@@ -84,12 +96,8 @@ impl<'a> Message<'a> {
         match content {
             Cow::Borrowed(content) => Self::new(content),
             Cow::Owned(content) => {
-                let mut message = Self { is_open: true, ..Self::default() };
-                let mut rest = Reader::new(&content);
-                while let Ok(Some((number, value))) = rest.field() {
-                    message.fields.push((number, Raw::from(value).into_owned()));
-                }
-                message
+                let fields = fields_of(&content).map(|(number, value)| (number, value.into_owned()));
+                Self { fields: fields.collect(), is_open: true, ..Self::default() }
             }
         }
     }
@@ -129,7 +137,18 @@ impl<'a> Message<'a> {
         if self.is_open {
             self.fields.iter().for_each(|(number, value)| value.write(*number, out));
         } else {
-            out.extend_from_slice(self.content);
+            let (before, added, after) = self.pieces();
+            out.extend_from_slice(before);
+            out.extend_from_slice(added);
+            out.extend_from_slice(after);
+        }
+    }
+
+    /// Of a message that is not open: what stands before the added attributes, these, and the rest.
+    fn pieces(&self) -> (&'a [u8], &[u8], &'a [u8]) {
+        match &self.added {
+            Some(added) => (&self.content[..added.at], &added.fields, &self.content[added.at..]),
+            None => (self.content, &[], &[]),
         }
     }
 
@@ -139,12 +158,10 @@ impl<'a> Message<'a> {
             let _all = self.fields.iter().all(|(number, value)| see(*number, value));
             return;
         }
-        let mut rest = Reader::new(self.content);
-        while let Ok(Some((number, value))) = rest.field() {
-            if !see(number, &value.into()) {
-                return;
-            }
-        }
+        let (before, added, after) = self.pieces();
+        let _all = fields_of(before).all(|(number, value)| see(number, &value))
+            && fields_of(added).all(|(number, value)| see(number, &value.into_owned()))
+            && fields_of(after).all(|(number, value)| see(number, &value));
     }
 
     /// The value of a field; the last one if there are several.
@@ -152,6 +169,9 @@ impl<'a> Message<'a> {
     pub fn get(&self, number: u32) -> Option<Raw<'a>> {
         if self.is_open {
             return self.fields.iter().rfind(|(other, _)| *other == number).map(|(_, value)| value.clone());
+        }
+        if let Some(added) = self.added.as_ref().filter(|added| added.number == number) {
+            return fields_of(&added.fields).last().map(|(_, value)| value.into_owned());
         }
         let (mut rest, mut found) = (self.content, None);
         while let Some(from) = seek(rest, number) {
@@ -227,11 +247,12 @@ impl<'a> Message<'a> {
     fn open(&mut self) -> &mut Vec<(u32, Raw<'a>)> {
         self.is_changed = true;
         if !self.is_open {
-            self.is_open = true;
-            let mut rest = Reader::new(self.content);
-            while let Ok(Some((number, value))) = rest.field() {
-                self.fields.push((number, value.into()));
-            }
+            let mut fields = std::mem::take(&mut self.fields);
+            let (before, added, after) = self.pieces();
+            fields.extend(fields_of(before));
+            fields.extend(fields_of(added).map(|(number, value)| (number, value.into_owned())));
+            fields.extend(fields_of(after));
+            (self.fields, self.added, self.is_open) = (fields, None, true);
         }
         &mut self.fields
     }
@@ -243,8 +264,8 @@ impl<'a> Message<'a> {
     #[must_use]
     pub fn attribute(&self, number: u32, key: &str) -> Option<Value<'a>> {
         if !self.is_open {
-            let pair = self.pair(number, key)?;
-            return Some(seek(pair, 2).and_then(inner).map_or(Value::Empty, |(value, _)| Value::read(value)));
+            let added = || pair(self.pieces().1, number, key).ok().map(|pair| value_of(pair).into_owned());
+            return pair(self.content, number, key).ok().map(value_of).or_else(added);
         }
         let mut found = None;
         self.each(&mut |other, field| {
@@ -255,18 +276,6 @@ impl<'a> Message<'a> {
             !is_it
         });
         found
-    }
-
-    /// The `KeyValue` with this key in a message as it came.
-    fn pair(&self, number: u32, key: &str) -> Option<&'a [u8]> {
-        let mut rest = self.content;
-        loop {
-            let (pair, after) = seek(rest, number).and_then(inner)?;
-            if value::has_key(pair, key) {
-                return Some(pair);
-            }
-            rest = after;
-        }
     }
 
     /// All attributes.
@@ -284,6 +293,9 @@ impl<'a> Message<'a> {
 
     /// Replaces an attribute, or adds it as the last one.
     pub fn set_attribute(&mut self, number: u32, key: &str, value: &Value<'_>) {
+        if let Some(added) = self.room_for(number, key) {
+            return write::message(number, added, |out| value::write_pair(key, value, out));
+        }
         let mut content = Vec::with_capacity(key.len() + 32);
         value::write_pair(key, value, &mut content);
         let fields = self.open();
@@ -295,6 +307,17 @@ impl<'a> Message<'a> {
                 fields.insert(at, (number, Raw::Bytes(content.into())));
             }
         }
+    }
+
+    /// Where an attribute can be written without opening the message: if it is new, and others show its place.
+    fn room_for(&mut self, number: u32, key: &str) -> Option<&mut Vec<u8>> {
+        if self.is_open {
+            return None;
+        }
+        let at = pair(self.content, number, key).err().filter(|end| *end > 0)?;
+        let added = self.added.get_or_insert_with(|| Added { number, at, fields: Vec::with_capacity(64) });
+        self.is_changed = true;
+        (added.number == number && pair(&added.fields, number, key).is_err()).then_some(&mut added.fields)
     }
 
     /// Replaces all attributes.
@@ -322,13 +345,37 @@ impl<'a> Message<'a> {
     /// Takes an attribute away; whether it was there.
     pub fn remove_attribute(&mut self, number: u32, key: &str) -> bool {
         let is_it = |(other, field): &(u32, Raw<'a>)| *other == number && is_of(field, key);
-        let is_there =
-            if self.is_open { self.fields.iter().any(is_it) } else { self.pair(number, key).is_some() };
+        let is_there = if self.is_open {
+            self.fields.iter().any(is_it)
+        } else {
+            [self.content, self.pieces().1].iter().any(|fields| pair(fields, number, key).is_ok())
+        };
         if is_there {
             self.open().retain(|field| !is_it(field));
         }
         is_there
     }
+}
+
+fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, Raw<'_>)> {
+    let mut rest = Reader::new(content);
+    std::iter::from_fn(move || rest.field().ok()?.map(|(number, value)| (number, value.into())))
+}
+
+/// The `KeyValue` with this key; or else where the last one ends, which is 0 without any.
+fn pair<'a>(content: &'a [u8], number: u32, key: &str) -> Result<&'a [u8], usize> {
+    let mut rest = content;
+    while let Some((pair, after)) = seek(rest, number).and_then(inner) {
+        if value::has_key(pair, key) {
+            return Ok(pair);
+        }
+        rest = after;
+    }
+    Err(content.len() - rest.len())
+}
+
+fn value_of(pair: &[u8]) -> Value<'_> {
+    seek(pair, 2).and_then(inner).map_or(Value::Empty, |(value, _)| Value::read(value))
 }
 
 fn is_of(field: &Raw<'_>, key: &str) -> bool {
@@ -341,6 +388,8 @@ fn key_of<'f>(field: &'f Raw<'_>) -> Cow<'f, str> {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     fn message(attributes: &[(&str, Value<'_>)]) -> Vec<u8> {
@@ -378,6 +427,29 @@ mod tests {
         assert!(edited.remove_attribute(9, "b"));
         let expected = [("a", Value::Bool(true)), ("c", Value::Double(0.5))];
         assert_eq!(written(&edited), message(&expected));
+    }
+
+    proptest! {
+        #[test]
+        fn edits_come_to_the_same_whether_or_not_it_is_open(
+            edits in proptest::collection::vec((any::<bool>(), "[a-d]", any::<i64>()), 0..6),
+            known in 0_usize..3,
+        ) {
+            let content = message(&[("a", 1.into()), ("b", "x".into())][..known]);
+            let (mut closed, mut open) = (Message::new(&content), Message::without(&content, |_| false));
+            for (sets, key, value) in edits {
+                if sets {
+                    closed.set_attribute(9, &key, &Value::Int(value));
+                    open.set_attribute(9, &key, &Value::Int(value));
+                } else {
+                    prop_assert_eq!(closed.remove_attribute(9, &key), open.remove_attribute(9, &key));
+                }
+                prop_assert_eq!(closed.attribute(9, &key), open.attribute(9, &key));
+                prop_assert_eq!(closed.attributes(9), open.attributes(9));
+                prop_assert_eq!((closed.get(9), closed.get(10)), (open.get(9), open.get(10)));
+                prop_assert_eq!(written(&closed), written(&open));
+            }
+        }
     }
 
     #[test]

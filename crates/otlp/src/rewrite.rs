@@ -140,7 +140,8 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         let [resource, scope, metric, data, item, event] = [(); 6].map(|()| Message::default());
         let (shape, origin) = (Shape::default(), part.origin.as_deref());
         let entry = Entry { kind, resource, scope, metric, data, shape, item, event, origin };
-        let out = Vec::with_capacity(part.bytes.len() + 1024);
+        // With room for a new attribute in each item: to grow, all of it would be copied.
+        let out = Vec::with_capacity(part.bytes.len() + part.items * 32 + 1024);
         Self { level, edit, entry, out, is_changed: false, gone: 0, spare: Vec::new() }
     }
 

@@ -161,7 +161,7 @@ pub static VALUE: Message = Message::new(&[
 ]);
 static LIST: Message = Message::new(&[messages(1, "values", &VALUE)]);
 static MAP: Message = Message::new(&[messages(1, "values", &PAIR)]);
-static PAIR: Message = Message::new(&[one(1, "key", Holds::Text), message(2, "value", &VALUE)]);
+pub(crate) static PAIR: Message = Message::new(&[one(1, "key", Holds::Text), message(2, "value", &VALUE)]);
 
 static RESOURCE: Message = Message::new(&[
     messages(1, "attributes", &PAIR),

@@ -171,8 +171,7 @@ impl Does {
                     Source::Origin(name) => entry.origin.and_then(|origin| of_origin(origin, name)),
                 };
                 let Some(value) = found else { return };
-                let may = if entry.item.attribute(field, key).is_some() { *there } else { *missing };
-                if may {
+                if (*there && *missing) || entry.item.attribute(field, key).is_some() == *there {
                     entry.item.set_attribute(field, key, &value);
                 }
             }
