@@ -3,6 +3,7 @@
 mod arrows;
 mod debian;
 mod dependencies;
+mod dist;
 mod imports;
 mod pictures;
 #[cfg(feature = "proto")]
@@ -21,6 +22,7 @@ cargo xtask COMMAND
   test [ARGS]   bring what the tests need (Debian packages, unpacked under target/debian) and run `cargo test --workspace ARGS`
   debian [PKG]  only bring the packages that tests need, or those named
   check         the checks that no compiler makes: arrows between crates, import cycles, dependencies, style of files
+  dist          build the program for packages, target/dist/collector; needs valgrind
   upgrade       build the released version, and upgrade a cluster of it node by node
   reference     write docs/reference from the components' schemas
   pictures      start a cluster of three, and write the pictures of its UI in docs/; needs chromium
@@ -38,6 +40,7 @@ fn main() -> Result<()> {
         "check" => [arrows::check, imports::check, dependencies::check, style::check]
             .iter()
             .try_for_each(|check| check()),
+        "dist" => dist::build(),
         "upgrade" => upgrade::run(),
         "pictures" => pictures::write(),
         "reference" => reference::write(),

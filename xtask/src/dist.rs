@@ -1,0 +1,114 @@
+//! `cargo xtask dist`: the program for packages, with the functions that usually run next to each other.
+//!
+//! Linux maps a program in pieces of 64 KiB, and the tenth of it that runs lies in half of these. So the
+//! program is tried under callgrind, which lists the functions that ran, and is linked again with those in
+//! front. The code stays the same (docs/adr/0029-functions-that-run-lie-together.md).
+
+use std::collections::HashSet;
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::run;
+
+/// Configurations in `xtask/trials`, with their flags. What only a later one needs comes later in the program.
+const TRIALS: [(&str, &[&str]); 3] =
+    [("logs", &[]), ("metrics", &["--cluster.enabled"]), ("opentelemetry", &[])];
+/// How long each runs: under callgrind, the start takes some of that.
+const SECONDS: &str = "30";
+/// With which `timeout` says that the program ran until then.
+const RAN_THROUGH: i32 = 124;
+const LINE: &str = "2026-01-02T03:04:05.000000006Z stdout F {\"level\":\"info\",\"msg\":\"a line\"}\n";
+
+/// Builds `target/dist/collector`.
+///
+/// # Errors
+/// There is no valgrind, the linker is not Rust's own, or a step fails.
+pub fn build() -> Result<()> {
+    run::output(Command::new("valgrind").arg("--version")).context("install the package valgrind")?;
+    let folder = run::target_dir().join("dist");
+    // Cargo shows the linker's command only when it links.
+    let (program, link) = (folder.join("collector"), folder.join("link-command"));
+    fs::create_dir_all(&folder)?;
+    let mut cargo = run::cargo();
+    cargo.args(["rustc", "--profile", "dist", "--locked", "--bin", "collector", "--", "-Csave-temps"]);
+    run::succeed(cargo.arg(format!("--print=link-args={}", link.display())))?;
+    let link = fs::read_to_string(&link).context("run `cargo clean --profile dist`, and this again")?;
+    ensure!(link.contains("-fuse-ld=lld"), "{} works, but only lld can order it", program.display());
+
+    let mut profiles = String::new();
+    for (name, flags) in TRIALS {
+        println!("trying {name} for {SECONDS} s");
+        profiles += &try_out(&program, &folder.join("trial"), name, flags)?;
+    }
+    let order = folder.join("functions");
+    fs::write(&order, functions(&profiles).join("\n"))?;
+    let more = r#"-o "$1" -Wl,--symbol-ordering-file="$2" -Wl,--no-warn-symbol-ordering"#;
+    let mut again = Command::new("sh");
+    again.arg("-c").arg(format!("{} {more}", link.trim())).arg("sh").args([&program, &order]);
+    run::succeed(again.current_dir(run::root()))
+}
+
+/// Runs the program in an empty folder, and returns what callgrind has noted.
+fn try_out(program: &Path, folder: &Path, name: &str, flags: &[&str]) -> Result<String> {
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
+    }
+    fs::create_dir(folder)?;
+    let mut command = Command::new("timeout");
+    command.current_dir(folder).env("FILES", folder.join("*.log"));
+    let mut held = Vec::new();
+    for name in ["METRICS", "LOGS", "OTLP_GRPC", "OTLP_HTTP"] {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        command.env(name, listener.local_addr()?.port().to_string());
+        held.push(listener);
+    }
+    let http = TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string();
+    drop(held);
+    command.env("HTTP", &http).args([SECONDS, "valgrind", "--quiet", "--tool=callgrind", "--demangle=no"]);
+    command.arg("--callgrind-out-file=calls").arg(program).args(["run", "--server.http.listen-addr", &http]);
+    command.args(flags).arg(run::root().join(format!("xtask/trials/{name}.alloy")));
+    let log = folder.join("output");
+    let mut running = command.stderr(File::create(&log)?).spawn()?;
+    let status = loop {
+        if let Some(status) = running.try_wait()? {
+            break status;
+        }
+        // Small and large pieces take other ways.
+        for (name, lines) in [("a.log", 10), ("b.log", 1000)] {
+            let mut file = File::options().append(true).create(true).open(folder.join(name))?;
+            file.write_all(LINE.repeat(lines).as_bytes())?;
+        }
+        std::thread::sleep(Duration::from_secs(1));
+    };
+    ensure!(status.code() == Some(RAN_THROUGH), "the program ended with {status}: see {}", log.display());
+    Ok(fs::read_to_string(folder.join("calls"))?)
+}
+
+/// The functions that a profile names, each once. A name stands behind its number where that is first used,
+/// and has `'2` at its end where it calls itself (<https://valgrind.org/docs/manual/cl-format.html>).
+fn functions(profile: &str) -> Vec<&str> {
+    let mut seen = HashSet::new();
+    profile
+        .lines()
+        .filter(|line| line.starts_with("fn=(") || line.starts_with("cfn=("))
+        .filter_map(|line| line.split_once(") ")?.1.split('\'').next())
+        .filter(|name| seen.insert(*name))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_function_that_ran_is_named_once() {
+        let profile = "fl=(1) a.rs\nfn=(2) main\n0 5\ncfn=(4) _ZN1aE\nfn=(4)\ncfn=(5) _ZN1aE'2\n";
+        assert_eq!(functions(profile), ["main", "_ZN1aE"]);
+    }
+}
