@@ -11,6 +11,7 @@ use component::{BuildError, Component, Context, Event, Receiver, RunError, Setup
 use delivery::{ANSWER_PATIENCE, Drained, Payload, Status};
 use futures_util::future::{join, join_all};
 use model::flow::{Consume, Owned, Signal};
+use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig};
 use syntax::{Block, Stability};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -77,6 +78,9 @@ pub trait Writer: Sized + Send + Sync + 'static {
 
     /// The endpoints that the configuration has.
     fn endpoints(arguments: &Self::Arguments) -> Vec<Self::Endpoint>;
+
+    /// What the client of an endpoint is made of.
+    fn client(endpoint: &Self::Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>);
 
     /// Starts an endpoint whose queue is in `folder`.
     ///
@@ -157,6 +161,8 @@ pub struct Writing<W: Writer> {
     gaps: Vec<(String, Arc<Gap<W::Output>>)>,
     /// How many there should be.
     wanted: usize,
+    /// Why the newest arguments were not taken up, if they were not.
+    refused: Option<String>,
     /// When endpoints were last started.
     tried: Instant,
     /// Endpoints that the configuration no longer has, sending what they hold.
@@ -199,6 +205,7 @@ impl<W: Writer> Component for Writing<W> {
             endpoints,
             gaps: vec![],
             wanted: wanted.len(),
+            refused: None,
             tried: Instant::now(),
             draining,
         };
@@ -236,7 +243,7 @@ impl<W: Writer> Component for Writing<W> {
                 _ = ticks.tick() => {
                     // Something still had the queue of an endpoint, such as itself a moment ago.
                     if self.endpoints.len() < self.wanted && self.tried.elapsed() >= TRY_AGAIN {
-                        self.update(self.arguments.clone(), context.setup()).await;
+                        self.take_up(self.arguments.clone(), context.setup()).await;
                     }
                     self.writer.tick();
                     self.report(context.setup(), forgotten.get());
@@ -349,10 +356,29 @@ impl<W: Writer> Writing<W> {
         Ok(Running { name, endpoint, folder, delivery, consumer })
     }
 
-    /// Takes up new arguments. Endpoints that are as before go on untouched. A changed one ends first, as its
-    /// successor takes over its queue on disk, also if the change gives it another name; one that is gone is
-    /// drained beside the others.
+    /// Takes up new arguments, unless no client can be made for one of their endpoints: then all go on as they
+    /// are. That is tried first, as an endpoint has ended by the time that its successor starts.
     pub async fn update(&mut self, arguments: W::Arguments, setup: &Setup) {
+        let is_new = |new: &&W::Endpoint| self.endpoints.iter().all(|running| running.endpoint != **new);
+        let fault = |endpoint: &W::Endpoint| {
+            let (http, cloud) = W::client(endpoint);
+            let cloud = cloud.cloned().unwrap_or_default();
+            let error = Client::with_cloud_auth(http, &cloud, ClientOptions::default()).err()?;
+            Some(format!("endpoint {}: {error}", endpoint.url()))
+        };
+        let refused = W::endpoints(&arguments).iter().filter(is_new).find_map(fault);
+        if let Some(error) = refused {
+            setup.health().refused(error);
+            self.refused = Some(setup.health().get().message);
+        } else {
+            self.refused = None;
+            self.take_up(arguments, setup).await;
+        }
+    }
+
+    /// Endpoints that are as before go on untouched. A changed one ends first, as its successor takes over its
+    /// queue on disk, also if the change gives it another name; one that is gone is drained beside the others.
+    async fn take_up(&mut self, arguments: W::Arguments, setup: &Setup) {
         self.writer.flush();
         self.writer.update(&arguments);
         let wanted = named(W::endpoints(&arguments));
@@ -433,8 +459,8 @@ impl<W: Writer> Writing<W> {
             return; // an endpoint could not be started; its error stays
         }
         let states = self.endpoints.iter().map(Running::state).filter(|state| !state.error.is_empty());
-        let troubles: Vec<String> =
-            states.map(|state| format!("endpoint {}: {}", state.name, state.error)).collect();
+        let troubles = states.map(|state| format!("endpoint {}: {}", state.name, state.error));
+        let troubles: Vec<String> = self.refused.iter().cloned().chain(troubles).collect();
         match forgotten {
             _ if !troubles.is_empty() => setup.health().unhealthy(troubles.join("; ")),
             Some(forgotten) => setup.health().flawed(format!("delivering, but not all: {forgotten}")),

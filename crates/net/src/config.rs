@@ -91,6 +91,17 @@ impl HttpClientConfig {
         headers::parse(&self.http_headers).map(drop)
     }
 
+    /// [`TlsConfig::check_for_client`] for the server, and for the one that gives tokens.
+    ///
+    /// # Errors
+    /// Names the argument that can't be used.
+    pub fn check_tls(&self) -> Result<(), String> {
+        if let Some(oauth2) = &self.oauth2 {
+            oauth2.tls_config.check_for_client().map_err(|error| format!("oauth2: {error}"))?;
+        }
+        self.tls_config.check_for_client()
+    }
+
     /// Whether a way to authenticate is configured.
     #[must_use]
     pub fn authenticates(&self) -> bool {

@@ -140,6 +140,7 @@ impl Endpoint {
         }
         http::HeaderValue::from_str(&self.tenant_id).map_err(|_| "tenant_id can't be sent in a header")?;
         self.disk_queue.validate()?;
+        self.http_client.check_tls()?;
         endpoints::headers(&self.headers).map(drop)
     }
 }

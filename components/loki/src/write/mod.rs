@@ -20,7 +20,7 @@ use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Star
 use http::HeaderValue;
 use model::flow::{Consume, QueueControl};
 use model::logs::{Lines, Logs};
-use net::{CloudAuthConfig, Http2Use, HttpUrl};
+use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use syntax::ByteSize;
 use tokio::runtime::Handle;
 
@@ -97,6 +97,10 @@ impl Writer for Write {
     fn endpoints(arguments: &Arguments) -> Vec<Target> {
         let max_streams = max_streams(arguments);
         arguments.endpoint.iter().map(|endpoint| Target { endpoint: endpoint.clone(), max_streams }).collect()
+    }
+
+    fn client(target: &Target) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+        (&target.endpoint.http_client, None)
     }
 
     fn start(

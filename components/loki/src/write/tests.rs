@@ -285,3 +285,24 @@ async fn lines_wait_where_the_endpoint_lacks_its_tenant() {
     assert_eq!(end(component).await, (0, 0));
     assert_eq!(receiver.answered.load(Ordering::SeqCst), 16, "sent again until it is taken");
 }
+
+#[tokio::test]
+async fn an_endpoint_goes_on_if_its_successor_can_have_no_client() {
+    let (_server, receiver, url) = receiver(&[]);
+    let decode = |more: &str| {
+        syntax::decode_str::<Arguments>(&format!("endpoint {{\nurl = {url:?}\n{more}\n}}"), &Scope::new())
+    };
+    let error = decode("tls_config {\nca_pem = \"x\"\n}").unwrap_err().to_string();
+    assert!(error.contains("tls_config.ca_pem: holds no PEM certificate"), "{error}");
+    let folder = tempfile::tempdir().unwrap();
+    let (mut component, to, setup) = write(folder.path(), &url, "");
+    // As a fault that only this machine has, which decoding does not find.
+    let mut arguments = decode("").unwrap();
+    arguments.endpoint[0].http_client.tls_config.ca_pem = "x".to_owned();
+    component.update(arguments, &setup).await;
+    let message = setup.health().get().message;
+    assert!(message.starts_with("the last good arguments stay: endpoint "), "{message}");
+    send(&to, &[("app", "a")], &["line"], &Receipt::default());
+    assert_eq!(end(component).await, (0, 0));
+    assert_eq!(receiver.answered.load(Ordering::SeqCst), 1);
+}

@@ -27,7 +27,7 @@ use delivery::{Delivery, Drained, Largest, Opened, Payload as _, Status};
 use endpoints::{Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Writer};
 use http::HeaderValue;
 use model::flow::{Consume, QueueControl, Room, Signal as _};
-use net::{BodyEncoding, Encoding, Http2Use, HttpClientConfig, HttpUrl};
+use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use syntax::Block;
 use tokio::runtime::Handle;
 
@@ -127,6 +127,10 @@ impl<E: Exporting> Writer for Export<E> {
 
     fn endpoints(arguments: &E::Arguments) -> Vec<Target> {
         E::targets(arguments)
+    }
+
+    fn client(target: &Target) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+        (&target.http, Some(&target.auth.cloud))
     }
 
     fn start(

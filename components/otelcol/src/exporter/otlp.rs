@@ -115,7 +115,7 @@ impl Client {
         self.server()?;
         check_authority(&self.authority)?;
         self.compression.check_grpc()?;
-        self.tls.http_client(self.auth.as_ref(), &self.headers).map(drop)
+        self.tls.http_client(self.auth.as_ref(), &self.headers)?.0.check_tls()
     }
 }
 

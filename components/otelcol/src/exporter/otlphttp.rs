@@ -149,7 +149,7 @@ impl Arguments {
             return Err("at least one endpoint must be specified".to_owned());
         }
         self.client.level()?;
-        self.client.tls.http_client(self.client.auth.as_ref(), &self.client.headers).map(drop)
+        self.client.tls.http_client(self.client.auth.as_ref(), &self.client.headers)?.0.check_tls()
     }
 
     fn url(&self, kind: Kind) -> Option<HttpUrl> {

@@ -152,6 +152,7 @@ impl Arguments {
     /// Everything that would keep the endpoint from starting on any machine.
     fn validate_endpoint(&self, endpoint: &Endpoint) -> Result<(), String> {
         endpoint.cloud_auth.check_with(&endpoint.http_client)?;
+        endpoint.http_client.check_tls()?;
         endpoints::headers(&endpoint.headers)?;
         config("", endpoint, &self.external_labels, Path::new(""))?
             .validate()

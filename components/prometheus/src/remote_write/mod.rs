@@ -18,7 +18,7 @@ use component::{BuildError, MetricsReceiver, RuleBlock, Setup, Unsettled};
 use endpoints::{Addressed, EndpointState, Outputs, Sending, Started, Writer};
 use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
-use net::HttpUrl;
+use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, Delivery, Drained, MetadataConfig, Metrics, QueueConfig, Queued, Status,
 };
@@ -103,6 +103,10 @@ impl Writer for RemoteWrite {
             external_labels: arguments.external_labels.clone(),
         };
         arguments.endpoint.iter().map(target).collect()
+    }
+
+    fn client(target: &Target) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+        (&target.endpoint.http_client, Some(&target.endpoint.cloud_auth))
     }
 
     fn start(

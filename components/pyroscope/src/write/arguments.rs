@@ -88,6 +88,7 @@ impl Endpoint {
             return Err("min_backoff_period must not be greater than max_backoff_period".to_owned());
         }
         self.disk_queue.validate()?;
+        self.http_client.check_tls()?;
         endpoints::headers(&self.headers).map(drop)
     }
 }

@@ -15,7 +15,7 @@ use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _,
 use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Writer};
 use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
-use net::{CloudAuthConfig, Http2Use, HttpUrl};
+use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
@@ -86,6 +86,10 @@ impl Writer for Write {
 
     fn endpoints(arguments: &Arguments) -> Vec<Endpoint> {
         arguments.endpoint.clone()
+    }
+
+    fn client(endpoint: &Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>) {
+        (&endpoint.http_client, None)
     }
 
     fn start(

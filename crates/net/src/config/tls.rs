@@ -2,6 +2,8 @@
 
 use syntax::{Block, Secret};
 
+use crate::tls::TlsSource;
+
 syntax::text_enum! {
     /// The oldest TLS version that is accepted. Versions before 1.2 are never spoken; naming one allows 1.2
     /// and later.
@@ -67,5 +69,17 @@ impl TlsConfig {
             (false, true) => Err("exactly one of cert_pem or cert_file must be configured when a client key is configured".to_owned()),
             _ => Ok(()),
         }
+    }
+
+    /// Checks what would keep a client from being made on any machine: `server_name`, and the PEM texts if no
+    /// file is named beside them.
+    ///
+    /// # Errors
+    /// Names the argument that can't be used.
+    pub fn check_for_client(&self) -> Result<(), String> {
+        // Whether the system has roots is no matter of the arguments.
+        let insecure_skip_verify = self.insecure_skip_verify || self.ca_pem.is_empty();
+        let config = Self { insecure_skip_verify, ..self.clone() };
+        TlsSource::new(&config, false).map(drop).map_err(|error| error.to_string())
     }
 }

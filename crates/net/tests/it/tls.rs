@@ -323,6 +323,7 @@ fn unusable_material_is_refused_by_name() {
         let error = Client::new(&config(&source), ClientOptions::default()).unwrap_err();
         assert_eq!(error.argument, argument, "{error}");
         assert!(!format!("{error:?}").contains("hunter2"));
+        assert_eq!(config(&source).check_tls(), Err(error.to_string()));
     }
 }
 
