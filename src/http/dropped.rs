@@ -109,6 +109,7 @@ fn listed(api: &Api) -> (Vec<Dropped>, usize) {
             labels: dropped.discovered.clone(),
         }));
     }
+    all.iter_mut().for_each(|one| one.labels = scrape::shown_labels(&one.labels));
     all.sort_by_key(|one| one.is_scraped);
     (all, unlisted)
 }
@@ -218,7 +219,7 @@ impl Relabelled {
 }
 
 fn address(labels: &Labels) -> String {
-    labels.get(ADDRESS).unwrap_or_default().to_owned()
+    scrape::shown_value(labels.get(ADDRESS).unwrap_or_default()).into_owned()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use cluster::{Cluster, domain_without_rank};
 use component::is_part;
 use model::Labels;
-use scrape::{Health, Status, Target, TargetBoard};
+use scrape::{Health, Status, Target, TargetBoard, shown_labels};
 use serde::{Deserialize, Serialize};
 
 use super::{Api, asking, targets};
@@ -239,13 +239,14 @@ fn own(board: &TargetBoard, name: &str, wanted: &Wanted) -> Listing {
 impl Found<'_> {
     fn row(self, node: &str, wanted: &Wanted) -> Row {
         let Self { target, status, pool } = self;
+        let labels = shown_labels(&target.labels);
         Row {
             pool: pool.to_owned(),
             key: format!("{:016x}", target.key),
             url: target.url.to_string(),
             job: target.labels.get("job").unwrap_or_default().to_owned(),
-            instance: target.labels.get("instance").unwrap_or_default().to_owned(),
-            labels: others(&target.labels),
+            instance: labels.get("instance").unwrap_or_default().to_owned(),
+            labels: others(&labels),
             health: status.health.as_str().to_owned(),
             error: status.last_error.into(),
             took_ms: u64::try_from(status.last_duration.as_millis()).unwrap_or(u64::MAX),
@@ -268,7 +269,7 @@ fn others(labels: &Labels) -> String {
 
 /// Whether a target has all of the words, in its URL, its labels as pages show them, or its error.
 fn has(target: &Target, error: &str, wanted: &str) -> bool {
-    has_words(&format!("{} {error} {}", target.url, target.labels), wanted)
+    has_words(&format!("{} {error} {}", target.url, shown_labels(&target.labels)), wanted)
 }
 
 /// Whether a text has all of the words, in any case, with or without quotes.

@@ -109,9 +109,10 @@ pub fn steps(before: &Labels, rules: &[Rules]) -> Vec<Step> {
 
 fn changes(before: &Labels, after: &Labels) -> Vec<(String, Option<String>, Option<String>)> {
     let names: BTreeSet<&str> = before.iter().chain(after.iter()).map(|(name, _)| name).collect();
-    let value = |labels: &Labels, name: &str| labels.get(name).map(str::to_owned);
-    let changed = names.into_iter().map(|name| (name.to_owned(), value(before, name), value(after, name)));
-    changed.filter(|(_, before, after)| before != after).collect()
+    let value =
+        |labels: &Labels, name: &str| labels.get(name).map(|value| scrape::shown_value(value).into_owned());
+    let changed = names.into_iter().filter(|name| before.get(name) != after.get(name));
+    changed.map(|name| (name.to_owned(), value(before, name), value(after, name))).collect()
 }
 
 /// Whether a component exports a target with exactly these labels.

@@ -331,6 +331,7 @@ fn shown(pool: &str, target: &Target, status: &scrape::Status, owner: &str) -> V
 }
 
 fn object(labels: &Labels) -> Value {
+    let labels = scrape::shown_labels(labels);
     labels.iter().map(|(name, value)| (name.to_owned(), Value::from(value))).collect::<Map<_, _>>().into()
 }
 

@@ -1,8 +1,11 @@
 //! The URL of a target, put together as Prometheus does it (Go's `net/url`): what is special in a path or a
-//! query is escaped.
+//! query is escaped. And how it and its labels are shown: exporters that probe are given URLs with passwords.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+
+use model::Labels;
 
 /// `scheme://address/path?params`, parameters in name order.
 #[must_use]
@@ -20,6 +23,42 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
         escape_query(value, &mut url);
     }
     url
+}
+
+/// The same without the passwords in its address and parameters; none if it can have none.
+#[must_use]
+pub fn shown_url(
+    scheme: &str,
+    address: &str,
+    path: &str,
+    params: &BTreeMap<&str, Vec<&str>>,
+) -> Option<String> {
+    if !address.contains('@') && !params.values().flatten().any(|value| value.contains('@')) {
+        return None;
+    }
+    let mut masked: BTreeMap<&str, Vec<Cow<'_, str>>> = BTreeMap::new();
+    for (name, values) in params {
+        masked.insert(*name, values.iter().copied().map(shown_value).collect());
+    }
+    let params = masked.iter().map(|(name, values)| (*name, values.iter().map(|value| &**value).collect()));
+    Some(url(scheme, &shown_value(address), path, &params.collect()))
+}
+
+/// A label's value without the password of a login in it.
+#[must_use]
+pub fn shown_value(value: &str) -> Cow<'_, str> {
+    // `nginx:1.27@sha256:…` looks like a login.
+    let may_have_one = value.contains('@') && !value.contains("@sha256:");
+    if may_have_one { syntax::without_passwords(value) } else { value.into() }
+}
+
+/// Labels without the passwords in them.
+#[must_use]
+pub fn shown_labels(labels: &Labels) -> Labels {
+    if !labels.iter().any(|(_, value)| value.contains('@')) {
+        return labels.clone();
+    }
+    labels.iter().map(|(name, value)| (name, shown_value(value).into_owned())).collect()
 }
 
 fn escape_query(text: &str, into: &mut String) {
@@ -44,6 +83,19 @@ fn escape(text: &str, allowed: impl Fn(u8) -> bool, into: &mut String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn labels_are_shown_without_passwords() {
+        for (value, shown) in [
+            ("http://me:hunter2@db/x", "http://me:xxxxxxx@db/x"),
+            ("me:hunter2@db:5432", "me:xxxxxxx@db:5432"),
+            ("me@example.org", "me@example.org"),
+            ("nginx:1.27@sha256:ab", "nginx:1.27@sha256:ab"),
+        ] {
+            let labels: Labels = [("a", value)].into_iter().collect();
+            assert_eq!(shown_labels(&labels).get("a"), Some(shown));
+        }
+    }
 
     #[test]
     fn urls_are_escaped_as_go_escapes_them() {

@@ -10,8 +10,9 @@ use model::Labels;
 use model::flow::Room;
 use model::relabel::{NameScheme, is_valid_label_name};
 use parking_lot::Mutex;
+use syntax::Secret;
 
-use crate::address::url;
+use crate::address::{shown_url, shown_value, url};
 use crate::config::Config;
 use crate::key::KeyParts;
 use crate::series::{HistogramForms, NameValidation};
@@ -156,8 +157,10 @@ pub struct Target {
     pub left_out: Option<Box<str>>,
     /// As it was discovered.
     pub discovered: Labels,
-    /// What is scraped.
+    /// What is scraped, as it is shown: without passwords.
     pub url: Box<str>,
+    /// The URL with them, if it may have some.
+    secret_url: Option<Secret>,
     /// From scrape to scrape.
     pub interval: Duration,
     /// How long a scrape may take.
@@ -176,7 +179,7 @@ impl Target {
     pub fn new(discovered: &Labels, config: &Config) -> Result<Self, TargetError> {
         let address = discovered.get(ADDRESS).ok_or(TargetError::NoAddress)?;
         if address.contains('/') {
-            return Err(TargetError::Address(address.into()));
+            return Err(TargetError::Address(shown_value(address).into()));
         }
         let ((interval, timeout), histograms) = (times(discovered, config)?, histograms(discovered, config)?);
         let scheme = discovered.get(SCHEME).unwrap_or(&config.scheme);
@@ -191,6 +194,10 @@ impl Target {
         let scrapable = url.parse().is_ok_and(|uri: Uri| {
             matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some() && has_port(&uri)
         });
+        let (url, secret_url) = match shown_url(scheme, address, path, &params) {
+            Some(shown) => (shown, Some(Secret::new(url))),
+            None => (url, None),
+        };
         if !scrapable {
             return Err(TargetError::Url(url.into()));
         }
@@ -219,11 +226,17 @@ impl Target {
             left_out,
             discovered: discovered.clone(),
             url,
+            secret_url,
             interval,
             timeout,
             histograms,
             status,
         })
+    }
+
+    /// What is asked for.
+    pub(crate) fn asked_url(&self) -> &str {
+        self.secret_url.as_ref().map_or(&*self.url, Secret::expose)
     }
 
     /// The target with another past: for tests of whoever shows targets.
@@ -246,12 +259,23 @@ impl Target {
 
     /// Whether the other one is this one in everything but its status.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
-        let Self { key, id, labels, left_out, discovered, url, interval, timeout, histograms, status: _ } =
-            self;
+        let Self {
+            key,
+            id,
+            labels,
+            left_out,
+            discovered,
+            url,
+            secret_url,
+            interval,
+            timeout,
+            histograms,
+            status: _,
+        } = self;
         (key, id, interval, timeout, histograms)
             == (&other.key, &other.id, &other.interval, &other.timeout, &other.histograms)
-            && (labels, left_out, discovered, url)
-                == (&other.labels, &other.left_out, &other.discovered, &other.url)
+            && (labels, left_out, discovered, url, secret_url)
+                == (&other.labels, &other.left_out, &other.discovered, &other.url, &other.secret_url)
     }
 }
 
@@ -380,6 +404,15 @@ mod tests {
         assert_eq!(&*target.url, "https://h/probe?target=a.b", "no port is added, as in Prometheus 3");
         assert_eq!((target.interval, target.timeout), (Duration::from_secs(15), Duration::from_millis(1500)));
         assert_eq!(target.interval_ms(), 15_000);
+    }
+
+    #[test]
+    fn a_password_in_a_parameter_is_asked_for_and_not_shown() {
+        let probed = target(&[("__address__", "h"), ("__param_target", "http://me:hunter2@db")]).unwrap();
+        assert_eq!(&*probed.url, "http://h/metrics?target=http%3A%2F%2Fme%3Axxxxxxx%40db");
+        assert_eq!(probed.asked_url(), "http://h/metrics?target=http%3A%2F%2Fme%3Ahunter2%40db");
+        let refused = target(&[("__address__", "http://me:hunter2@db")]).unwrap_err().to_string();
+        assert!(refused.contains("me:xxxxxxx@db"), "{refused}");
     }
 
     #[test]

@@ -255,6 +255,6 @@ fn report(target: &Target, job: &Job) -> ReportSeries {
 
 fn request(target: &Target, job: &Job) -> RequestParts {
     // The URL was parsed when the target was built.
-    let uri = Uri::try_from(&*target.url).unwrap_or_default();
+    let uri = Uri::try_from(target.asked_url()).unwrap_or_default();
     RequestParts::new(uri, job.headers.clone(), target.timeout)
 }

@@ -44,9 +44,11 @@ pub(super) fn build(discovered: &[Labels], config: &Config, before: &[Arc<Target
     }
     // Of targets that are the same, the one with the smallest key stays: so all nodes choose the same,
     // whatever the order.
-    built.sort_by(|one, other| (one.key, one.id, &one.url).cmp(&(other.key, other.id, &other.url)));
+    built.sort_by(|one, other| {
+        (one.key, one.id, one.asked_url()).cmp(&(other.key, other.id, other.asked_url()))
+    });
     let mut names = Names::with_capacity(built.len());
-    built.retain_mut(|target| match names.name(target.id, &target.url) {
+    built.retain_mut(|target| match names.name(target.id, target.asked_url()) {
         Some(id) => {
             target.id = id;
             true
@@ -130,7 +132,11 @@ impl Names {
             &targets.iter().filter(shares).min_by(|one, other| one.labels.cmp(&other.labels))?.labels;
         let mut urls =
             targets.iter().filter(|target| target.labels == *labels).map(|target| target.url.clone());
-        Some(Clash { targets: self.repeated, labels: labels.clone(), urls: [urls.next()?, urls.next()?] })
+        Some(Clash {
+            targets: self.repeated,
+            labels: crate::shown_labels(labels),
+            urls: [urls.next()?, urls.next()?],
+        })
     }
 }
 
