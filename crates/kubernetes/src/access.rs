@@ -17,6 +17,8 @@ pub enum Access {
     Pod,
     /// The current context of a kubeconfig says it.
     Kubeconfig(PathBuf),
+    /// The same of several, which are merged.
+    Kubeconfigs(Vec<PathBuf>),
     /// It is this one.
     Server {
         /// Its URL.
@@ -90,9 +92,8 @@ impl Access {
     pub(crate) fn server(&self, around: &Surroundings) -> Result<Server, String> {
         match self {
             Self::Pod => around.server(),
-            Self::Kubeconfig(path) => {
-                kubeconfig::read(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()))
-            }
+            Self::Kubeconfig(path) => kubeconfig::read(std::slice::from_ref(path)),
+            Self::Kubeconfigs(paths) => kubeconfig::read(paths),
             Self::Server { url, client } => {
                 Ok(Server { url: url.parsed().clone(), client: (**client).clone(), user: User::Configured })
             }
@@ -107,12 +108,53 @@ impl Access {
         self.server(around).map(drop)
     }
 
-    /// As people's tools find it: by the kubeconfig that `KUBECONFIG` names or that lies in the home folder,
-    /// else as a pod.
+    /// As people's tools find it: by the kubeconfigs that `KUBECONFIG` lists, as far as they are there, or
+    /// else by the one in the home folder, else as a pod.
     #[must_use]
     pub fn usual(around: &Surroundings) -> Self {
         let home = around.environment.get("HOME").map(|home| Path::new(&home).join(".kube/config"));
-        let named = around.environment.get("KUBECONFIG").map(PathBuf::from);
-        named.into_iter().chain(home).find(|path| path.is_file()).map_or(Self::Pod, Self::Kubeconfig)
+        let listed = around.environment.get("KUBECONFIG").unwrap_or_default();
+        let mut named: Vec<PathBuf> = std::env::split_paths(&listed).filter(|path| path.is_file()).collect();
+        if named.len() > 1 {
+            return Self::Kubeconfigs(named);
+        }
+        named.pop().or(home.filter(|path| path.is_file())).map_or(Self::Pod, Self::Kubeconfig)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_several_kubeconfigs_the_first_counts_that_says_a_thing() {
+        let root = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let folder = root.path().join(name);
+            std::fs::create_dir(&folder).unwrap();
+            std::fs::write(folder.join("config"), text).unwrap();
+            folder.join("config").display().to_string()
+        };
+        let listed = [
+            write("empty", ""),
+            "/nowhere".to_owned(),
+            write(
+                "a",
+                "current-context: x\nusers: null\n\
+                 clusters: [{name: c, cluster: {server: 'https://a', certificate-authority: ca}}]\n",
+            ),
+            write(
+                "b",
+                "current-context: other\ncontexts: [{name: x, context: {cluster: c, user: u}}]\n\
+                 clusters: [{name: c, cluster: {server: 'https://b'}}]\n\
+                 users: [{name: u, user: {tokenFile: token}}]\n",
+            ),
+        ];
+        let environment = Environment::of([("KUBECONFIG", listed.join(":").as_str())]);
+        let around = Surroundings { environment, service_account: PathBuf::new() };
+        let Server { url, client, .. } = Access::usual(&around).server(&around).unwrap();
+        assert_eq!(url.as_str(), "https://a/");
+        assert_eq!(Path::new(&client.tls_config.ca_file), root.path().join("a/ca"));
+        assert_eq!(Path::new(&client.bearer_token_file), root.path().join("b/token"));
     }
 }

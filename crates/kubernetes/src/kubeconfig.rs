@@ -1,7 +1,7 @@
 //! A kubeconfig as far as it says how to ask its API server: the current context's cluster and user. Errors
 //! show nothing of the content, which is full of secrets.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -22,9 +22,13 @@ const MAX_FILE: u64 = 4 << 20;
 #[serde(rename_all = "kebab-case", default)]
 struct Kubeconfig {
     current_context: String,
-    contexts: Vec<Named<Context>>,
-    clusters: Vec<Named<Cluster>>,
-    users: Vec<Named<Identity>>,
+    // kubectl writes `null` for a list that is empty.
+    contexts: Option<Vec<Named<Context>>>,
+    clusters: Option<Vec<Named<Cluster>>>,
+    users: Option<Vec<Named<Identity>>>,
+    /// What its paths are relative to.
+    #[serde(skip)]
+    folder: PathBuf,
 }
 
 #[derive(Deserialize)]
@@ -90,30 +94,46 @@ pub(crate) enum User {
     Plugin(Box<Plugin>),
 }
 
-/// The API server of the file's current context, and how it is spoken to.
-pub(crate) fn read(path: &Path) -> Result<Server, String> {
+/// The API server of the current context, and how it is spoken to. Of several files, the first counts that has
+/// a current context, and the first that has an entry of a name (`Load` in client-go's `clientcmd/loader.go`).
+pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, String> {
+    let parse =
+        |path: &PathBuf| parsed(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()));
+    let files: Vec<Kubeconfig> = paths.iter().map(parse).collect::<Result<_, _>>()?;
+    understood(&files).map_err(|error| {
+        let paths: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
+        format!("kubeconfig {}: {error}", paths.join(":"))
+    })
+}
+
+fn parsed(path: &Path) -> Result<Kubeconfig, String> {
     let found = std::fs::metadata(path).map_err(|error| error.to_string())?;
     if found.len() > MAX_FILE {
         return Err(format!("it is larger than {MAX_FILE} bytes: is this the right file?"));
     }
     let content = std::fs::read(path).map_err(|error| error.to_string())?;
     let text = syntax::decode_text(&content).map_err(|error| format!("it {error}"))?;
-    understood(&text, path.parent().unwrap_or(Path::new("")))
-}
-
-fn understood(text: &str, folder: &Path) -> Result<Server, String> {
-    let file: Kubeconfig = serde_saphyr::from_str(text).map_err(|error| match error.location() {
+    if text.trim().is_empty() {
+        return Ok(Kubeconfig::default());
+    }
+    let file: Kubeconfig = serde_saphyr::from_str(&text).map_err(|error| match error.location() {
         Some(at) => format!("it is no kubeconfig (line {})", at.line()),
         None => "it is no kubeconfig".to_owned(),
     })?;
-    let context = named(&file.contexts, &file.current_context)
+    Ok(Kubeconfig { folder: path.parent().unwrap_or(Path::new("")).to_owned(), ..file })
+}
+
+fn understood(files: &[Kubeconfig]) -> Result<Server, String> {
+    let current = files.iter().map(|file| file.current_context.as_str()).find(|name| !name.is_empty());
+    let (context, _) = named(files, |file| file.contexts.as_deref(), current.unwrap_or_default())
         .ok_or("it has no context of the name that current-context says")?;
-    let cluster = named(&file.clusters, &context.cluster)
+    let (cluster, of_cluster) = named(files, |file| file.clusters.as_deref(), &context.cluster)
         .ok_or("it has no cluster of the name that the current context says")?;
     let nobody = Identity::default();
-    let identity = match context.user.as_str() {
-        "" => &nobody,
-        name => named(&file.users, name).ok_or("it has no user of the name that the current context says")?,
+    let (identity, of_user) = match context.user.as_str() {
+        "" => (&nobody, of_cluster),
+        name => named(files, |file| file.users.as_deref(), name)
+            .ok_or("it has no user of the name that the current context says")?,
     };
     if identity.auth_provider.is_some() {
         return Err(
@@ -135,10 +155,10 @@ fn understood(text: &str, folder: &Path) -> Result<Server, String> {
     let Identity { token, token_file, username, client_certificate, client_certificate_data, .. } = identity;
     let own = [token, token_file, username, client_certificate, client_certificate_data];
     let user = match identity.exec.as_ref().filter(|_| own.iter().all(|given| given.is_empty())) {
-        Some(plugin) => User::Plugin(Box::new(plugin.clone().of_file(folder, || cluster.told(folder))?)),
+        Some(plugin) => User::Plugin(Box::new(plugin.clone().of_file(of_user, || cluster.told(of_cluster))?)),
         None => User::Configured,
     };
-    Ok(Server { url, client: client(cluster, identity, folder)?, user })
+    Ok(Server { url, client: client(cluster, of_cluster, identity, of_user)?, user })
 }
 
 impl Cluster {
@@ -165,14 +185,27 @@ impl Cluster {
     }
 }
 
-fn named<'a, T>(list: &'a [Named<T>], name: &str) -> Option<&'a T> {
-    list.iter().find(|entry| entry.name == name).map(|entry| &entry.value)
+/// The first entry of this name, and the folder of its file.
+fn named<'a, T: 'a>(
+    files: &'a [Kubeconfig],
+    list: impl Fn(&'a Kubeconfig) -> Option<&'a [Named<T>]>,
+    name: &str,
+) -> Option<(&'a T, &'a Path)> {
+    files.iter().find_map(|file| {
+        let entry = list(file)?.iter().find(|entry| entry.name == name)?;
+        Some((&entry.value, file.folder.as_path()))
+    })
 }
 
 /// Data goes before files, and a token file before a token, as in client-go. Files are relative to the
-/// kubeconfig.
-fn client(cluster: &Cluster, user: &Identity, folder: &Path) -> Result<HttpClientConfig, String> {
-    let beside = |path: &str, data: &str| match (path, data) {
+/// kubeconfig that names them.
+fn client(
+    cluster: &Cluster,
+    of_cluster: &Path,
+    user: &Identity,
+    of_user: &Path,
+) -> Result<HttpClientConfig, String> {
+    let beside = |folder: &Path, path: &str, data: &str| match (path, data) {
         ("", _) => String::new(),
         (_, data) if !data.is_empty() => String::new(),
         (path, _) => folder.join(path).display().to_string(),
@@ -180,15 +213,15 @@ fn client(cluster: &Cluster, user: &Identity, folder: &Path) -> Result<HttpClien
     let mut config = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
     let tls = &mut config.tls_config;
     tls.ca_pem = decoded("certificate-authority-data", &cluster.certificate_authority_data)?;
-    tls.ca_file = beside(&cluster.certificate_authority, &cluster.certificate_authority_data);
+    tls.ca_file = beside(of_cluster, &cluster.certificate_authority, &cluster.certificate_authority_data);
     tls.cert_pem = decoded("client-certificate-data", &user.client_certificate_data)?;
-    tls.cert_file = beside(&user.client_certificate, &user.client_certificate_data);
+    tls.cert_file = beside(of_user, &user.client_certificate, &user.client_certificate_data);
     tls.key_pem = Secret::new(decoded("client-key-data", &user.client_key_data)?);
-    tls.key_file = beside(&user.client_key, &user.client_key_data);
+    tls.key_file = beside(of_user, &user.client_key, &user.client_key_data);
     tls.server_name.clone_from(&cluster.tls_server_name);
     tls.insecure_skip_verify = cluster.insecure_skip_tls_verify;
     if !user.token_file.is_empty() {
-        config.bearer_token_file = beside(&user.token_file, "");
+        config.bearer_token_file = beside(of_user, &user.token_file, "");
     } else if !user.token.is_empty() {
         config.bearer_token = Secret::new(user.token.as_str());
     } else if !user.username.is_empty() {
