@@ -359,21 +359,24 @@ impl<W: Writer> Writing<W> {
     /// Takes up new arguments, unless no client can be made for one of their endpoints: then all go on as they
     /// are. That is tried first, as an endpoint has ended by the time that its successor starts.
     pub async fn update(&mut self, arguments: W::Arguments, setup: &Setup) {
-        let is_new = |new: &&W::Endpoint| self.endpoints.iter().all(|running| running.endpoint != **new);
-        let fault = |endpoint: &W::Endpoint| {
-            let (http, cloud) = W::client(endpoint);
-            let cloud = cloud.cloned().unwrap_or_default();
-            let error = Client::with_cloud_auth(http, &cloud, ClientOptions::default()).err()?;
-            Some(format!("endpoint {}: {error}", endpoint.url()))
-        };
-        let refused = W::endpoints(&arguments).iter().filter(is_new).find_map(fault);
-        if let Some(error) = refused {
+        if let Some(error) = self.without_client(&arguments) {
             setup.health().refused(error);
             self.refused = Some(setup.health().get().message);
         } else {
             self.refused = None;
             self.take_up(arguments, setup).await;
         }
+    }
+
+    /// Why no client can be made for the first new endpoint of which that is so.
+    fn without_client(&self, arguments: &W::Arguments) -> Option<String> {
+        let is_new = |new: &W::Endpoint| self.endpoints.iter().all(|running| running.endpoint != *new);
+        W::endpoints(arguments).into_iter().filter(is_new).find_map(|endpoint| {
+            let (http, cloud) = W::client(&endpoint);
+            let cloud = cloud.cloned().unwrap_or_default();
+            let error = Client::with_cloud_auth(http, &cloud, ClientOptions::default()).err()?;
+            Some(format!("endpoint {}: {error}", endpoint.url()))
+        })
     }
 
     /// Endpoints that are as before go on untouched. A changed one ends first, as its successor takes over its
