@@ -254,7 +254,7 @@ impl Scrape {
     fn report(&mut self, setup: &Setup) {
         let all = self.running.values().flatten();
         let tried: Vec<(String, String)> = all
-            .map(|running| (running.pull.url.to_string(), running.status.lock().clone()))
+            .map(|running| (running.pull.shown_url.clone(), running.status.lock().clone()))
             .filter(|(_, status)| status.began > 0)
             .map(|(url, status)| (url, status.error))
             .collect();
@@ -342,7 +342,7 @@ impl From<&Running> for TargetInfo {
         };
         let labels = running.pull.labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
         Self {
-            url: running.pull.url.to_string(),
+            url: running.pull.shown_url.clone(),
             health: health.to_owned(),
             labels: labels.collect(),
             last_error: error,

@@ -33,6 +33,8 @@ pub(super) struct Pull {
     /// The target's name in the cluster.
     pub key: u64,
     pub url: Uri,
+    /// The same without passwords.
+    pub shown_url: String,
     /// The labels of its profiles.
     pub labels: Labels,
     pub kind: Kind,
@@ -50,7 +52,10 @@ pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>,
     let address =
         target.get(ADDRESS).filter(|address| !address.is_empty()).ok_or("no address (label __address__)")?;
     if address.contains('/') {
-        return Err(format!("{address:?} is not a valid hostname (label __address__)"));
+        return Err(format!(
+            "{:?} is not a valid hostname (label __address__)",
+            scrape::shown_value(address)
+        ));
     }
     let address = with_port(address, scheme);
     let labels = labels(target, &address, arguments);
@@ -66,8 +71,10 @@ pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>,
         let path = joined(prefix, target.get(PATH).unwrap_or(&kind.path));
         let borrowed =
             params.iter().map(|(name, values)| (*name, values.iter().map(String::as_str).collect()));
-        let text = scrape::url(scheme, &address, &path, &borrowed.collect());
-        let url: Uri = text.parse().map_err(|_| format!("{text:?} is not a valid URL"))?;
+        let borrowed = borrowed.collect();
+        let text = scrape::url(scheme, &address, &path, &borrowed);
+        let shown_url = scrape::shown_url(scheme, &address, &path, &borrowed).unwrap_or_else(|| text.clone());
+        let url: Uri = text.parse().map_err(|_| format!("{shown_url:?} is not a valid URL"))?;
         let measured = params.get(SECONDS).and_then(|values| values.first()?.parse().ok()).unwrap_or(0);
         let (mut labels, name) = (labels.clone(), sent_name(&kind.name));
         if labels.get(NAME).is_none() {
@@ -86,6 +93,7 @@ pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>,
             id: labels.stable_hash_of(is_own) ^ xxh3_64(text.as_bytes()),
             key,
             url,
+            shown_url,
             labels,
             kind,
             interval: arguments.scrape_interval,
