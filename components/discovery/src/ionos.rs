@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use component::Target;
 use component::discovery::check_interval;
-use net::{Api, HttpClientConfig};
+use net::{Api, HttpClientConfig, with_parameter};
 use serde_json::Value;
 use syntax::Block;
 
@@ -62,12 +62,21 @@ impl Polled for Ionos {
         format!("the data center {}", self.arguments.datacenter_id)
     }
 
-    /// <https://api.ionos.com/docs/cloud/v6/>: with a depth of 3, servers come with their interfaces.
+    /// <https://api.ionos.com/docs/cloud/v6/>: with a depth of 3, servers come with their interfaces. Pages
+    /// name the next one with its offset and limit (`PaginationLinks` of IONOS' sdk-go).
     async fn find(&mut self) -> Answered {
         let path = ["datacenters", &self.arguments.datacenter_id, "servers"];
-        let servers = self.api.get(&path, "depth=3", patience(self.interval())).await?;
-        let id = at(&servers, "/id");
-        Ok(sparse(&servers, "items", "id")?.iter().filter_map(|server| self.target(server, &id)).collect())
+        let next = |_: &_, _: &_, page: &Value| {
+            let next: url::Url = at(page, "/_links/next").parse().ok()?;
+            Some(with_parameter(&next, "depth", "3"))
+        };
+        let pages = self.api.pages(self.api.below(&path, "depth=3"), patience(self.interval()), next).await?;
+        let mut targets = Vec::new();
+        for page in &pages {
+            let id = at(page, "/id");
+            targets.extend(sparse(page, "items", "id")?.iter().filter_map(|server| self.target(server, &id)));
+        }
+        Ok(targets)
     }
 }
 
@@ -126,7 +135,10 @@ mod tests {
             {"id": "b", "entities": {}},
         ]});
         let server = served(move |path| match path {
-            "/datacenters/d%2F1/servers?depth=3" => answer.clone(),
+            "/datacenters/d%2F1/servers?depth=3" => {
+                json!({"id": "dc/servers", "_links": {"next": "https://127.0.0.1/servers?offset=1000"}})
+            }
+            "/servers?offset=1000&depth=3" => answer.clone(),
             _ => Value::Null,
         })
         .await;
