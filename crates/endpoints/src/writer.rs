@@ -356,8 +356,8 @@ impl<W: Writer> Writing<W> {
         Ok(Running { name, endpoint, folder, delivery, consumer })
     }
 
-    /// Takes up new arguments, unless no client can be made for one of their endpoints: then all go on as they
-    /// are. That is tried first, as an endpoint has ended by the time that its successor starts.
+    /// Takes up new arguments, unless no client can be made for one of their endpoints: then all go on as
+    /// they are. That is tried first, as an endpoint has ended by the time that its successor starts.
     pub async fn update(&mut self, arguments: W::Arguments, setup: &Setup) {
         if let Some(error) = self.without_client(&arguments) {
             setup.health().refused(error);
@@ -379,8 +379,9 @@ impl<W: Writer> Writing<W> {
         })
     }
 
-    /// Endpoints that are as before go on untouched. A changed one ends first, as its successor takes over its
-    /// queue on disk, also if the change gives it another name; one that is gone is drained beside the others.
+    /// Endpoints that are as before go on untouched. A changed one ends first, as its successor takes over
+    /// its queue on disk, also if the change gives it another name; one that is gone is drained beside the
+    /// others.
     async fn take_up(&mut self, arguments: W::Arguments, setup: &Setup) {
         self.writer.flush();
         self.writer.update(&arguments);

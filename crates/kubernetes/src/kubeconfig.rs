@@ -94,8 +94,8 @@ pub(crate) enum User {
     Plugin(Box<Plugin>),
 }
 
-/// The API server of the current context, and how it is spoken to. Of several files, the first counts that has
-/// a current context, and the first that has an entry of a name (`Load` in client-go's `clientcmd/loader.go`).
+/// The API server of the current context, and how it is spoken to. Of several files, the first counts that
+/// has a current context, and the first that has an entry of a name (client-go's `clientcmd/loader.go`).
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, String> {
     let parse =
         |path: &PathBuf| parsed(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()));
