@@ -11,6 +11,8 @@ use endpoints::Answer;
 use http::{HeaderMap, header};
 use proto::wire::{Reader, Value};
 
+use crate::receiver;
+
 /// gRPC's headers may have padding or not (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &ALPHABET,
@@ -106,7 +108,7 @@ pub fn grpc(answer: &Answer) -> Outcome {
     let text = |advice: &str| format!("gRPC status {name}{colon}{message}{advice}");
     match name {
         "OK" => {
-            let (rejected, message) = partial_success(answer.body.get(5..).unwrap_or_default());
+            let (rejected, message) = partial_success(&unpacked(answer).unwrap_or_default());
             Outcome::Delivered(rejected, message)
         }
         "RESOURCE_EXHAUSTED" if message.contains(TOO_LARGE) => Outcome::TooLarge(text("")),
@@ -126,6 +128,17 @@ pub fn grpc(answer: &Answer) -> Outcome {
         ),
         _ => Outcome::Refused(text("")),
     }
+}
+
+/// The largest answer, as the specification recommends it.
+const MAX_UNPACKED: usize = 4 << 20;
+
+/// The message of an answer. Servers in Go pack it as the request was packed, though nobody has asked them to
+/// (grpc-go, `processUnaryRPC`).
+fn unpacked(answer: &Answer) -> Option<Vec<u8>> {
+    let (message, encoding) = receiver::grpc::message(&answer.headers, &answer.body).ok()?;
+    let plain = encoding.unpack(&message, MAX_UNPACKED).ok()?;
+    Some(plain.into_owned())
 }
 
 /// Percent-encoded, as gRPC writes messages.
@@ -222,6 +235,7 @@ fn messages(content: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
 mod tests {
     use super::*;
     use http::HeaderValue;
+    use net::{BodyEncoding, Encoding};
     use proto::write;
 
     fn answered(code: u16, headers: &[(&'static str, &str)], body: &[u8]) -> Answer {
@@ -282,6 +296,20 @@ mod tests {
         let json = br#"{"partialSuccess": {"rejectedSpans": "2", "errorMessage": "too old"}}"#;
         for body in [&body[..], json] {
             assert_eq!(http(&answered(200, &[], body)), Outcome::Delivered(2, "too old".to_owned()));
+        }
+        for (name, encoding) in [
+            ("identity", BodyEncoding::Http(Encoding::Identity)),
+            ("gzip", BodyEncoding::Http(Encoding::Gzip)),
+            ("zstd", BodyEncoding::Http(Encoding::Zstd)),
+            ("snappy", BodyEncoding::Snappy),
+        ] {
+            let mut packed = Vec::new();
+            encoding.pack(&body, None, &mut packed).unwrap();
+            let mut frame = vec![u8::from(name != "identity")];
+            frame.extend(u32::try_from(packed.len()).unwrap().to_be_bytes());
+            frame.extend(packed);
+            let answer = answered(200, &[("grpc-status", "0"), ("grpc-encoding", name)], &frame);
+            assert_eq!(grpc(&answer), Outcome::Delivered(2, "too old".to_owned()), "{name}");
         }
     }
 }

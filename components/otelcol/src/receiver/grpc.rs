@@ -29,11 +29,11 @@ pub(super) fn is_call(headers: &HeaderMap) -> bool {
     media.starts_with("application/grpc")
 }
 
-/// The message of a call, and how it is packed.
+/// The message of a call or of its answer, and how it is packed.
 ///
 /// # Errors
 /// It is none.
-pub(super) fn message(headers: &HeaderMap, body: &Bytes) -> Result<(Bytes, BodyEncoding), String> {
+pub(crate) fn message(headers: &HeaderMap, body: &Bytes) -> Result<(Bytes, BodyEncoding), String> {
     let encoding = headers.get("grpc-encoding").and_then(|value| value.to_str().ok()).unwrap_or("identity");
     let [is_packed, len @ ..] = *body.first_chunk::<5>().ok_or("the call has no message")?;
     let message = body.slice(5..);

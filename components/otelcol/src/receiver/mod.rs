@@ -3,7 +3,7 @@
 mod awaited;
 mod cors;
 pub mod faro;
-mod grpc;
+pub(crate) mod grpc;
 pub mod jaeger;
 pub mod loki;
 pub mod otlp;
