@@ -1,5 +1,6 @@
 //! Go's way to write times by example: `Mon Jan _2 15:04:05 MST 2006` (<https://pkg.go.dev/time#Layout>).
 
+use jiff::SignedDuration;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
@@ -405,9 +406,14 @@ fn offset_in(zone: &TimeZone, clock: &Clock, name: &str) -> Option<i64> {
         0,
     );
     let timestamp = zone.to_ambiguous_timestamp(date.ok()?).compatible().ok()?;
-    let info = zone.to_offset_info(timestamp);
-    let is_known = name.is_empty() || info.abbreviation() == name;
-    Some(if is_known { info.offset().seconds().into() } else { 0 })
+    // The abbreviation may be that of another season, as in the hour that comes twice in autumn. Go takes any
+    // that the zone has (`Location.lookupName`).
+    let named = [0, 1, -91, 91, -182, 182].into_iter().find_map(|days: i64| {
+        let near = timestamp.checked_add(SignedDuration::from_hours(days * 24)).ok()?;
+        let info = zone.to_offset_info(near);
+        (name.is_empty() || info.abbreviation() == name).then_some(info.offset().seconds())
+    });
+    Some(named.map_or(0, i64::from))
 }
 
 #[cfg(test)]
@@ -454,6 +460,24 @@ mod tests {
             ("2006-01-02 15:04:05.000", "2010-02-04 21:00:57.12"),
         ] {
             assert_eq!(read(layout, text), None, "{layout}: {text}");
+        }
+    }
+
+    #[test]
+    fn an_abbreviation_counts_in_any_season() {
+        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        for (text, expected) in [
+            ("2026-10-25 02:30 CEST", "2026-10-25T00:30:00Z"),
+            ("2026-10-25 02:30 CET", "2026-10-25T01:30:00Z"),
+            ("2026-07-01 12:00 CET", "2026-07-01T11:00:00Z"),
+            ("2026-07-01 12:00 PST", "2026-07-01T12:00:00Z"),
+        ] {
+            let time = Layout::new("2006-01-02 15:04 MST").parse(text, &zone, NOW).unwrap();
+            assert_eq!(
+                jiff::Timestamp::from_nanosecond(time.into()).unwrap().to_string(),
+                expected,
+                "{text}"
+            );
         }
     }
 
