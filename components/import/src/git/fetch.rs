@@ -48,6 +48,7 @@ impl Repository {
             Self::Http(http) => http.references(MAX_REFERENCES).await?,
             Self::Ssh(ssh) => ssh.ask(FLUSH, MAX_REFERENCES).await?,
         };
+        check_references(&answer)?;
         let mut references: Vec<(&str, &str)> = Vec::new();
         let mut abilities = "";
         for line in packets(&answer).flatten().filter_map(|packet| std::str::from_utf8(packet).ok()) {
@@ -114,6 +115,22 @@ impl Repository {
     }
 }
 
+/// Tells a list of references from what else is answered with 200, which would seem to lack the branch.
+fn check_references(answer: &[u8]) -> Result<(), String> {
+    let lines = || packets(answer).flatten();
+    if let Some(error) = lines().find_map(|line| line.strip_prefix(b"ERR ")) {
+        return Err(String::from_utf8_lossy(error).trim().to_owned());
+    }
+    if lines().next().is_none() {
+        return Err(
+            "this is no git server, but perhaps a login page or a folder of files; write the URL that \
+                    `git clone` takes, and basic_auth if it is private"
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
+
 fn is_id(text: &str) -> bool {
     text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
@@ -148,5 +165,16 @@ mod tests {
         let found: Vec<Option<&[u8]>> = packets(text.as_bytes()).collect();
         assert_eq!(found, [Some(&b"want x\n"[..]), None, Some(&b""[..])]);
         assert_eq!(packets(b"00ffshort").count(), 0);
+    }
+
+    #[test]
+    fn other_answers_than_references_are_named() {
+        let head = packet("# service=git-upload-pack\n") + "0000";
+        assert_eq!(check_references(head.as_bytes()), Ok(()));
+        let refused = head + &packet("ERR access denied\n");
+        assert_eq!(check_references(refused.as_bytes()), Err("access denied".to_owned()));
+        for other in ["", "<!DOCTYPE html><title>Sign in</title>", "95dcfa36\trefs/heads/main\n"] {
+            assert!(check_references(other.as_bytes()).unwrap_err().contains("no git server"), "{other}");
+        }
     }
 }
