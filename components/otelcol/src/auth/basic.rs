@@ -94,10 +94,10 @@ impl Authenticate for Basic {
     fn server(arguments: &Arguments) -> Result<Box<dyn Check>, String> {
         let mut users = Users(Vec::new());
         if let Some(htpasswd) = &arguments.htpasswd {
-            users.add(htpasswd.inline.expose());
+            users.add(htpasswd.inline.expose())?;
             if !htpasswd.file.is_empty() {
                 let read = std::fs::read_to_string(&htpasswd.file);
-                users.add(&read.map_err(|error| format!("{}: {error}", htpasswd.file))?);
+                users.add(&read.map_err(|error| format!("{}: {error}", htpasswd.file))?)?;
             }
         }
         if !arguments.username.is_empty() {
@@ -110,13 +110,26 @@ impl Authenticate for Basic {
     }
 }
 
+/// Hashes that Alloy knows too (`DefaultSystems` of go-htpasswd); the first is what `htpasswd` writes by
+/// default. Taken as plain text, the hash itself would be the password.
+const OTHER_HASHES: [&str; 5] = ["$apr1$", "$1$", "$5$", "$6$", "{SSHA}"];
+
 /// Names and what their passwords are checked with; of equal names the first counts.
 struct Users(Vec<(String, Secret)>);
 
 impl Users {
-    fn add(&mut self, lines: &str) {
-        let users = lines.lines().filter_map(|line| line.trim().split_once(':'));
-        self.0.extend(users.map(|(name, password)| (name.to_owned(), Secret::from(password))));
+    fn add(&mut self, lines: &str) -> Result<(), String> {
+        let lines = lines.lines().map(str::trim).filter(|line| !line.starts_with('#'));
+        for (name, password) in lines.filter_map(|line| line.split_once(':')) {
+            if let Some(kind) = OTHER_HASHES.into_iter().find(|kind| password.starts_with(kind)) {
+                return Err(format!(
+                    "htpasswd: the password of {name:?} is hashed as {kind}, which is not supported; write it \
+                     again with `htpasswd -B`"
+                ));
+            }
+            self.0.push((name.to_owned(), Secret::from(password)));
+        }
+        Ok(())
     }
 }
 
@@ -181,6 +194,14 @@ mod tests {
             assert!(asks(&*check, &format!("{user}:wrong")).is_err(), "{user}");
         }
         assert!(asks(&*check, "e:secret").is_err() && check.check(&HeaderMap::new()).is_err());
+    }
+
+    #[test]
+    fn other_hashes_and_comments_let_nobody_in() {
+        let refused = Basic::server(&arguments("htpasswd { inline = \"a:$apr1$salt$hash\" }")).err().unwrap();
+        assert!(refused.contains("htpasswd -B") && !refused.contains("salt"), "{refused}");
+        let check = Basic::server(&arguments("htpasswd { inline = \"a:b\\n#c:d\" }")).unwrap();
+        assert!(asks(&*check, "a:b").is_ok() && asks(&*check, "#c:d").is_err());
     }
 
     #[test]
