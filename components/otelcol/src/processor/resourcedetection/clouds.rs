@@ -130,14 +130,17 @@ impl Metadata {
     /// What is known of that machine.
     pub async fn azure(&self, settings: &Azure) -> Result<Found, String> {
         let machine = self.azure_machine().await?;
+        // In a scale set the machine is `set_0` and its host `set000000`.
+        let host = Some(text(&machine["osProfile"], "computerName")).filter(|host| !host.is_empty());
         let names = [
             ("cloud.provider", "azure"),
-            ("cloud.platform", "azure_vm"),
+            // With a dot, as in the semantic conventions 1.40 that Alloy's detector follows.
+            ("cloud.platform", "azure.vm"),
             ("cloud.region", text(&machine, "location")),
             ("cloud.account.id", text(&machine, "subscriptionId")),
             ("cloud.availability_zone", text(&machine, "zone")),
             ("host.id", text(&machine, "vmId")),
-            ("host.name", text(&machine, "name")),
+            ("host.name", host.unwrap_or_else(|| text(&machine, "name"))),
             ("azure.vm.name", text(&machine, "name")),
             ("azure.vm.size", text(&machine, "vmSize")),
             ("azure.vm.scaleset.name", text(&machine, "vmScaleSetName")),

@@ -119,7 +119,7 @@ pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<Found, Str
     let machine = Metadata::new(machine)?.azure_machine().await?;
     let names = [
         ("cloud.provider", "azure"),
-        ("cloud.platform", "azure_aks"),
+        ("cloud.platform", "azure.aks"),
         ("k8s.cluster.name", aks_name(&machine)),
     ];
     Ok(told(&names, |name| settings.tells(name, &OF_CLUSTER)))

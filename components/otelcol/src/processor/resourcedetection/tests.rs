@@ -28,7 +28,7 @@ fn answer(path: &str, has: impl Fn(&str) -> bool) -> Option<String> {
         })
         .to_string(),
         "/metadata/instance/compute" if has("metadata") => {
-            json!({"location": "west", "name": "vm", "vmId": "v", "resourceGroupName": "MC_shop_prod_west", "tagsList": [{"name": "team", "value": "red"}]}).to_string()
+            json!({"location": "west", "name": "vm", "osProfile": {"computerName": "vm0"}, "vmId": "v", "resourceGroupName": "MC_shop_prod_west", "tagsList": [{"name": "team", "value": "red"}]}).to_string()
         }
         "/info" => json!({"Name": "moby", "OSType": "linux", "Containers": 3}).to_string(),
         "/version" => json!({"major": "1", "gitVersion": "v1.33.5-eks-113cf36"}).to_string(),
@@ -66,7 +66,7 @@ async fn platforms_of_containers_tell_what_they_know() {
     assert_eq!(shown(&platforms::docker(&host, few).await.unwrap()), "host.name=moby os.type=linux");
     assert_eq!(
         shown(&platforms::aks(&url, few).await.unwrap()),
-        "cloud.provider=azure cloud.platform=azure_aks"
+        "cloud.provider=azure cloud.platform=azure.aks"
     );
     assert_eq!(
         shown(&platforms::eks(&api, &url, few).await.unwrap()),
@@ -116,7 +116,7 @@ async fn clouds_tell_what_they_know() {
         ),
         (
             "azure",
-            "cloud.provider=azure cloud.platform=azure_vm cloud.region=west host.id=v host.name=vm azure.vm.name=vm azure.resourcegroup.name=MC_shop_prod_west azure.tag.team=red",
+            "cloud.provider=azure cloud.platform=azure.vm cloud.region=west host.id=v host.name=vm0 azure.vm.name=vm azure.resourcegroup.name=MC_shop_prod_west azure.tag.team=red",
         ),
     ] {
         let tags = "ec2 { tags = [\"^te\"] }\nazure { tags = [\".*\"] }";
