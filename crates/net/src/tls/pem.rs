@@ -10,7 +10,7 @@ use rustls_pki_types::pem::{PemObject, SectionKind};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::der::{KeyFormat, key_format, public_key};
-use super::provider::provider;
+use super::provider;
 use crate::error::ConfigError;
 use crate::file;
 
