@@ -101,16 +101,17 @@ impl Reader {
     /// Reads until nobody wants more.
     pub fn read(&self, from: &Cursor, batches: &Sender<Result<Batch, String>>) -> Result<(), String> {
         self.left_out.lock().clear();
-        let mut files = left_out::listing(&self.folders);
+        let (mut files, began) = (left_out::listing(&self.folders), now());
         // It tells what comes from now on. Files that a crash has left get nothing more, and one of them with
         // a damaged end would keep it from starting.
         let mut live = self.open(false)?.live().map_err(|error| self.explained(&error))?;
         let entries = live.subscribe(live.filter()).map_err(|error| error.to_string())?;
         let mut pending =
             Pending { reader: self, batch: Batch::default(), bytes: 0, batches, recent: self.start(from) };
-        let mut is_wanted = self.catch_up(&mut pending)?;
+        let mut is_wanted = self.catch_up(&mut pending, began)?;
         let mut doubted = 0;
         while is_wanted && pending.send() && !batches.is_closed() {
+            let polled = now();
             live.poll_once().map_err(|error| self.explained(&error))?;
             let mut newest = None;
             while let Ok(entry) = entries.try_recv() {
@@ -131,7 +132,7 @@ impl Reader {
                     continue;
                 }
             }
-            is_wanted = self.catch_up(&mut pending)?;
+            is_wanted = self.catch_up(&mut pending, polled)?;
         }
         Ok(())
     }
@@ -161,12 +162,12 @@ impl Reader {
         Recent::new(since, last)
     }
 
-    /// Takes what is there and was not taken yet; false if nobody wants more.
-    fn catch_up(&self, pending: &mut Pending<'_>) -> Result<bool, String> {
-        let began = now();
+    /// Takes what is there and was not taken yet; false if nobody wants more. `polled`: when the library last
+    /// looked for new entries, which is long ago if those had to wait for room.
+    fn catch_up(&self, pending: &mut Pending<'_>, polled: u64) -> Result<bool, String> {
         let journal = self.open(true)?;
         *self.left_out.lock() =
-            left_out::files(&self.folders).into_iter().chain(ahead(&journal, began)).collect();
+            left_out::files(&self.folders).into_iter().chain(ahead(&journal, now())).collect();
         let mut query = journal.query();
         pending.recent.bound(&mut query);
         for entry in query.iter().map_err(|error| error.to_string())? {
@@ -177,8 +178,8 @@ impl Reader {
             if !pending.add(&entry) {
                 return Ok(false);
             }
-            // What is written meanwhile will be told once more.
-            pending.recent.reach(entry.realtime_usec().min(began));
+            // What was written since then will be told once more.
+            pending.recent.reach(entry.realtime_usec().min(polled));
         }
         Ok(true)
     }
