@@ -77,7 +77,9 @@ impl Connection {
                     rows.columns = columns.iter().map(|column| column.name().to_owned()).collect();
                 }
                 SimpleQueryMessage::Row(row) => {
-                    rows.rows.push((0..row.len()).map(|at| row.get(at).map(str::to_owned)).collect());
+                    // What all databases share may be in another one's encoding, at which `get` panics.
+                    let cell = |at: usize| row.try_get(at).unwrap_or(Some("\u{fffd}")).map(str::to_owned);
+                    rows.rows.push((0..row.len()).map(cell).collect());
                 }
                 _ => {}
             }
