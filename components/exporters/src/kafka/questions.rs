@@ -8,10 +8,10 @@ use kafka::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTop
 use kafka::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 use kafka::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka::messages::{
-    ConsumerProtocolAssignment, DescribeGroupsRequest, ListGroupsRequest, ListOffsetsRequest,
-    MetadataRequest, OffsetFetchRequest, TopicName,
+    DescribeGroupsRequest, ListGroupsRequest, ListOffsetsRequest, MetadataRequest, OffsetFetchRequest,
+    TopicName,
 };
-use kafka::protocol::{Decodable as _, StrBytes};
+use kafka::protocol::StrBytes;
 use kafka::{Broker, error};
 use tokio::time::Instant;
 
@@ -149,7 +149,8 @@ impl Kafka {
         let described = broker.ask(1, &DescribeGroupsRequest::default().with_groups(ids)).await?;
         for group in described.groups {
             let id = group.group_id.as_str().to_owned();
-            let assigned = group.members.iter().flat_map(|member| assigned(member.member_assignment.clone()));
+            let assigned =
+                group.members.iter().filter_map(|member| assigned(&member.member_assignment)).flatten();
             let assigned: BTreeSet<Place> =
                 assigned.filter(|(topic, _)| self.filters.has_topic(topic)).collect();
             let places = if self.arguments.offset_show_all {
@@ -216,17 +217,34 @@ async fn ends(
     Ok(found.collect())
 }
 
-/// The partitions of a group's member. Groups of other protocols write something else there.
-fn assigned(mut text: bytes::Bytes) -> Vec<Place> {
-    if text.len() < 2 {
-        return Vec::new();
+/// The partitions of a group's member (`ConsumerProtocolAssignment`). Groups of other protocols write
+/// something else there, so it is read here: the library reserves memory for whatever it takes for a count,
+/// and the process ends if there is not as much.
+fn assigned(text: &[u8]) -> Option<Vec<Place>> {
+    // Behind the version; all versions begin alike.
+    let mut text = text.get(2..)?;
+    let mut places = Vec::new();
+    for _ in 0..text.try_get_i32().ok()? {
+        let length = usize::from(text.try_get_u16().ok()?);
+        let (topic, rest) = text.split_at_checked(length)?;
+        let topic = std::str::from_utf8(topic).ok()?;
+        text = rest;
+        for _ in 0..text.try_get_i32().ok()? {
+            places.push((topic.to_owned(), text.try_get_i32().ok()?));
+        }
     }
-    let version = text.get_i16().clamp(0, 3);
-    let assignment = ConsumerProtocolAssignment::decode(&mut text, version).unwrap_or_default();
-    let topics = assignment.assigned_partitions.into_iter();
-    topics
-        .flat_map(|topic| {
-            topic.partitions.into_iter().map(move |index| (topic.topic.as_str().to_owned(), index))
-        })
-        .collect()
+    Some(places)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::assigned;
+
+    #[test]
+    fn only_assignments_of_consumers_have_partitions() {
+        let of_consumer = b"\0\x01\0\0\0\x01\0\x03tea\0\0\0\x02\0\0\0\0\0\0\0\x07\xff\xff\xff\xff";
+        assert_eq!(assigned(of_consumer), Some(vec![("tea".to_owned(), 0), ("tea".to_owned(), 7)]));
+        assert_eq!(assigned(br#"{"error":0,"master":"sr-1","version":1}"#), None);
+        assert_eq!(assigned(b""), None);
+    }
 }
