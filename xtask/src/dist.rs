@@ -6,8 +6,8 @@
 
 use std::collections::HashSet;
 use std::fs::{self, File};
-use std::io::Write as _;
-use std::net::TcpListener;
+use std::io::{self, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -75,19 +75,38 @@ fn try_out(program: &Path, folder: &Path, name: &str, flags: &[&str]) -> Result<
     command.args(flags).arg(run::root().join(format!("xtask/trials/{name}.alloy")));
     let log = folder.join("output");
     let mut running = command.stderr(File::create(&log)?).spawn()?;
+    let mut second = 0;
     let status = loop {
         if let Some(status) = running.try_wait()? {
             break status;
         }
-        // Small and large pieces take other ways.
-        for (name, lines) in [("a.log", 10), ("b.log", 1000)] {
-            let mut file = File::options().append(true).create(true).open(folder.join(name))?;
-            file.write_all(LINE.repeat(lines).as_bytes())?;
-        }
+        second += 1;
+        write_logs(folder, second)?;
+        // As Kubernetes does. It fails while the program starts and ends.
+        let _ = ask_whether_ready(&http);
         std::thread::sleep(Duration::from_secs(1));
     };
     ensure!(status.code() == Some(RAN_THROUGH), "the program ended with {status}: see {}", log.display());
     Ok(fs::read_to_string(folder.join("calls"))?)
+}
+
+fn write_logs(folder: &Path, second: u32) -> io::Result<()> {
+    // Small and large pieces take other ways.
+    for (name, lines) in [("a.log", 10), ("b.log", 500)] {
+        let path = folder.join(name);
+        if second.is_multiple_of(10) {
+            fs::rename(&path, folder.join(format!("{name}.{second}")))?;
+        }
+        File::options().append(true).create(true).open(path)?.write_all(LINE.repeat(lines).as_bytes())?;
+    }
+    Ok(())
+}
+
+fn ask_whether_ready(address: &str) -> io::Result<usize> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_read_timeout(Some(Duration::from_secs(1)))?;
+    stream.write_all(b"GET /-/ready HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
+    stream.read(&mut [0; 1024])
 }
 
 /// The functions that a profile names, each once. A name stands behind its number where that is first used,
