@@ -79,6 +79,10 @@ impl Address {
     fn of_short(text: &str) -> Option<Self> {
         let (login, rest) = text.split_once(':').filter(|_| !text.contains("://"))?;
         let (user, host) = login.rsplit_once('@').unwrap_or(("", login));
+        // `user:password@host/path` lacks `https://`. As an address it would be shown with its password.
+        if user.is_empty() && rest.contains('@') {
+            return None;
+        }
         let with_port = rest.split_once(':').and_then(|(port, path)| Some((port.parse().ok()?, path)));
         let (port, path) = with_port.unwrap_or((22, rest));
         let [written, user, host, path] = [text, user, host, path].map(str::to_owned);

@@ -27,6 +27,7 @@ fn addresses_are_read_as_git_reads_them() {
 #[test]
 fn what_could_be_an_option_is_no_address() {
     for text in [
+        "me:password@host/a.git",
         "-v:a",
         "-v@host:a",
         "host:-v",
