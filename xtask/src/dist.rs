@@ -16,7 +16,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::run;
 
-/// Configurations in `xtask/trials`, with their flags. What only a later one needs comes later in the program.
+/// Configurations in `xtask/trials`, with their flags. What only a later one needs comes later.
 const TRIALS: [(&str, &[&str]); 3] =
     [("logs", &[]), ("metrics", &["--cluster.enabled"]), ("opentelemetry", &[])];
 /// How long each runs: under callgrind, the start takes some of that.

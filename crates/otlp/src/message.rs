@@ -309,7 +309,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Where an attribute can be written without opening the message: if it is new, and others show its place.
+    /// Where an attribute can be written without opening the message: if it is new, and has neighbours.
     fn room_for(&mut self, number: u32, key: &str) -> Option<&mut Vec<u8>> {
         if self.is_open {
             return None;

@@ -41,8 +41,8 @@ struct Known {
     labels: Labels,
 }
 
-/// Rows that have passed the stages. Of each only what goes on is kept, so that the next row finds the memory of
-/// the rest in the processor's cache.
+/// Rows that have passed the stages. Of each only what goes on is kept, so that the next row finds the
+/// memory of the rest in the processor's cache.
 pub(super) struct Batch<'a> {
     known: &'a Streams,
     lines: Vec<Line<'a>>,

@@ -21,8 +21,8 @@ use crate::reader::Round;
 
 /// How soon to ask again for room.
 const FULL: Duration = Duration::from_millis(50);
-/// To find and fetch what is new in a file costs as much as a hundred lines. So each file that has grown keeps
-/// the next round off for this long, up to four times the usual pause.
+/// To find and fetch what is new in a file costs as much as a hundred lines. So each file that has grown
+/// keeps the next round off for this long, up to four times the usual pause.
 const REST: Duration = Duration::from_millis(10);
 /// How often positions of files are looked for that have gone.
 const CLEAN: Duration = Duration::from_secs(3600);
