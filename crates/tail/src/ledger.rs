@@ -23,7 +23,8 @@ struct Inner<P> {
 impl<P: Clone + Send + 'static> Ledger<P> {
     /// Everything before `safe` is safe.
     pub fn new(safe: P) -> Self {
-        Self(Arc::new(Mutex::new(Inner { safe, open: VecDeque::new(), first: 0, is_lost: false })))
+        // Ten thousand files may have one part each.
+        Self(Arc::new(Mutex::new(Inner { safe, open: VecDeque::with_capacity(1), first: 0, is_lost: false })))
     }
 
     /// A receipt for what is handed on next, which ends at `end`.

@@ -11,8 +11,8 @@ use model::logs::Entry;
 pub(crate) struct Writing {
     /// Of UTF-32, which the library does not know: UTF-16 with the same order of bytes.
     encoding: &'static Encoding,
-    /// A line end; all units of the text are as long.
-    end: &'static [u8],
+    /// Bytes of a line end, and of every other unit of the text.
+    width: u8,
 }
 
 impl Writing {
@@ -20,12 +20,17 @@ impl Writing {
     pub fn of(head: &[u8], configured: &'static Encoding) -> Self {
         let marked = Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding);
         match head {
-            [0xff, 0xfe, 0, 0, ..] => Self { encoding: UTF_16LE, end: b"\n\0\0\0" },
-            [0, 0, 0xfe, 0xff, ..] => Self { encoding: UTF_16BE, end: b"\0\0\0\n" },
-            _ if marked == UTF_16LE => Self { encoding: marked, end: b"\n\0" },
-            _ if marked == UTF_16BE => Self { encoding: marked, end: b"\0\n" },
-            _ => Self { encoding: marked, end: b"\n" },
+            [0xff, 0xfe, 0, 0, ..] => Self { encoding: UTF_16LE, width: 4 },
+            [0, 0, 0xfe, 0xff, ..] => Self { encoding: UTF_16BE, width: 4 },
+            _ if marked == UTF_16LE || marked == UTF_16BE => Self { encoding: marked, width: 2 },
+            _ => Self { encoding: marked, width: 1 },
         }
+    }
+
+    /// A line end.
+    fn end(self) -> &'static [u8] {
+        let width = usize::from(self.width);
+        if self.encoding == UTF_16BE { &b"\0\0\0\n"[4 - width..] } else { &b"\n\0\0\0"[..width] }
     }
 
     /// How many bytes of the beginning are no text.
@@ -38,11 +43,11 @@ impl Writing {
 
     /// Where the last whole line ends; 0 if there is none.
     pub fn whole(self, bytes: &[u8]) -> usize {
-        let last = match self.end.len() {
+        let last = match self.end().len() {
             1 => memrchr(b'\n', bytes),
-            width => bytes.chunks(width).rposition(|unit| unit == self.end),
+            width => bytes.chunks(width).rposition(|unit| unit == self.end()),
         };
-        last.map_or(0, |at| (at + 1) * self.end.len())
+        last.map_or(0, |at| (at + 1) * self.end().len())
     }
 
     /// A place near the end of a line that is too long, at which it can be cut.
@@ -59,7 +64,7 @@ impl Writing {
     }
 
     fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
-        if self.end.len() < 4 {
+        if self.end().len() < 4 {
             return self.encoding.decode_without_bom_handling(bytes).0;
         }
         let character = |unit: &[u8; 4]| {
@@ -79,11 +84,11 @@ impl Writing {
         }
         let mut lines = Vec::new();
         let mut from = 0;
-        let ends: Vec<usize> = match self.end.len() {
+        let ends: Vec<usize> = match self.end().len() {
             1 => memchr_iter(b'\n', bytes).map(|at| at + 1).collect(),
             width => {
                 let units = bytes.chunks(width).enumerate();
-                units.filter(|(_, unit)| *unit == self.end).map(|(at, _)| (at + 1) * width).collect()
+                units.filter(|(_, unit)| *unit == self.end()).map(|(at, _)| (at + 1) * width).collect()
             }
         };
         for end in ends.into_iter().chain([bytes.len()]) {

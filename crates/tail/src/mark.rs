@@ -25,7 +25,8 @@ pub(crate) struct Mark {
     pub inode: u64,
     pub head: Head,
     pub safe: u64,
-    spans: Vec<Span>,
+    /// Without spare room: there is mostly one or none, in each of ten thousand files.
+    spans: Box<[Span]>,
     /// When the newest line was read, or a bit later: no line gets an earlier time.
     pub newest: i64,
     /// It was read to its end, and nobody writes to it any more.
@@ -68,16 +69,15 @@ impl Mark {
         }
         let time = now.max(self.newest);
         self.newest = time + length;
-        self.spans.push(Span { from: offset, to, time });
+        self.spans = [&*self.spans, &[Span { from: offset, to, time }]].concat().into();
         time
     }
 
     /// What is before `safe` need not be known any more.
     pub fn settle(&mut self, safe: u64) {
         self.safe = safe;
-        self.spans.retain(|span| span.to > safe);
-        if self.spans.is_empty() {
-            self.spans = Vec::new(); // a quiet file keeps no room for them
+        if self.spans.iter().any(|span| span.to <= safe) {
+            self.spans = self.spans.iter().filter(|span| span.to > safe).copied().collect();
         }
     }
 
@@ -107,12 +107,12 @@ impl Mark {
             Head { length: words.next()?.parse().ok()?, hash: u64::from_str_radix(words.next()?, 16).ok()? };
         let mut mark = Self::new(inode, head, words.next()?.parse().ok()?, words.next()?.parse().ok()?);
         mark.is_done = open.is_some();
-        for word in words {
+        let span = |word: &str| {
             let (range, time) = word.split_once('@')?;
             let (from, to) = range.split_once('-')?;
-            let span = Span { from: from.parse().ok()?, to: to.parse().ok()?, time: time.parse().ok()? };
-            mark.spans.push(span);
-        }
+            Some(Span { from: from.parse().ok()?, to: to.parse().ok()?, time: time.parse().ok()? })
+        };
+        mark.spans = words.map(span).collect::<Option<_>>()?;
         Some(mark)
     }
 }

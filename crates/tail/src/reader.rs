@@ -79,21 +79,14 @@ impl Drop for Reader {
     }
 }
 
-/// What a file needs while its lines are under way.
-struct Busy {
-    ledger: Ledger<u64>,
-    /// The labels of the lines.
-    stream: Labels,
-}
-
 pub(crate) struct Reader {
     content: Content,
     pub hold: Hold,
     pub mark: Mark,
     /// Up to here lines were handed on.
     pub offset: u64,
-    /// Most files are quiet.
-    busy: Option<Box<Busy>>,
+    /// Only while lines are under way: most files are quiet.
+    ledger: Option<Ledger<u64>>,
     /// Known when there is a first byte.
     writing: Option<Writing>,
     configured: &'static Encoding,
@@ -112,17 +105,13 @@ impl Reader {
             hold,
             offset: mark.safe,
             mark,
-            busy: None,
+            ledger: None,
             writing: None,
             configured,
             at_end: false,
             left: None,
             seen: (0, 0),
         }
-    }
-
-    fn ledger(&self) -> Option<&Ledger<u64>> {
-        self.busy.as_ref().map(|busy| &busy.ledger)
     }
 
     /// The same text is to be read from another file.
@@ -141,7 +130,7 @@ impl Reader {
         finish: bool,
         round: &mut Round<'_>,
     ) -> io::Result<()> {
-        if let Some(safe) = self.ledger().and_then(Ledger::take_lost) {
+        if let Some(safe) = self.ledger.as_ref().and_then(Ledger::take_lost) {
             self.offset = safe;
             self.at_end = false;
         }
@@ -190,10 +179,11 @@ impl Reader {
     fn piece(&mut self, writing: Writing, finish: bool, round: &mut Round<'_>) -> io::Result<usize> {
         // What was handed on before is so again in the same parts, as its lines have their times.
         let limit = self.mark.limit(self.offset).map(|to| (to - self.offset) as usize);
+        let rest = self.rest().filter(|_| limit.is_none() && !finish);
         for want in [PIECE, MAX_LINE + LINE_END] {
-            let want = limit.map_or(want, |limit| limit.min(want));
+            let want = limit.or(rest).map_or(want, |limit| limit.min(want));
             self.content.read(self.offset, want, round.buffer)?;
-            self.at_end = round.buffer.len() < want;
+            self.at_end = round.buffer.len() < want || rest == Some(want);
             let whole = writing.whole(round.buffer);
             if whole > 0 {
                 return Ok(whole);
@@ -204,6 +194,14 @@ impl Reader {
         }
         round.cut += 1;
         Ok(writing.cut(&round.buffer[..MAX_LINE]))
+    }
+
+    /// Bytes that the last look has found behind the offset, which saves a read that finds the end. The next
+    /// look finds what came after it, as long as the path leads here.
+    fn rest(&self) -> Option<usize> {
+        let is_looked_at = self.left.is_none() && matches!(self.content, Content::Plain(_));
+        let rest = usize::try_from(self.seen.0.checked_sub(self.offset)?).ok()?;
+        (is_looked_at && rest > 0).then_some(rest)
     }
 
     fn hand_on(
@@ -222,13 +220,11 @@ impl Reader {
         self.note(positions);
         let text = writing.split(&round.buffer[..length]);
         let entries = text.entries(time);
-        let busy = self.busy.get_or_insert_with(|| {
-            // Lines keep the name under which their file was first read.
-            let mut stream = labels.to_builder();
-            stream.set(round.path_label, &self.hold.path);
-            Box::new(Busy { ledger: Ledger::new(self.mark.safe), stream: stream.build() })
-        });
-        let (receipt, stream) = (busy.ledger.receipt(end), busy.stream.clone());
+        // Lines keep the name under which their file was first read.
+        let mut stream = labels.to_builder();
+        stream.set(round.path_label, &self.hold.path);
+        let stream = stream.build();
+        let receipt = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.safe)).receipt(end);
         round.lines += entries.len() as u64;
         self.offset = end;
         if length <= SMALL {
@@ -255,18 +251,18 @@ impl Reader {
 
     /// Writes down up to where everything is safe; it is saved with the next change.
     pub fn note(&mut self, positions: &mut Positions) {
-        if let Some(Busy { ledger, .. }) = self.busy.as_deref() {
+        if let Some(ledger) = &self.ledger {
             // In this order: a receipt may be settled in between.
             let is_settled = ledger.is_settled();
             self.mark.settle(ledger.safe());
-            self.busy.take_if(|_| is_settled);
+            self.ledger.take_if(|_| is_settled);
         }
         positions.set(self.hold.slot, &self.mark.text());
     }
 
     /// Whether something has become safe that is not noted.
     pub fn has_news(&self) -> bool {
-        self.ledger().is_some_and(|ledger| ledger.safe() != self.mark.safe)
+        self.ledger.as_ref().is_some_and(|ledger| ledger.safe() != self.mark.safe)
     }
 
     /// Whether no path leads to the file any more.
@@ -279,7 +275,7 @@ impl Reader {
 
     /// Whether everything that was handed on is safe.
     pub fn is_settled(&self) -> bool {
-        self.ledger().is_none_or(Ledger::is_settled)
+        self.ledger.as_ref().is_none_or(Ledger::is_settled)
     }
 
     /// Whether the file still begins as it did. What is packed does not change.
