@@ -36,6 +36,9 @@ use crate::payload::Payload;
 const KEPT_WEIGHT: f64 = 0.1;
 /// A lane never waits for more rows than if this part were kept.
 const MIN_KEPT: f64 = 1.0 / 16.0;
+/// Batches that come within this part of [`Limits::spill_after`] are written together, at the time of the
+/// first: each round of writing wakes several threads.
+const SPILL_TOGETHER: u32 = 4;
 
 /// Sizes of a queue.
 #[derive(Clone, Copy, Debug)]
@@ -145,6 +148,8 @@ pub(crate) struct Queue<P: Payload> {
     pending: P::Tally,
     pending_rows: usize,
     next_order: u64,
+    /// When the newest batch is to be written to disk.
+    spill_at: Option<Instant>,
     /// Items of the front below this order are due.
     flush_below: u64,
     /// Samples that fill a request.
@@ -189,6 +194,7 @@ impl<P: Payload> Queue<P> {
             pending: P::Tally::default(),
             pending_rows: 0,
             next_order: 0,
+            spill_at: None,
             flush_below: 0,
             max_samples,
             kept: 1.0,
@@ -240,7 +246,9 @@ impl<P: Payload> Queue<P> {
         let tally = payload.tally();
         self.pending += tally;
         self.pending_rows += payload.rows();
-        let (spill_at, due) = (now + self.limits.spill_after, now + self.limits.deadline);
+        let (latest, due) = (now + self.limits.spill_after, now + self.limits.deadline);
+        self.spill_at.take_if(|at| *at + self.limits.spill_after / SPILL_TOGETHER <= latest);
+        let spill_at = *self.spill_at.get_or_insert(latest);
         Item { order: 0, payload, spill_at, due, sent_rows: 0, bytes, tally, record: None, adopted: false }
     }
 

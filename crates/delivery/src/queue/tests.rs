@@ -219,6 +219,17 @@ fn only_what_is_not_acknowledged_in_time_is_written() {
 }
 
 #[test]
+fn batches_that_come_close_together_are_written_at_the_time_of_the_first() {
+    let now = Instant::now();
+    let mut queue = with_disk(100, now);
+    for (time, after) in [(1, Duration::ZERO), (2, SPILL / 5), (3, SPILL / 4)] {
+        queue.enqueue(Source::new(10).batch(1, time), now + after).unwrap();
+    }
+    assert_eq!(stamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2]);
+    assert_eq!(queue.next_write(now), Some(now + SPILL / 4 + SPILL));
+}
+
+#[test]
 fn who_sleeps_without_a_time_is_woken_by_the_next_batch_and_by_acknowledgements() {
     let now = Instant::now();
     let mut queue = with_disk(100, now);
