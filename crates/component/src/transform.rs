@@ -74,6 +74,11 @@ pub trait Transform: Sized + Send + Sync + 'static {
         None
     }
 
+    /// [`Transform::TICK`] for these arguments: none if they keep nothing for a time.
+    fn tick(&self) -> Option<Duration> {
+        Self::TICK
+    }
+
     /// Hands on what was kept for long enough, or everything.
     fn release(&self, _all: bool, _next: &Fanout<Self::Signal>) {}
 
@@ -189,8 +194,9 @@ impl<T: Transform> Component for Transformer<T> {
         context.health().healthy(T::ACTIVITY);
         let (mut looks, mut passed) = (tokio::time::interval(LOOK_EVERY), 0);
         loop {
+            let tick = self.stage.load().transform.tick();
             let tick = async {
-                match T::TICK {
+                match tick {
                     Some(tick) => tokio::time::sleep(tick).await,
                     None => pending().await,
                 }

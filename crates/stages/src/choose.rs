@@ -79,6 +79,10 @@ impl Stage for Branch {
         self.stages.release(all, next);
     }
 
+    fn is_timed(&self) -> bool {
+        self.stages.is_timed()
+    }
+
     fn keeps(&self) -> bool {
         self.stages.keeps()
     }

@@ -129,6 +129,10 @@ impl Transform for Process {
         self.names.get(passed).map(|name| format!("stage {} ({name})", passed + 1))
     }
 
+    fn tick(&self) -> Option<Duration> {
+        Self::TICK.filter(|_| self.pipeline.is_timed())
+    }
+
     fn release(&self, all: bool, next: &Fanout<Logs>) {
         let mut rows = Batch::new(&self.streams, 0);
         self.pipeline.release(all, &mut |row| rows.push(row));

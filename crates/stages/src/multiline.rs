@@ -121,6 +121,10 @@ impl Stage for Joining {
         done.into_iter().for_each(next);
     }
 
+    fn is_timed(&self) -> bool {
+        true
+    }
+
     fn keeps(&self) -> bool {
         self.open.lock().values().any(|open| open.lines > 0)
     }
@@ -151,7 +155,17 @@ impl Joining {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{refused, run};
+    use component::Transform as _;
+
+    use crate::testing::{process, refused, run, setup};
+
+    #[test]
+    fn the_clock_runs_only_for_stages_that_wait() {
+        let is_timed = |stages: &str| process(stages, &setup()).tick().is_some();
+        let multiline = "stage.multiline { firstline = \"^START\" }";
+        assert!(is_timed(multiline) && !is_timed("stage.cri { }"));
+        assert!(is_timed(&format!("stage.match {{\nselector = `{{app=\"a\"}}`\n{multiline}\n}}")));
+    }
 
     #[test]
     fn lines_that_belong_together_are_joined() {

@@ -20,6 +20,11 @@ pub(super) trait Stage: Send + Sync {
     /// Hands on rows that were kept for long enough, or all.
     fn release<'a>(&'a self, _all: bool, _next: &mut dyn FnMut(Row<'a>)) {}
 
+    /// Whether time alone makes it release rows.
+    fn is_timed(&self) -> bool {
+        false
+    }
+
     /// Whether it has rows that it will hand on later.
     fn keeps(&self) -> bool {
         false
@@ -92,6 +97,11 @@ impl Pipeline {
         for (number, stage) in self.0.iter().enumerate() {
             stage.release(all, &mut |row| go(&self.0[number + 1..], row, out));
         }
+    }
+
+    /// See [`Stage::is_timed`].
+    pub fn is_timed(&self) -> bool {
+        self.0.iter().any(|stage| stage.is_timed())
     }
 
     /// See [`Stage::keeps`].

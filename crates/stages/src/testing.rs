@@ -54,11 +54,15 @@ impl Consume<Logs> for Sink {
 /// Takes lines with the label `app="a"` through stages, in one batch, and then ends.
 pub(super) fn run(stages: &str, lines: &[&str]) -> Out {
     let setup = setup();
-    let arguments = format!("forward_to = []\n{stages}");
-    let arguments: Arguments = syntax::decode_str(&arguments, &syntax::Scope::new()).unwrap();
-    let process = Process::new(&arguments, &setup).unwrap();
+    let process = process(stages, &setup);
     let (rows, is_settled, is_full) = give(&process, &setup, lines);
     Out { rows, setup, is_settled, is_full, _process: process }
+}
+
+pub(super) fn process(stages: &str, setup: &Setup) -> Process {
+    let arguments = format!("forward_to = []\n{stages}");
+    let arguments: Arguments = syntax::decode_str(&arguments, &syntax::Scope::new()).unwrap();
+    Process::new(&arguments, setup).unwrap()
 }
 
 pub(super) fn setup() -> Setup {
