@@ -11,6 +11,8 @@ use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 /// How snappy's framing format begins
 /// (<https://github.com/google/snappy/blob/main/framing_format.txt>); its block format begins with a length.
 const FRAMED: &[u8] = b"\xff\x06\x00\x00sNaPpY";
+/// Senders write one. However short a frame is, its reader may clear 4 MiB for it.
+const MAX_FRAMES: usize = 100;
 
 /// A content encoding of pushed bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,10 +66,12 @@ impl BodyEncoding {
             Self::Http(Encoding::Identity) => body.into(),
             Self::Http(encoding) => inflate(body, encoding, max)?.into(),
             Self::Snappy if body.starts_with(FRAMED) => {
-                read("snappy", snap::read::FrameDecoder::new(body), max)?.into()
+                let mut plain = Vec::new();
+                read("snappy", snap::read::FrameDecoder::new(body), max, &mut plain)?;
+                plain.into()
             }
             Self::Snappy | Self::SnappyBlock => block(body, max)?.into(),
-            Self::Lz4 => read("lz4", lz4_flex::frame::FrameDecoder::new(body), max)?.into(),
+            Self::Lz4 => lz4(body, max)?.into(),
         })
     }
 }
@@ -85,11 +89,24 @@ fn inflate(body: &[u8], encoding: Encoding, max: usize) -> Result<Vec<u8>, Unpac
     Ok(plain)
 }
 
-fn read(name: &'static str, packed: impl Read, max: usize) -> Result<Vec<u8>, UnpackError> {
+/// Appends to `plain`, until that has `max` bytes.
+fn read(name: &'static str, packed: impl Read, max: usize, plain: &mut Vec<u8>) -> Result<(), UnpackError> {
+    let bound = u64::try_from(max - plain.len()).unwrap_or(u64::MAX).saturating_add(1);
+    packed.take(bound).read_to_end(plain).map_err(|error| UnpackError::Other(name, error))?;
+    if plain.len() > max { Err(UnpackError::TooLarge(max)) } else { Ok(()) }
+}
+
+/// Frames may follow each other (`doc/lz4_Frame_format.md` in LZ4's source); the library's reader ends with
+/// the first.
+fn lz4(mut body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
     let mut plain = Vec::new();
-    let bound = u64::try_from(max).unwrap_or(u64::MAX).saturating_add(1);
-    packed.take(bound).read_to_end(&mut plain).map_err(|error| UnpackError::Other(name, error))?;
-    if plain.len() > max { Err(UnpackError::TooLarge(max)) } else { Ok(plain) }
+    for _ in 0..MAX_FRAMES {
+        read("lz4", lz4_flex::frame::FrameDecoder::new(&mut body), max, &mut plain)?;
+        if body.is_empty() {
+            return Ok(plain);
+        }
+    }
+    Err(UnpackError::Other("lz4", io::Error::other(format!("more than {MAX_FRAMES} frames; send fewer"))))
 }
 
 fn block(body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
@@ -132,6 +149,20 @@ mod tests {
                 "{encoding:?}"
             );
         }
+    }
+
+    #[test]
+    fn all_frames_of_lz4_count() {
+        let empty = lz4_flex::frame::FrameEncoder::new(Vec::new()).finish().unwrap();
+        let body = [OF_LZ4, &empty, OF_LZ4].concat();
+        assert_eq!(
+            *BodyEncoding::Lz4.unpack(&body, 60).unwrap(),
+            b"hello hello hello hello hello\n".repeat(2)
+        );
+        assert!(matches!(BodyEncoding::Lz4.unpack(&body, 59), Err(UnpackError::TooLarge(59))));
+        assert!(BodyEncoding::Lz4.unpack(&[OF_LZ4, b"something else"].concat(), 60).is_err());
+        let error = BodyEncoding::Lz4.unpack(&empty.repeat(101), 60).unwrap_err();
+        assert_eq!(error.to_string(), "lz4: more than 100 frames; send fewer");
     }
 
     #[test]
