@@ -109,8 +109,9 @@ pub fn steps(before: &Labels, rules: &[Rules]) -> Vec<Step> {
 
 fn changes(before: &Labels, after: &Labels) -> Vec<(String, Option<String>, Option<String>)> {
     let names: BTreeSet<&str> = before.iter().chain(after.iter()).map(|(name, _)| name).collect();
-    let value =
-        |labels: &Labels, name: &str| labels.get(name).map(|value| scrape::shown_value(value).into_owned());
+    let value = |labels: &Labels, name: &str| {
+        labels.get(name).map(|value| scrape::shown_label(name, value).into_owned())
+    };
     let changed = names.into_iter().filter(|name| before.get(name) != after.get(name));
     changed.map(|name| (name.to_owned(), value(before, name), value(after, name))).collect()
 }

@@ -14,6 +14,7 @@ use futures_util::{Stream, StreamExt as _};
 use model::Item;
 use model::labels::METRIC_NAME;
 use model::relabel::Rules;
+use scrape::shown_labels;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::FromValue as _;
@@ -234,7 +235,7 @@ fn json(seen: &Seen) -> Value {
         let mut metadata = item.metadata.iter().map(|(name, value)| (&**name, &**value));
         json!({
             "timeMs": item.time,
-            "labels": pairs(&mut item.labels.iter()),
+            "labels": pairs(&mut shown_labels(&item.labels).iter()),
             "structuredMetadata": pairs(&mut metadata),
             "text": item.text,
         })
@@ -272,7 +273,8 @@ pub(super) fn line(seen: &Seen) -> String {
 /// An item as people write it: `up{job="a"} 1`, `{job="a"} GET /`.
 pub(super) fn written(item: &Item) -> String {
     let name = item.labels.get(METRIC_NAME).unwrap_or_default();
-    let labels = item.labels.iter().filter(|(label, _)| *label != METRIC_NAME);
+    let shown = shown_labels(&item.labels);
+    let labels = shown.iter().filter(|(label, _)| *label != METRIC_NAME);
     let metadata = item.metadata.iter().map(|(name, value)| (&**name, &**value));
     let labels: Vec<String> =
         labels.chain(metadata).map(|(name, value)| format!("{name}={value:?}")).collect();
@@ -308,6 +310,7 @@ mod tests {
     #[test]
     fn items_are_written_as_people_know_them() {
         assert_eq!(written(&item(&[("__name__", "up")], "1")), "up 1");
+        assert_eq!(written(&item(&[("instance", "me:hunter2@db")], "1")), "{instance=\"me:xxxxxxx@db\"} 1");
         assert_eq!(written(&item(&[("__name__", "up"), ("job", "a")], "1")), "up{job=\"a\"} 1");
         assert_eq!(written(&item(&[], "GET /")), "{} GET /");
     }

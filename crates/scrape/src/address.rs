@@ -6,6 +6,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use model::Labels;
+use syntax::names_secret_parameter;
+
+use crate::target::PARAM;
 
 /// `scheme://address/path?params`, parameters in name order.
 #[must_use]
@@ -25,7 +28,7 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
     url
 }
 
-/// The same without the passwords in its address and parameters; none if it can have none.
+/// The same without the secrets in its address and parameters; none if it can have none.
 #[must_use]
 pub fn shown_url(
     scheme: &str,
@@ -33,32 +36,51 @@ pub fn shown_url(
     path: &str,
     params: &BTreeMap<&str, Vec<&str>>,
 ) -> Option<String> {
-    if !address.contains('@') && !params.values().flatten().any(|value| value.contains('@')) {
+    let may_hide = |(name, values): (&&str, &Vec<&str>)| {
+        names_secret_parameter(name) || values.iter().copied().any(may_have_secret)
+    };
+    if !may_have_secret(address) && !params.iter().any(may_hide) {
         return None;
     }
     let mut masked: BTreeMap<&str, Vec<Cow<'_, str>>> = BTreeMap::new();
     for (name, values) in params {
-        masked.insert(*name, values.iter().copied().map(shown_value).collect());
+        masked.insert(*name, values.iter().map(|value| shown_parameter(name, value)).collect());
     }
     let params = masked.iter().map(|(name, values)| (*name, values.iter().map(|value| &**value).collect()));
     Some(url(scheme, &shown_value(address), path, &params.collect()))
 }
 
-/// A label's value without the password of a login in it.
-#[must_use]
-pub fn shown_value(value: &str) -> Cow<'_, str> {
+fn may_have_secret(value: &str) -> bool {
     // `nginx:1.27@sha256:…` looks like a login.
-    let may_have_one = value.contains('@') && !value.contains("@sha256:");
-    if may_have_one { syntax::without_passwords(value) } else { value.into() }
+    value.contains(['@', '?']) && !value.contains("@sha256:")
 }
 
-/// Labels without the passwords in them.
+/// An address without the password of its login and the keys in its query.
+#[must_use]
+pub fn shown_value(value: &str) -> Cow<'_, str> {
+    if may_have_secret(value) { syntax::without_passwords(value) } else { value.into() }
+}
+
+fn shown_parameter<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+    if names_secret_parameter(name) { "x".repeat(value.chars().count()).into() } else { shown_value(value) }
+}
+
+/// A label's value without the secrets in it.
+#[must_use]
+pub fn shown_label<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
+    match name.strip_prefix(PARAM) {
+        Some(parameter) => shown_parameter(parameter, value),
+        None => shown_value(value),
+    }
+}
+
+/// Labels without the secrets in them.
 #[must_use]
 pub fn shown_labels(labels: &Labels) -> Labels {
-    if !labels.iter().any(|(_, value)| value.contains('@')) {
+    if labels.iter().all(|(name, value)| shown_label(name, value) == value) {
         return labels.clone();
     }
-    labels.iter().map(|(name, value)| (name, shown_value(value).into_owned())).collect()
+    labels.iter().map(|(name, value)| (name, shown_label(name, value).into_owned())).collect()
 }
 
 fn escape_query(text: &str, into: &mut String) {

@@ -73,7 +73,7 @@ mod target;
 mod testing;
 mod zone;
 
-pub use address::{shown_labels, shown_url, shown_value, url};
+pub use address::{shown_label, shown_labels, shown_url, shown_value, url};
 pub use board::{Place, PoolTargets, TargetBoard, TargetSource};
 pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
 pub use engine::{DropReason, Dropped, Ending, Engine, Overview, Ownership, Parts, Released, Synced};

@@ -416,6 +416,18 @@ mod tests {
     }
 
     #[test]
+    fn a_token_in_a_parameter_is_asked_for_and_not_shown() {
+        let labels = [("__address__", "h"), ("__param_token", "t1"), ("__param_target", "a/?api_key=k1&b=2")];
+        let probed = target(&labels).unwrap();
+        assert_eq!(&*probed.url, "http://h/metrics?target=a%2F%3Fapi_key%3Dxx%26b%3D2&token=xx");
+        assert_eq!(probed.asked_url(), "http://h/metrics?target=a%2F%3Fapi_key%3Dk1%26b%3D2&token=t1");
+        let shown = crate::shown_labels(&labels.into_iter().collect()).to_string();
+        assert_eq!(shown, r#"{__address__="h", __param_target="a/?api_key=xx&b=2", __param_token="xx"}"#);
+        let plain = target(&[("__address__", "h"), ("__param_config", "a"), ("__param_auth", "b")]).unwrap();
+        assert_eq!(&*plain.url, "http://h/metrics?auth=b&config=a", "these name parts of an exporter's file");
+    }
+
+    #[test]
     fn a_label_that_series_can_t_have_is_left_out_and_named() {
         let labels = [("__address__", "h"), ("n_x-y", "1"), ("ok", "2")];
         let left = target(&labels).unwrap();

@@ -122,7 +122,7 @@ pub use eval::eval;
 pub use format::format;
 pub use lexer::{is_identifier, string_value};
 pub use literal::quoted;
-pub use mask::{names_secret, redacted, without_passwords};
+pub use mask::{names_secret, names_secret_parameter, redacted, without_passwords};
 pub use parser::parse;
 pub use position::{Position, Span};
 pub use references::{Reference, references, references_in_body};

@@ -206,6 +206,12 @@ pub fn names_secret(name: &str) -> bool {
     SECRET_NAMES.iter().any(|secret| name.ends_with(secret)) && name != ROUTING_KEY || name == CONFIG
 }
 
+/// The same for a parameter in a URL's query. There, `config` is the name of something.
+#[must_use]
+pub fn names_secret_parameter(name: &str) -> bool {
+    names_secret(name) && name != CONFIG || QUERY_KEYS.contains(&name)
+}
+
 /// `"http://host/path?api_key=THIS&x=1"`
 fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
     let value = |(at, _): (usize, &str)| {
@@ -213,8 +219,7 @@ fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
         let is_name = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-.".contains(letter));
         let start = at + 1 + name.len() + 1;
         let length = rest.find(['&', '#', '"', '`', '\'', ' ']).unwrap_or(rest.len());
-        let is_secret = names_secret(name) || QUERY_KEYS.contains(&name);
-        (is_name && is_secret).then_some(start..start + length)
+        (is_name && names_secret_parameter(name)).then_some(start..start + length)
     };
     line.match_indices(['?', '&']).filter_map(value).collect()
 }
