@@ -114,7 +114,8 @@ impl Transform for Process {
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
         let mut rows = Batch::new(&self.streams, lines.entries.len());
-        for row in rows_of(lines) {
+        for mut row in rows_of(lines) {
+            row.labels.changes = std::mem::take(&mut rows.spare);
             self.pipeline.run(row, &mut |row| rows.push(row));
         }
         rows.hand_on(lines.receipt, next);

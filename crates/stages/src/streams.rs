@@ -53,6 +53,8 @@ pub(super) struct Batch<'a> {
     metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
     /// Those of earlier batches of which lines were kept.
     receipts: Vec<Receipt>,
+    /// Room for the changes of labels that the last row has left, for the next one.
+    pub spare: Vec<(Text<'a>, Text<'a>)>,
 }
 
 /// As [`Entry`], with a text that may be its own.
@@ -74,6 +76,7 @@ impl<'a> Batch<'a> {
             recent: VecDeque::new(),
             metadata: Vec::new(),
             receipts: Vec::new(),
+            spare: Vec::new(),
         }
     }
 
@@ -92,6 +95,8 @@ impl<'a> Batch<'a> {
 
     fn place(&mut self, of_row: RowLabels<'a>) -> u32 {
         if let Some((_, place)) = self.recent.iter().find(|(recent, _)| recent.is(&of_row)) {
+            self.spare = of_row.changes;
+            self.spare.clear();
             return *place;
         }
         let labels = self.known.labels(&of_row);

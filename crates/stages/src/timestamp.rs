@@ -177,10 +177,12 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let mut nanos = 0;
     if matches!(bytes.get(at), Some(b'.' | b',')) {
         at += 1;
-        let digits = bytes[at..].iter().take_while(|byte| byte.is_ascii_digit()).count();
-        let counted = digits.min(9);
-        nanos = number(at..at + counted)? * 10_i64.pow(9 - counted as u32);
-        at += digits;
+        // What the next digit counts; nothing from the tenth on.
+        let mut weights = [100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1].iter();
+        while let Some(digit) = bytes.get(at).filter(|byte| byte.is_ascii_digit()) {
+            nanos += i64::from(digit - b'0') * weights.next().unwrap_or(&0);
+            at += 1;
+        }
     }
     let offset = match (bytes.get(at), bytes.len() - at.min(bytes.len())) {
         (Some(b'Z' | b'z'), 1) => 0,
