@@ -7,7 +7,7 @@ use bytes::{BufMut as _, Bytes};
 use delivery::{Built, Endpoint, Largest, Payload as _, Protocol, Verdict};
 use endpoints::Poster;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use net::BodyEncoding;
+use net::{BodyEncoding, Encoding};
 use otlp::Kind;
 use tokio::time::{Instant, timeout};
 
@@ -80,32 +80,33 @@ impl Protocol for Sender {
     fn build(&self, lane: &mut dyn Iterator<Item = (Waiting, usize)>, (): &mut ()) -> Built<Request> {
         let (max_items, max_bytes) = self.options.largest;
         let limit = max_bytes.min(self.largest.now(Instant::now()));
-        let mut plain = Vec::new();
+        let (mut parts, mut len) = (Vec::new(), 0);
         let (mut whole, mut part, mut items) = (0, 0, 0);
         let mut headers: Option<Box<str>> = None;
         for (waiting, first) in lane {
             let rows = waiting.rows() - first;
-            let fits = plain.len() + waiting.len() <= limit && items + rows <= max_items;
+            let fits = len + waiting.len() <= limit && items + rows <= max_items;
             if headers.as_ref().is_some_and(|headers| !fits || *headers != waiting.content.headers) {
                 break;
             }
             headers = Some(waiting.content.headers.clone());
             if first == 0 && fits {
-                waiting.content.parts.iter().for_each(|bytes| plain.extend_from_slice(bytes));
-                (whole, items) = (whole + 1, items + rows);
+                parts.extend_from_slice(&waiting.content.parts);
+                (whole, items, len) = (whole + 1, items + rows, len + waiting.len());
                 continue;
             }
             // The first piece is too large for the receiver, or was sent in part.
             let pieces = waiting.telemetry_from(self.options.kind, first).split(max_items, limit);
             if let Some(piece) = pieces.first() {
-                piece.parts().iter().for_each(|part| plain.extend_from_slice(&part.bytes));
+                parts.extend(piece.parts().iter().map(|part| part.bytes.clone()));
                 items = piece.items();
             }
             (whole, part) = if pieces.len() > 1 { (0, first + items) } else { (1, 0) };
             break;
         }
+        let plain = if let [only] = &*parts { only.clone() } else { parts.concat().into() };
         let (len, is_empty) = (plain.len(), items == 0);
-        let body = self.pack(&plain);
+        let body = self.pack(plain);
         let headers = headers.unwrap_or_default();
         let request = Request { headers, body, items, plain: len, limit, since: Instant::now() };
         Built { request, is_empty, whole, part, rows: items, kept: items }
@@ -156,20 +157,17 @@ impl Sender {
     }
 
     /// The body of a request.
-    fn pack(&self, plain: &[u8]) -> Result<Bytes, String> {
+    fn pack(&self, plain: Bytes) -> Result<Bytes, String> {
         let Options { form, encoding, level, kind, .. } = &self.options;
-        let json;
-        let plain = if *form == Form::Json {
-            json = otlp::to_json(*kind, plain);
-            json.as_bytes()
-        } else {
-            plain
-        };
+        let plain = if *form == Form::Json { otlp::to_json(*kind, &plain).into() } else { plain };
+        if *form != Form::Grpc && *encoding == BodyEncoding::Http(Encoding::Identity) {
+            return Ok(plain);
+        }
         // gRPC's frame: whether the message is packed, and its length.
         let frame = if *form == Form::Grpc { 5 } else { 0 };
         let mut body = Vec::with_capacity(frame + plain.len());
         body.resize(frame, 0);
-        encoding.pack(plain, *level, &mut body).map_err(|error| format!("it can't be packed: {error}"))?;
+        encoding.pack(&plain, *level, &mut body).map_err(|error| format!("it can't be packed: {error}"))?;
         if *form == Form::Grpc {
             let len = (body.len() - frame) as u32;
             let mut head = &mut body[..frame];
