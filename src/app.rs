@@ -61,7 +61,7 @@ pub struct Options {
 /// What keeps it from starting, other than the configuration's diagnostics, which are printed here.
 pub fn run(options: Options) -> Result<ExitCode> {
     let source = Source::read(&options.config)?;
-    let findings = runtime::validate(&source, registry::FAMILIES, options.flags.stability_level, VERSION);
+    let findings = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
     if findings.diagnostics.has_errors() {
         return Ok(refused(&findings.render(colour())));
     }
@@ -297,7 +297,7 @@ impl App {
         }
         let logging = self.logging.clone();
         let controller = Controller::start(runtime::Options {
-            families: registry::FAMILIES,
+            families: registry::families(),
             services,
             storage: flags.storage_path.clone(),
             stability: flags.stability_level,

@@ -38,7 +38,7 @@ impl Rbac {
     pub fn execute(self) -> Result<ExitCode> {
         let source = runtime::Source::read(&self.config)?;
         let needed =
-            runtime::permissions(&source, registry::FAMILIES, Stability::Experimental, super::VERSION);
+            runtime::permissions(&source, registry::families(), Stability::Experimental, super::VERSION);
         let needed = match needed {
             Ok(needed) => needed,
             Err(wrong) => {

@@ -71,7 +71,7 @@ impl Validate {
 /// What is found in a configuration.
 fn findings(config: &Path, stability: Stability) -> Findings {
     match runtime::Source::read(config) {
-        Ok(source) => runtime::validate(&source, registry::FAMILIES, stability, super::VERSION),
+        Ok(source) => runtime::validate(&source, registry::families(), stability, super::VERSION),
         // It names the file itself.
         Err(error) => {
             let unreadable = Diagnostic::error(&"".into(), syntax::Span::default(), error.to_string());
@@ -151,7 +151,7 @@ mod tests {
                     prometheus.exporter.blackbox \"b\" {\n\
                     config = \"modules: {m: {prober: http}}\"\ntargets = discovery.file.f.targets\n}";
         let source = runtime::Source::text("c.alloy", text);
-        let found = runtime::validate(&source, registry::FAMILIES, Stability::GenerallyAvailable, "");
+        let found = runtime::validate(&source, registry::families(), Stability::GenerallyAvailable, "");
         assert!(found.diagnostics.is_empty(), "{}", found.diagnostics);
     }
 

@@ -3,39 +3,46 @@
 pub mod metrics;
 pub mod reference;
 
+use std::sync::LazyLock;
+
 use component::Registration;
 
-/// All families. Statics rather than constants: a constant would be copied into every user (measured: release
-/// builds three times as dear).
-pub static FAMILIES: &[&[Registration]] = &[
-    discovery_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    database_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    exporter_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    import_components::COMPONENTS,
-    local_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    loki_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    otelcol_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    mimir_components::COMPONENTS,
-    prometheus_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    pyroscope_components::COMPONENTS,
-    #[cfg(feature = "all")]
-    remote_components::COMPONENTS,
-    SETTINGS,
-];
+/// All families. They are gathered at run time: in a constant or a static, the compiler would copy their lists
+/// into this crate, and compile the code of every component a second time.
+pub fn families() -> &'static [&'static [Registration]] {
+    static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
+        vec![
+            discovery_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            database_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            exporter_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            import_components::COMPONENTS,
+            local_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            loki_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            otelcol_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            mimir_components::COMPONENTS,
+            prometheus_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            pyroscope_components::COMPONENTS,
+            #[cfg(feature = "all")]
+            remote_components::COMPONENTS,
+            SETTINGS,
+        ]
+    });
+    &FAMILIES
+}
 
 /// Blocks that configure the process, but for those that the runtime has.
 static SETTINGS: &[Registration] = &[Registration::of::<crate::http::gate::Http>()];
 
 /// All components, by name, without `http` and `remotecfg`, which configure the process.
 pub fn all() -> Vec<&'static Registration> {
-    let every = FAMILIES.iter().flat_map(|family| family.iter());
+    let every = families().iter().flat_map(|family| family.iter());
     let mut all: Vec<_> = every.filter(|registration| registration.name.contains('.')).collect();
     all.sort_by_key(|registration| registration.name);
     all
@@ -73,7 +80,7 @@ mod tests {
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("components").join(family).join("examples");
         let read = |end: &str| std::fs::read_to_string(examples.join(format!("{}.{end}", component.name)));
         let Ok(example) = read("alloy") else { return vec![format!("{} has no example", component.name)] };
-        let suite = Suite { families: FAMILIES, services, patience: Duration::from_secs(10) };
+        let suite = Suite { families: families(), services, patience: Duration::from_secs(10) };
         let found = suite.check(component, &example, read("broken").ok().as_deref());
         found.into_iter().map(|finding| format!("{}: {finding}", component.name)).collect()
     }

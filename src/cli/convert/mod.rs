@@ -144,7 +144,7 @@ fn convert(
 /// Two names of the file may have become one, or its pipelines a circle.
 fn check(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
-    let found = runtime::validate(&source, crate::registry::FAMILIES, syntax::Stability::Experimental, "");
+    let found = runtime::validate(&source, crate::registry::families(), syntax::Stability::Experimental, "");
     if found.diagnostics.has_errors() {
         report.error(format!("the result can't be loaded: {}", found.diagnostics));
     }

@@ -20,7 +20,7 @@ fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<Strin
     let mut report = Report::default();
     let text = convert(text, Some(format), flags, false, &mut report).unwrap();
     let source = runtime::Source::text("converted.alloy", &*text);
-    let found = runtime::validate(&source, crate::registry::FAMILIES, syntax::Stability::Experimental, "");
+    let found = runtime::validate(&source, crate::registry::families(), syntax::Stability::Experimental, "");
     assert!(!found.diagnostics.has_errors(), "{text}\n{}", found.diagnostics);
     (text, report.lines)
 }

@@ -50,7 +50,7 @@ pub fn families() -> runtime::Families {
         if is_real(registration.name) { *registration } else { registration.doubled() }
     };
     FAMILIES.get_or_init(|| {
-        let families = registry::FAMILIES.iter();
+        let families = registry::families().iter();
         families.map(|family| &*Vec::leak(family.iter().map(doubled).collect())).collect()
     })
 }

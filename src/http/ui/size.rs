@@ -81,7 +81,7 @@ fn member(network: &Network, clock: &Clock, last: u8) -> Member {
     let targets = TargetBoard::default();
     let place = targets.put(&share.pool.clone(), Arc::new(Share(share)));
     let controller = Controller::start(runtime::Options {
-        families: crate::registry::FAMILIES,
+        families: crate::registry::families(),
         services: ::component::Services::default(),
         storage: "/nowhere".into(),
         stability: Stability::GenerallyAvailable,
