@@ -13,7 +13,9 @@ mod hints;
 mod join;
 mod loadtest;
 mod log_level;
+#[cfg(feature = "all")]
 mod manual;
+#[cfg(feature = "all")]
 mod rbac;
 mod run;
 mod spelling;
@@ -80,12 +82,15 @@ enum Command {
     #[cfg(feature = "all")]
     Convert(convert::Convert),
     /// Print the rights that a configuration needs in Kubernetes
+    #[cfg(feature = "all")]
     Rbac(rbac::Rbac),
     /// Show or set the level of the log of a collector that runs on this machine
     LogLevel(log_level::LogLevel),
     /// Print a script that completes commands and flags in a shell
+    #[cfg(feature = "all")]
     Completion(manual::Completion),
     /// Print the manual page, or write one for each command
+    #[cfg(feature = "all")]
     Man(manual::Man),
     /// Print the version
     #[command(hide = true)]
@@ -150,9 +155,12 @@ pub fn main() -> ExitCode {
         Command::Test(test) => test.execute(),
         #[cfg(feature = "all")]
         Command::Convert(convert) => convert.execute(),
+        #[cfg(feature = "all")]
         Command::Rbac(rbac) => rbac.execute(),
         Command::LogLevel(level) => level.execute(),
+        #[cfg(feature = "all")]
         Command::Completion(completion) => completion.execute(Cli::command()),
+        #[cfg(feature = "all")]
         Command::Man(man) => man.execute(Cli::command()),
         Command::Version => {
             println!("collector {}", *crate::release::LINE);

@@ -1,24 +1,31 @@
 //! The family `prometheus.*`. Each component is a file or folder and one line in [`COMPONENTS`]; the engines
 //! behind them are the crates `scrape` and `delivery`.
 
+#[cfg(feature = "all")]
 pub mod echo;
+#[cfg(feature = "all")]
 pub mod enrich;
 mod oddities;
 #[cfg(feature = "all")]
 pub mod operator;
+#[cfg(feature = "all")]
 pub mod receive_http;
 pub mod relabel;
 pub mod remote_write;
 pub mod scrape;
 
 use component::{Registration, Transformer};
-use endpoints::{Pushing, Writing};
+#[cfg(feature = "all")]
+use endpoints::Pushing;
+use endpoints::Writing;
 #[cfg(feature = "all")]
 use operator::{Operator, PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
+    #[cfg(feature = "all")]
     Registration::of::<echo::Echo>(),
+    #[cfg(feature = "all")]
     Registration::of::<Transformer<enrich::Enrich>>(),
     #[cfg(feature = "all")]
     Registration::of::<Operator<PodMonitor>>(),
@@ -28,6 +35,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Operator<ScrapeConfig>>(),
     #[cfg(feature = "all")]
     Registration::of::<Operator<ServiceMonitor>>(),
+    #[cfg(feature = "all")]
     Registration::of::<Pushing<receive_http::ReceiveHttp>>(),
     Registration::of::<Transformer<relabel::Relabel>>(),
     Registration::of::<Writing<remote_write::RemoteWrite>>(),
