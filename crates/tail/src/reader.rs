@@ -118,6 +118,7 @@ impl Reader {
     pub fn replace(&mut self, content: Content, inode: u64) {
         self.content = content;
         self.mark.inode = inode;
+        self.seen = (0, 0);
         self.at_end = false;
     }
 

@@ -115,6 +115,21 @@ fn a_file_that_is_emptied_and_written_again_to_the_same_length_is_another() {
 }
 
 #[test]
+fn a_file_that_is_replaced_by_a_longer_one_is_read_to_its_end_at_once() {
+    let mut scene = Scene::new();
+    scene.write(100);
+    scene.append("no end");
+    scene.round();
+    scene.round();
+    let new = scene.folder.path().join("new");
+    std::fs::write(&new, std::fs::read_to_string(scene.log()).unwrap() + " yet\nmore\n").unwrap();
+    std::fs::rename(new, scene.log()).unwrap();
+    scene.round();
+    let lines = scene.sink.unique();
+    assert!(lines.len() == 102 && lines.contains_key("no end yet") && lines.contains_key("more"));
+}
+
+#[test]
 fn old_files_of_before_the_first_start_are_left_alone() {
     let mut scene = Scene::new();
     scene.append("old\n");
