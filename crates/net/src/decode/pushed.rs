@@ -96,17 +96,27 @@ fn read(name: &'static str, packed: impl Read, max: usize, plain: &mut Vec<u8>) 
     if plain.len() > max { Err(UnpackError::TooLarge(max)) } else { Ok(()) }
 }
 
-/// Frames may follow each other (`doc/lz4_Frame_format.md` in LZ4's source); the library's reader ends with
-/// the first.
-fn lz4(mut body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
-    let mut plain = Vec::new();
+/// Frames may follow each other (`doc/lz4_Frame_format.md` in LZ4's source). The library's reader stops after
+/// each, and at an empty block.
+fn lz4(body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
+    let (mut frames, mut plain) = (lz4_flex::frame::FrameDecoder::new(body), Vec::new());
     for _ in 0..MAX_FRAMES {
-        read("lz4", lz4_flex::frame::FrameDecoder::new(&mut body), max, &mut plain)?;
-        if body.is_empty() {
+        match behind_skippable(frames.get_ref()) {
+            Some(rest) => *frames.get_mut() = rest,
+            None => read("lz4", &mut frames, max, &mut plain)?,
+        }
+        if frames.get_ref().is_empty() {
             return Ok(plain);
         }
     }
     Err(UnpackError::Other("lz4", io::Error::other(format!("more than {MAX_FRAMES} frames; send fewer"))))
+}
+
+/// What follows a frame with a sender's own data, if the body begins with one.
+fn behind_skippable(body: &[u8]) -> Option<&[u8]> {
+    let [0x50..=0x5f, 0x2a, 0x4d, 0x18, rest @ ..] = body else { return None };
+    let (length, rest) = rest.split_first_chunk()?;
+    rest.get(u32::from_le_bytes(*length) as usize..)
 }
 
 fn block(body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
@@ -161,6 +171,11 @@ mod tests {
         );
         assert!(matches!(BodyEncoding::Lz4.unpack(&body, 59), Err(UnpackError::TooLarge(59))));
         assert!(BodyEncoding::Lz4.unpack(&[OF_LZ4, b"something else"].concat(), 60).is_err());
+        let skippable = [OF_LZ4, b"\x50\x2a\x4d\x18\x02\0\0\0ab", OF_LZ4].concat();
+        assert_eq!(BodyEncoding::Lz4.unpack(&skippable, 60).unwrap().len(), 60);
+        // Before the end mark and the checksum.
+        let (blocks, end) = OF_LZ4.split_at(OF_LZ4.len() - 8);
+        assert_eq!(BodyEncoding::Lz4.unpack(&[blocks, b"\0\0\0\x80", end].concat(), 60).unwrap().len(), 30);
         let error = BodyEncoding::Lz4.unpack(&empty.repeat(101), 60).unwrap_err();
         assert_eq!(error.to_string(), "lz4: more than 100 frames; send fewer");
     }
