@@ -72,6 +72,9 @@ const FLAGS: &[(&[&str], &str)] = &[
     (&["web.config.file"], "leave it out: certificates are those of `--cluster.enable-tls`"),
 ];
 
+/// Commands that only the whole program has.
+const OF_THE_WHOLE: [&str; 5] = ["completion", "convert", "man", "rbac", "test"];
+
 /// Commands of other collectors and guesses, and what to do instead.
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["start", "serve", "server", "agent", "daemon", "up"], "to run a configuration: `collector run FILE`"),
@@ -180,6 +183,9 @@ fn unknown_command(error: &Error, arguments: &[OsString], command: &Command) -> 
     if !top {
         let inner = arguments.get(1).and_then(|name| command.find_subcommand(name))?;
         return syntax::nearest(inner.get_subcommands().map(|known| (wrong, known.get_name())));
+    }
+    if cfg!(not(feature = "all")) && OF_THE_WHOLE.contains(&wrong) {
+        return Some(format!("`{wrong}` is there if the program is built without --no-default-features"));
     }
     let path = Path::new(wrong);
     if path.extension().is_some_and(|ending| ending == "alloy") || path.exists() {
