@@ -147,7 +147,7 @@ fn find(api: &Api, wanted: &str) -> Vec<Match> {
     };
     let key = u64::from_str_radix(wanted, 16).ok();
     let is_it = |target: &Target| {
-        &*target.url == wanted
+        target.has_url(wanted)
             || Some(target.key) == key
             || target.labels.get("instance") == Some(wanted)
             || target.discovered.get("__address__") == Some(wanted)

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use component::{Health, HealthState};
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
-use syntax::{Secret, Statement, Value};
+use syntax::{Object, Secret, Statement, Value};
 
 use crate::definition::Definition;
 use crate::graph::{Graph, Node};
@@ -228,7 +228,13 @@ fn shown_as(name: &str, value: &Value) -> Option<Value> {
     if is_text && !name.starts_with("__meta_") && syntax::names_secret(name) {
         return Some(Value::Secret(Secret::default()));
     }
-    shown(value)
+    match value {
+        Value::Object(fields) if name.ends_with("params") => shown_fields(fields, |name, field| {
+            let is_secret = syntax::names_secret_parameter(name);
+            is_secret.then(|| Value::Secret(Secret::default())).or_else(|| shown_as(name, field))
+        }),
+        _ => shown(value),
+    }
 }
 
 /// The value as it may be shown; none if it may be as it is.
@@ -245,18 +251,20 @@ fn shown(value: &Value) -> Option<Value> {
             changed.into_iter().for_each(|(at, item)| items[at] = item);
             Some(Value::Array(Arc::new(items)))
         }
-        Value::Object(fields) => {
-            let changed =
-                fields.iter().filter_map(|(name, field)| Some((name.clone(), shown_as(name, field)?)));
-            let changed: Vec<(Arc<str>, Value)> = changed.collect();
-            let mut fields = (!changed.is_empty()).then(|| (**fields).clone())?;
-            changed.into_iter().for_each(|(name, field)| drop(fields.insert(name, field)));
-            Some(Value::Object(Arc::new(fields)))
-        }
+        Value::Object(fields) => shown_fields(fields, shown_as),
         // Targets.
         Value::Capsule(_) => shown(&Value::Object(value.to_object()?)),
         _ => None,
     }
+}
+
+/// An object with each field as `shown` has it; none if all may be as they are.
+fn shown_fields(fields: &Object, shown: fn(&str, &Value) -> Option<Value>) -> Option<Value> {
+    let changed = fields.iter().filter_map(|(name, field)| Some((name.clone(), shown(name, field)?)));
+    let changed: Vec<(Arc<str>, Value)> = changed.collect();
+    let mut fields = (!changed.is_empty()).then(|| fields.clone())?;
+    changed.into_iter().for_each(|(name, field)| drop(fields.insert(name, field)));
+    Some(Value::Object(Arc::new(fields)))
 }
 
 fn statements(exports: Value) -> Vec<Statement> {

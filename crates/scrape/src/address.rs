@@ -8,8 +8,6 @@ use std::fmt::Write as _;
 use model::Labels;
 use syntax::names_secret_parameter;
 
-use crate::target::PARAM;
-
 /// `scheme://address/path?params`, parameters in name order.
 #[must_use]
 pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<&str>>) -> String {
@@ -39,7 +37,7 @@ pub fn shown_url(
     let may_hide = |(name, values): (&&str, &Vec<&str>)| {
         names_secret_parameter(name) || values.iter().copied().any(may_have_secret)
     };
-    if !may_have_secret(address) && !params.iter().any(may_hide) {
+    if !may_have_secret(address) && !may_have_secret(path) && !params.iter().any(may_hide) {
         return None;
     }
     let mut masked: BTreeMap<&str, Vec<Cow<'_, str>>> = BTreeMap::new();
@@ -47,7 +45,7 @@ pub fn shown_url(
         masked.insert(*name, values.iter().map(|value| shown_parameter(name, value)).collect());
     }
     let params = masked.iter().map(|(name, values)| (*name, values.iter().map(|value| &**value).collect()));
-    Some(url(scheme, &shown_value(address), path, &params.collect()))
+    Some(url(scheme, &shown_value(address), &shown_value(path), &params.collect()))
 }
 
 fn may_have_secret(value: &str) -> bool {
@@ -68,8 +66,9 @@ fn shown_parameter<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
 /// A label's value without the secrets in it.
 #[must_use]
 pub fn shown_label<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
-    match name.strip_prefix(PARAM) {
-        Some(parameter) => shown_parameter(parameter, value),
+    // Also the annotations that `__param_` is made of.
+    match name.rsplit_once("_param_") {
+        Some((_, parameter)) => shown_parameter(parameter, value),
         None => shown_value(value),
     }
 }

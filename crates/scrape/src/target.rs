@@ -234,6 +234,12 @@ impl Target {
         })
     }
 
+    /// Whether this is its URL, as it is shown or with its secrets.
+    #[must_use]
+    pub fn has_url(&self, url: &str) -> bool {
+        &*self.url == url || self.asked_url() == url
+    }
+
     /// What is asked for.
     pub(crate) fn asked_url(&self) -> &str {
         self.secret_url.as_ref().map_or(&*self.url, Secret::expose)
@@ -421,6 +427,7 @@ mod tests {
         let probed = target(&labels).unwrap();
         assert_eq!(&*probed.url, "http://h/metrics?target=a%2F%3Fapi_key%3Dxx%26b%3D2&token=xx");
         assert_eq!(probed.asked_url(), "http://h/metrics?target=a%2F%3Fapi_key%3Dk1%26b%3D2&token=t1");
+        assert!(probed.has_url(probed.asked_url()) && probed.has_url(&probed.url) && !probed.has_url("h"));
         let shown = crate::shown_labels(&labels.into_iter().collect()).to_string();
         assert_eq!(shown, r#"{__address__="h", __param_target="a/?api_key=xx&b=2", __param_token="xx"}"#);
         let plain = target(&[("__address__", "h"), ("__param_config", "a"), ("__param_auth", "b")]).unwrap();

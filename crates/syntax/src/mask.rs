@@ -21,9 +21,9 @@ const ROUTING_KEY: &str = "routing_key";
 const CONFIG: &str = "config";
 
 /// The text, with an `x` for each byte of what is written as values of headers: which of them are secrets
-/// only their receiver knows. It is not seen from a line alone whether it belongs to them.
+/// only their receiver knows. It is not seen from a line alone whether it belongs to them, or to parameters.
 pub(crate) fn without_headers(source: &str) -> Cow<'_, str> {
-    if !source.contains("header") {
+    if !source.contains("header") && !source.contains("params") {
         return source.into();
     }
     let mut values = Vec::new();
@@ -58,6 +58,11 @@ fn headers_in(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
                 let name = &*attribute.name.name;
                 if name.trim_end_matches('s').ends_with("header") || is_header && name == "value" {
                     literals_in(&attribute.value, values);
+                } else if name.ends_with("params")
+                    && let ExprKind::Object(fields) = &attribute.value.kind
+                {
+                    let secrets = fields.iter().filter(|field| names_secret_parameter(&field.key.name));
+                    secrets.for_each(|field| literals_in(&field.value, values));
                 }
             }
         }
@@ -203,13 +208,16 @@ fn named(line: &str) -> Vec<Range<usize>> {
 #[must_use]
 pub fn names_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    SECRET_NAMES.iter().any(|secret| name.ends_with(secret)) && name != ROUTING_KEY || name == CONFIG
+    let is_key = name.rsplit_once("_param_").is_some_and(|(_, parameter)| QUERY_KEYS.contains(&parameter));
+    SECRET_NAMES.iter().any(|secret| name.ends_with(secret)) && name != ROUTING_KEY
+        || name == CONFIG
+        || is_key
 }
 
 /// The same for a parameter in a URL's query. There, `config` is the name of something.
 #[must_use]
 pub fn names_secret_parameter(name: &str) -> bool {
-    names_secret(name) && name != CONFIG || QUERY_KEYS.contains(&name)
+    names_secret(name) && name != CONFIG || QUERY_KEYS.iter().any(|key| name.eq_ignore_ascii_case(key))
 }
 
 /// `"http://host/path?api_key=THIS&x=1"`
@@ -219,7 +227,7 @@ fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
         let is_name = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-.".contains(letter));
         let start = at + 1 + name.len() + 1;
         let length = rest.find(['&', '#', '"', '`', '\'', ' ']).unwrap_or(rest.len());
-        (is_name && names_secret_parameter(name)).then_some(start..start + length)
+        (is_name && (names_secret_parameter(name) || name == CONFIG)).then_some(start..start + length)
     };
     line.match_indices(['?', '&']).filter_map(value).collect()
 }
@@ -255,6 +263,12 @@ mod tests {
             without_headers("proxy_connect_header = {\"x\" = \"1\"}"),
             "proxy_connect_header = {\"x\" = \"x\"}"
         );
+    }
+
+    #[test]
+    fn keys_among_parameters_are_hidden() {
+        let text = "params = {\nkey = [\"ab\"],\nmodule = [\"m\"],\n}\nkey = \"env\"";
+        assert_eq!(without_headers(text), text.replace("ab", "xx"));
     }
 
     #[test]

@@ -143,6 +143,7 @@ async fn secrets_are_hidden_where_they_are_passed_on_and_put_together() {
         reader "r" { pw = "hunter2" }
         fake.node "b" { value = string.format("http://%s:%s@host", "me", "hunter2") }
         fake.node "c" { value = {"api_key" = "hunter2", "at" = "me:hunter2@host:1"} }
+        fake.node "e" { value = {"__param_apiKey" = "hunter2", "url" = "http://host/?Sig=hunter2"} }
         foreach "f" {
             collection = [{name = "x", word = "hunter2"}]
             var        = "it"
@@ -152,7 +153,7 @@ async fn secrets_are_hidden_where_they_are_passed_on_and_put_together() {
         }"#;
     world.load(config).await.unwrap();
     let components = world.controller.components();
-    assert_eq!(components.len(), 6, "{components:?}");
+    assert_eq!(components.len(), 7, "{components:?}");
     for component in components {
         let shown = world.controller.component_json(&component.id).await.unwrap().to_string();
         assert!(!shown.contains("hunter2"), "{shown}");

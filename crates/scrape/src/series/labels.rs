@@ -157,12 +157,17 @@ fn is_valid(name: &str, metric: bool, scheme: NameValidation) -> bool {
 /// How a series begins, for errors.
 pub(super) fn shown<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Box<str> {
     let set: Labels = labels.take(8).collect();
-    set.to_string().chars().take(200).collect()
+    crate::shown_labels(&set).to_string().chars().take(200).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn errors_name_series_without_secrets() {
+        assert_eq!(&*shown([("instance", "a/?token=S")].into_iter()), "{instance=\"a/?token=x\"}");
+    }
 
     fn merged(exposed: &[(&str, &str)], target: &[(&str, &str)], honor: bool) -> String {
         merged_with(Schema::default(), exposed, target, honor)
