@@ -1,5 +1,6 @@
 //! `stage.timestamp`: the time that stands in a line.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -148,31 +149,42 @@ fn unix(text: &str) -> Option<i64> {
     seconds.parse::<i64>().ok()?.checked_mul(NANOS)?.checked_add(nanos)
 }
 
+thread_local! {
+    /// The date and time of day that were read last, and their seconds since the epoch: the next line mostly
+    /// has the same.
+    static LAST: Cell<Option<([u8; 19], i64)>> = const { Cell::new(None) };
+}
+
+fn number(digits: &[u8]) -> Option<i64> {
+    digits.iter().try_fold(0, |sum, byte| Some(sum * 10 + i64::from(char::from(*byte).to_digit(10)?)))
+}
+
+/// `2026-01-02T03:04:05` as seconds since the epoch.
+fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
+    if let Some((_, seconds)) = LAST.get().filter(|(last, _)| last == text) {
+        return Some(seconds);
+    }
+    let [_, _, _, _, b'-', _, _, b'-', _, _, b'T' | b't' | b' ', _, _, b':', _, _, b':', _, _] = text else {
+        return None;
+    };
+    let clock = Clock {
+        year: number(&text[0..4])?,
+        month: number(&text[5..7])?,
+        day: number(&text[8..10])?,
+        hour: number(&text[11..13])?,
+        minute: number(&text[14..16])?,
+        second: number(&text[17..19])?,
+        nanos: 0,
+    };
+    let seconds = days(&clock)? * 86_400 + clock.hour * 3600 + clock.minute * 60 + clock.second;
+    LAST.set(Some((*text, seconds)));
+    Some(seconds)
+}
+
 /// A time as container runtimes write it: nanoseconds since the epoch.
 pub fn rfc3339(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
-    let number = |range: std::ops::Range<usize>| {
-        let mut sum = 0;
-        for byte in bytes.get(range)? {
-            sum = sum * 10 + i64::from(char::from(*byte).to_digit(10)?);
-        }
-        Some(sum)
-    };
-    let has = |places: [(usize, u8); 4]| places.iter().all(|(place, byte)| bytes.get(*place) == Some(byte));
-    if !has([(4, b'-'), (7, b'-'), (13, b':'), (16, b':')])
-        || !matches!(bytes.get(10), Some(b'T' | b't' | b' '))
-    {
-        return None;
-    }
-    let clock = Clock {
-        year: number(0..4)?,
-        month: number(5..7)?,
-        day: number(8..10)?,
-        hour: number(11..13)?,
-        minute: number(14..16)?,
-        second: number(17..19)?,
-        nanos: 0,
-    };
+    let seconds = whole_seconds(bytes.first_chunk()?)?;
     let mut at = 19;
     let mut nanos = 0;
     if matches!(bytes.get(at), Some(b'.' | b',')) {
@@ -187,13 +199,12 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let offset = match (bytes.get(at), bytes.len() - at.min(bytes.len())) {
         (Some(b'Z' | b'z'), 1) => 0,
         (Some(sign @ (b'+' | b'-')), 6) if bytes[at + 3] == b':' => {
-            let seconds = number(at + 1..at + 3)? * 3600 + number(at + 4..at + 6)? * 60;
+            let seconds = number(&bytes[at + 1..at + 3])? * 3600 + number(&bytes[at + 4..at + 6])? * 60;
             if *sign == b'-' { -seconds } else { seconds }
         }
         _ => return None,
     };
-    let seconds = days(&clock)? * 86_400 + clock.hour * 3600 + clock.minute * 60 + clock.second - offset;
-    seconds.checked_mul(NANOS)?.checked_add(nanos)
+    (seconds - offset).checked_mul(NANOS)?.checked_add(nanos)
 }
 
 pub(super) struct Setting {
