@@ -1,6 +1,6 @@
 //! Which files have been read, and up to where: the positions of a component, found by inode and by path.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -19,7 +19,7 @@ const KEPT: Duration = Duration::from_secs(24 * 3600);
 /// Files that were read, of one component.
 pub(crate) struct Known {
     pub positions: Positions,
-    records: HashMap<Slot, Record>,
+    records: BTreeMap<Slot, Record>,
     /// By labels and inode, and by labels and path.
     index: BTreeSet<(u64, Slot)>,
     /// Since when a path leads to nothing or to something else.
@@ -59,7 +59,7 @@ fn key(labels: &str, what: impl std::hash::Hash) -> u64 {
 impl Known {
     pub fn new(positions: Positions) -> Self {
         let mut known =
-            Self { positions, records: HashMap::new(), index: BTreeSet::new(), gone: HashMap::new() };
+            Self { positions, records: BTreeMap::new(), index: BTreeSet::new(), gone: HashMap::new() };
         let inode = |(slot, entry): (Slot, &Entry)| Some((slot, Mark::parse(&entry.value)?.inode));
         for (slot, inode) in known.positions.iter().filter_map(inode).collect::<Vec<_>>() {
             known.enter(slot, inode, None);

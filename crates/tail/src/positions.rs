@@ -1,12 +1,11 @@
 //! Where sources are that can go back, on disk. A change is a line at the end of `positions.v1`
 //! (docs/logs.md), with a checksum; when most lines are outdated, the file is written anew.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-
-use hashbrown::HashMap;
 
 /// The file's name says its format.
 const NAME: &str = "positions.v1";
@@ -37,7 +36,8 @@ pub struct Entry {
 pub struct Positions {
     folder: PathBuf,
     file: Option<File>,
-    entries: HashMap<Slot, Entry>,
+    /// A hash table would leave as much memory behind as it takes, by doubling.
+    entries: BTreeMap<Slot, Entry>,
     next: u32,
     /// Changes that are not in the file yet.
     changes: String,
@@ -62,7 +62,7 @@ impl Positions {
         let mut positions = Self {
             folder: folder.to_owned(),
             file: None,
-            entries: HashMap::new(),
+            entries: BTreeMap::new(),
             next: 0,
             changes: String::new(),
             written: text.len() as u64,
