@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use model::LabelsBuilder;
-use model::flow::{Consume, QueueControl, Room, Signal};
+use model::flow::{Consume, Passage, QueueControl, Room, Signal};
 use syntax::{Block, Stability};
 
 use crate::component::{BuildError, Component, RunError};
@@ -148,29 +148,6 @@ impl<T: Transform> Stage<T> {
     }
 }
 
-/// What is kept for a while, as a queue before those of the receivers.
-impl<T: Transform> QueueControl for Stage<T> {
-    fn room(&self) -> Room {
-        self.transform.room()
-    }
-
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {
-        self.release(true);
-    }
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
-}
-
 impl<T: Transform> Component for Transformer<T> {
     const NAME: &'static str = T::NAME;
     const STABILITY: Stability = T::STABILITY;
@@ -271,9 +248,10 @@ impl<T: Transform> Consume<T::Signal> for Entrance<T> {
 
     fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let stage = self.0.load();
-        if T::TICK.is_some() {
-            visit(&**stage);
+        if T::TICK.is_none() {
+            return stage.next.queues(kind, visit);
         }
-        stage.next.queues(kind, visit);
+        let is_blocked = stage.transform.room() == Room::Blocked;
+        Passage { is_blocked, flush: &|| stage.release(true) }.queues(&stage.next, kind, visit);
     }
 }

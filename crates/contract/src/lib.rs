@@ -108,8 +108,12 @@ impl Suite {
         // One that is not ready yet may have no room of its own, so that only the other way round tells.
         world.collected.set_room(Room::Blocked);
         let told = sink::room_behind(&exports)?;
-        (told != Room::Blocked)
-            .then(|| format!("its queues are blocked and it says {told:?}: `queues` forgets some"))
+        if told != Room::Blocked {
+            return Some(format!("its queues are blocked and it says {told:?}: `queues` forgets some"));
+        }
+        world.collected.set_room(Room::Full);
+        (sink::room_behind(&exports)? == Room::Free)
+            .then(|| "its queues are full and it says that there is room: see `Passage`".to_owned())
     }
 
     fn keeps_secrets(&self, component: &Registration, example: &Example) -> Vec<String> {

@@ -120,6 +120,57 @@ impl QueueControl for NoQueue {
     }
 }
 
+/// A place where data stays for a moment before it goes on to queues, such as a batch that fills. Room in it
+/// is no room for the data; that is only in the queues behind it.
+pub struct Passage<'a> {
+    /// Whether all sources have to wait for it.
+    pub is_blocked: bool,
+    /// Hands on what it has.
+    pub flush: &'a dyn Fn(),
+}
+
+impl Passage<'_> {
+    /// Does [`Consume::queues`] for it, and for what is `behind` it.
+    pub fn queues<S: Signal>(
+        &self,
+        behind: &(impl Consume<S> + ?Sized),
+        kind: S::Kind,
+        visit: &mut dyn FnMut(&dyn QueueControl),
+    ) {
+        visit(self);
+        let mut is_end = true;
+        behind.queues(kind, &mut |queue| {
+            is_end = false;
+            visit(queue);
+        });
+        if is_end {
+            visit(&NoQueue(Room::Free)); // it makes something else of the data, or nothing
+        }
+    }
+}
+
+impl QueueControl for Passage<'_> {
+    fn room(&self) -> Room {
+        if self.is_blocked { Room::Blocked } else { Room::Full }
+    }
+
+    fn is_durable(&self) -> bool {
+        false
+    }
+
+    fn flush(&self) {
+        (self.flush)();
+    }
+
+    fn pause(&self, _: u64) {}
+
+    fn resume(&self, _: u64) {}
+
+    fn is_acknowledged(&self, _: u64) -> bool {
+        true
+    }
+}
+
 /// Whether a queue takes more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Room {
@@ -255,6 +306,23 @@ mod tests {
         assert_eq!(room(&[Room::Full, Room::Free]), Room::Free);
         assert_eq!(room(&[Room::Full, Room::Full]), Room::Full);
         assert_eq!(room(&[Room::Free, Room::Blocked, Room::Full]), Room::Blocked);
+    }
+
+    #[test]
+    fn a_passage_has_the_room_of_what_is_behind_it() {
+        struct Through(bool, Way);
+        impl Consume<Samples> for Through {
+            fn consume(&self, _: Batch) {}
+
+            fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+                Passage { is_blocked: self.0, flush: &|| {} }.queues(&self.1, (), visit);
+            }
+        }
+        let way = |rooms: &[Room]| Way(rooms.iter().map(|room| Queue(*room, false)).collect());
+        for rooms in [&[][..], &[Room::Free], &[Room::Full], &[Room::Full, Room::Free], &[Room::Blocked]] {
+            assert_eq!(Through(false, way(rooms)).room(()), way(rooms).room(()), "{rooms:?}");
+            assert_eq!(Through(true, way(rooms)).room(()), Room::Blocked);
+        }
     }
 
     #[test]
