@@ -36,6 +36,12 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// What it holds.
     fn tally(&self) -> Self::Tally;
 
+    /// Whether its sources keep all of it until it is settled, and go on meanwhile: then it need not hurry to
+    /// the disk.
+    fn is_kept_by_sources(&self) -> bool {
+        false
+    }
+
     /// It is safe: delivered, on disk, or dropped for good and counted. One that goes without this is lost.
     fn settle(&self) {}
 }

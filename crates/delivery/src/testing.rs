@@ -4,6 +4,8 @@ use crate::payload::{Codec, Head, Malformed, Payload, Records};
 
 /// What each payload costs beside its rows.
 pub const OVERHEAD: usize = 256;
+/// The source that keeps what it has sent.
+pub const KEEPS: u64 = 1 << 40;
 
 /// So many rows of a source; the time tells payloads apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +38,10 @@ impl Payload for Rows {
 
     fn tally(&self) -> usize {
         self.rows
+    }
+
+    fn is_kept_by_sources(&self) -> bool {
+        self.source == KEEPS
     }
 }
 

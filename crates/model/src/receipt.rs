@@ -14,7 +14,16 @@ impl Receipt {
     /// A receipt that calls `done` once, when the last clone has gone: with true if all were settled. It is
     /// called wherever that happens, so it must neither wait nor hand on data.
     pub fn new(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(Share { settled: AtomicBool::new(true), done: Some(Box::new(done)) })))
+        Self::with(false, Box::new(done))
+    }
+
+    /// The same for a source that keeps the data, such as a file, and reads on without waiting for it.
+    pub fn kept(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
+        Self::with(true, Box::new(done))
+    }
+
+    fn with(is_kept: bool, done: Box<dyn FnOnce(bool) + Send + Sync>) -> Self {
+        Self(Some(Arc::new(Share { settled: AtomicBool::new(true), is_kept, done: Some(done) })))
     }
 
     /// One for all of these.
@@ -24,11 +33,13 @@ impl Receipt {
         if wanted.len() < 2 {
             return wanted.pop().unwrap_or_default();
         }
-        Self::new(move |safe| {
+        let is_kept = wanted.iter().all(Self::is_kept);
+        let done = move |safe| {
             if safe {
                 wanted.into_iter().for_each(Self::settle);
             }
-        })
+        };
+        Self::with(is_kept, Box::new(done))
     }
 
     /// This clone's part of the data is safe.
@@ -41,6 +52,12 @@ impl Receipt {
     #[must_use]
     pub fn is_wanted(&self) -> bool {
         self.0.is_some()
+    }
+
+    /// Whether it is one of [`Receipt::kept`]: a crash does not cost its data, and nobody is held up by it.
+    #[must_use]
+    pub fn is_kept(&self) -> bool {
+        self.0.as_ref().is_some_and(|share| share.is_kept)
     }
 }
 
@@ -61,6 +78,7 @@ impl fmt::Debug for Receipt {
 /// What the clones of a receipt share.
 struct Share {
     settled: AtomicBool,
+    is_kept: bool,
     done: Option<Box<dyn FnOnce(bool) + Send + Sync>>,
 }
 
@@ -111,5 +129,7 @@ mod tests {
         drop(Receipt::of_all([first, second]));
         assert_eq!(*of_first.lock().unwrap(), [false]);
         assert!(!Receipt::of_all([Receipt::default()]).is_wanted());
+        assert!(Receipt::of_all([Receipt::kept(drop), Receipt::kept(drop)]).is_kept());
+        assert!(!Receipt::of_all([Receipt::kept(drop), Receipt::new(drop)]).is_kept());
     }
 }

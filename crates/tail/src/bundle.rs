@@ -4,6 +4,8 @@ use model::flow::Consume;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 
+use crate::ledger::Ticket;
+
 /// A larger piece goes on by itself.
 pub(crate) const SMALL: usize = 32 << 10;
 /// What is gathered before it goes on.
@@ -17,7 +19,7 @@ pub(crate) struct Bundle {
     text: String,
     lines: Vec<Line>,
     streams: Vec<Labels>,
-    receipts: Vec<Receipt>,
+    tickets: Vec<Ticket<u64>>,
 }
 
 struct Line {
@@ -30,7 +32,7 @@ struct Line {
 
 impl Bundle {
     /// Takes the lines of a piece.
-    pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, receipt: Receipt) {
+    pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, ticket: Ticket<u64>) {
         let number = self.streams.len() as u32; // there are fewer than bytes
         for entry in entries {
             let from = self.text.len();
@@ -38,20 +40,22 @@ impl Bundle {
             self.lines.push(Line { time: entry.time, from, to: self.text.len(), stream: number });
         }
         self.streams.push(stream);
-        self.receipts.push(receipt);
+        self.tickets.push(ticket);
     }
 
     pub fn is_empty(&self) -> bool {
-        self.receipts.is_empty()
+        self.tickets.is_empty()
     }
 
     pub fn is_full(&self) -> bool {
-        self.text.len() >= FULL || self.receipts.len() >= PIECES
+        self.text.len() >= FULL || self.tickets.len() >= PIECES
     }
 
     /// Hands everything on. If a part is lost, all of the pieces come again, with the same times.
     pub fn hand_on(&mut self, next: &dyn Consume<Logs>) {
-        let receipt = Receipt::of_all(self.receipts.drain(..));
+        let tickets = std::mem::take(&mut self.tickets);
+        let receipt =
+            Receipt::kept(move |is_safe| tickets.into_iter().for_each(|ticket| ticket.settle(is_safe)));
         let entry = |line: &Line| Entry {
             time: line.time,
             line: &self.text[line.from..line.to],
@@ -70,30 +74,22 @@ impl Bundle {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
     use testkit::{Collected, CollectedLines};
 
-    fn receipt(safe: &Arc<AtomicUsize>) -> Receipt {
-        let safe = safe.clone();
-        Receipt::new(move |is_safe| {
-            safe.fetch_add(usize::from(is_safe), Ordering::Relaxed);
-        })
-    }
+    use crate::Ledger;
 
     #[test]
     fn pieces_keep_their_labels_and_times_and_each_hears_that_it_is_safe() {
         let next = CollectedLines::with(Collected::default());
-        let (mut bundle, safe) = (Bundle::default(), Arc::default());
+        let (mut bundle, x, y) = (Bundle::default(), Ledger::new(0), Ledger::new(0));
         let stream = |file: &str| [("file", file)].into_iter().collect::<Labels>();
         let entry = |time, line| Entry { time, line, stream: 0, metadata: 0 };
-        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), receipt(&safe));
-        bundle.add(&[entry(1, "c")], stream("y"), receipt(&safe));
+        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), x.ticket(4));
+        bundle.add(&[entry(1, "c")], stream("y"), y.ticket(2));
         bundle.hand_on(&next);
         let came: Vec<_> = next.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
         let line = |time, text: &str, file| (time, text.to_owned(), stream(file).to_string());
         assert_eq!(came, [line(1, "a", "x"), line(2, "b", "x"), line(1, "c", "y")]);
-        assert!(bundle.is_empty() && safe.load(Ordering::Relaxed) == 2);
+        assert!(bundle.is_empty() && (x.safe(), y.safe()) == (4, 2));
     }
 }

@@ -29,11 +29,16 @@ impl<P: Clone + Send + 'static> Ledger<P> {
 
     /// A receipt for what is handed on next, which ends at `end`.
     pub fn receipt(&self, end: P) -> Receipt {
+        let ticket = self.ticket(end);
+        Receipt::kept(move |is_safe| ticket.settle(is_safe))
+    }
+
+    /// The same for a part that shares its receipt with those of other sources.
+    pub(crate) fn ticket(&self, end: P) -> Ticket<P> {
         let mut inner = self.0.lock();
         let number = inner.first + inner.open.len() as u64;
         inner.open.push_back((end, false));
-        let shared = self.0.clone();
-        Receipt::new(move |is_safe| shared.lock().settle(number, is_safe))
+        Ticket { ledger: self.0.clone(), number }
     }
 
     /// Up to where everything is safe.
@@ -61,6 +66,18 @@ impl<P: Clone + Send + 'static> Ledger<P> {
         inner.first += inner.open.len() as u64;
         inner.open.clear();
         Some(inner.safe.clone())
+    }
+}
+
+/// A part that is open.
+pub(crate) struct Ticket<P> {
+    ledger: Arc<Mutex<Inner<P>>>,
+    number: u64,
+}
+
+impl<P> Ticket<P> {
+    pub fn settle(self, is_safe: bool) {
+        self.ledger.lock().settle(self.number, is_safe);
     }
 }
 

@@ -225,11 +225,11 @@ impl Reader {
         let mut stream = labels.to_builder();
         stream.set(round.path_label, &self.hold.path);
         let stream = stream.build();
-        let receipt = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.safe)).receipt(end);
+        let ledger = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.safe));
         round.lines += entries.len() as u64;
         self.offset = end;
         if length <= SMALL {
-            round.bundle.add(&entries, stream, receipt);
+            round.bundle.add(&entries, stream, ledger.ticket(end));
             if round.bundle.is_full() {
                 round.flush(positions);
             }
@@ -237,6 +237,7 @@ impl Reader {
         }
         // Earlier lines of the file may be in there.
         flush(round.bundle, round.next, positions, &mut round.unsaved);
+        let receipt = ledger.receipt(end);
         round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
         receipt.settle();
         Ok(())

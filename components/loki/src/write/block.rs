@@ -40,6 +40,8 @@ pub(crate) struct Content {
 pub struct Sealed {
     pub(crate) content: Arc<Content>,
     pub(crate) receipts: Vec<Receipt>,
+    /// See [`Payload::is_kept_by_sources`].
+    pub(crate) is_kept: bool,
 }
 
 /// What endpoints take.
@@ -74,17 +76,18 @@ pub struct Block {
     pub(crate) content: Arc<Content>,
     /// Clones share them: they are settled once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
+    is_kept: bool,
 }
 
 impl From<Sealed> for Block {
-    fn from(Sealed { content, receipts }: Sealed) -> Self {
-        Self { content, receipts: Arc::new(Mutex::new(receipts)) }
+    fn from(Sealed { content, receipts, is_kept }: Sealed) -> Self {
+        Self { content, receipts: Arc::new(Mutex::new(receipts)), is_kept }
     }
 }
 
 impl From<Content> for Block {
     fn from(content: Content) -> Self {
-        Self { content: Arc::new(content), receipts: Arc::default() }
+        Self { content: Arc::new(content), receipts: Arc::default(), is_kept: false }
     }
 }
 
@@ -117,6 +120,10 @@ impl Payload for Block {
 
     fn tally(&self) -> usize {
         self.rows()
+    }
+
+    fn is_kept_by_sources(&self) -> bool {
+        self.is_kept
     }
 
     fn settle(&self) {

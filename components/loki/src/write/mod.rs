@@ -18,7 +18,7 @@ use component::{BuildError, Setup, Unsettled};
 use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, WhenFull};
 use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Writer};
 use http::HeaderValue;
-use model::flow::{Consume, QueueControl};
+use model::flow::{Consume, Passage, QueueControl};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use syntax::ByteSize;
@@ -208,7 +208,7 @@ impl Consume<Logs> for Entrance {
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.0.outputs().queues((), visit);
+        Passage { is_blocked: false, flush: &|| self.0.flush(true) }.queues(self.0.outputs(), (), visit);
     }
 }
 

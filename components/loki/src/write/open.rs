@@ -78,6 +78,8 @@ struct Open {
     newest: i64,
     since: Instant,
     receipts: Vec<Receipt>,
+    /// The sources of all lines keep them.
+    is_kept: bool,
 }
 
 /// A stream of a batch.
@@ -213,7 +215,7 @@ impl Way {
         if open.bytes.capacity() <= MAX_BUFFER {
             self.spare = open.bytes;
         }
-        Sealed { content: Arc::new(content), receipts: open.receipts }
+        Sealed { content: Arc::new(content), receipts: open.receipts, is_kept: open.is_kept }
     }
 }
 
@@ -246,6 +248,7 @@ impl Open {
             newest: i64::MIN,
             since: Instant::now(),
             receipts: Vec::new(),
+            is_kept: true,
         }
     }
 
@@ -276,6 +279,7 @@ impl Open {
             }
         }
         self.entries += taken as u32;
+        self.is_kept &= lines.receipt.is_kept();
         if lines.receipt.is_wanted() {
             self.receipts.push(lines.receipt.clone());
         }

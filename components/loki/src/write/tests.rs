@@ -217,6 +217,19 @@ fn noise(seed: &mut u64, bytes: usize) -> String {
 }
 
 #[tokio::test]
+async fn a_source_that_flushes_does_not_wait_for_open_blocks() {
+    let folder = tempfile::tempdir().unwrap();
+    // It does not run, so that no tick packs the block; and nobody answers, so that it goes to disk.
+    let (_component, to, _) = write(folder.path(), "http://127.0.0.1:1/push", "");
+    let (tell, told) = tokio::sync::oneshot::channel();
+    let receipt = Receipt::kept(move |is_safe| _ = tell.send(is_safe));
+    send(&to, &[("app", "web")], &["last"], &receipt);
+    receipt.settle();
+    to.each((), |queue| queue.flush());
+    assert_eq!(tokio::time::timeout(Duration::from_secs(20), told).await, Ok(Ok(true)));
+}
+
+#[tokio::test]
 async fn when_the_disk_is_full_sources_are_asked_to_wait() {
     for (block, room) in [("", Room::Full), ("queue_config {\nblock_on_overflow = true\n}", Room::Blocked)] {
         let folder = tempfile::tempdir().unwrap();

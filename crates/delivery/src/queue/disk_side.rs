@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{Item, Queue, Wake};
+use super::{Item, MAX_GRACE, Queue, Wake};
 use crate::payload::Payload;
 
 /// A batch to be written to disk.
@@ -20,7 +20,7 @@ impl<P: Payload> Queue<P> {
         let all = all || !self.back.is_empty();
         let mut found = Vec::new();
         let mut bytes = 0;
-        let due = |item: &&Item<P>| all || item.spill_at <= now;
+        let due = |item: &&Item<P>| all || self.spill_time(item) <= now;
         let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
         let front = lanes.chain(self.paused.unwritten().filter(due));
         let front = front.map(|item| (item, Some(item.order)));
@@ -162,9 +162,17 @@ impl<P: Payload> Queue<P> {
         self.write_due(now).is_none_or(|at| at > now)
     }
 
+    /// When an item of the front is to be written.
+    fn spill_time(&self, item: &Item<P>) -> Instant {
+        let grace = self.limits.deadline;
+        let has_grace =
+            grace <= MAX_GRACE && item.order >= self.hurry_below && item.payload.is_kept_by_sources();
+        if has_grace { item.spill_at + grace } else { item.spill_at }
+    }
+
     fn write_due(&self, now: Instant) -> Option<Instant> {
         let lanes = self.lanes.iter().filter_map(|lane| lane.unwritten().next());
-        let front = lanes.chain(self.paused.unwritten()).map(|item| item.spill_at).min();
+        let front = lanes.chain(self.paused.unwritten()).map(|item| self.spill_time(item)).min();
         if self.back.is_empty() { front } else { Some(now) }
     }
 

@@ -39,6 +39,9 @@ const MIN_KEPT: f64 = 1.0 / 16.0;
 /// Batches that come within this part of [`Limits::spill_after`] are written together, at the time of the
 /// first: each round of writing wakes several threads.
 const SPILL_TOGETHER: u32 = 4;
+/// What its sources keep is written later by [`Limits::deadline`], so that it need not be written at all while
+/// the receiver works; unless that is longer than this.
+const MAX_GRACE: Duration = Duration::from_secs(1);
 
 /// Sizes of a queue.
 #[derive(Clone, Copy, Debug)]
@@ -150,6 +153,8 @@ pub(crate) struct Queue<P: Payload> {
     next_order: u64,
     /// When the newest batch is to be written to disk.
     spill_at: Option<Instant>,
+    /// Items of the front below this order have no grace: they were flushed, or stand before one without.
+    hurry_below: u64,
     /// Items of the front below this order are due.
     flush_below: u64,
     /// Samples that fill a request.
@@ -195,6 +200,7 @@ impl<P: Payload> Queue<P> {
             pending_rows: 0,
             next_order: 0,
             spill_at: None,
+            hurry_below: 0,
             flush_below: 0,
             max_samples,
             kept: 1.0,
@@ -262,8 +268,9 @@ impl<P: Payload> Queue<P> {
             self.back.push_back(item);
             return self.wake_spool();
         }
+        let ends_grace = self.hurry_below < self.next_order && !item.payload.is_kept_by_sources();
         let mut wake = Wake { lane: self.place(item), ..Wake::default() };
-        if self.limits.disk && self.spool_sleeps {
+        if self.limits.disk && (self.spool_sleeps || ends_grace) {
             wake.spool = self.wake_spool().spool;
         }
         wake
@@ -286,6 +293,9 @@ impl<P: Payload> Queue<P> {
     fn place(&mut self, mut item: Item<P>) -> Option<usize> {
         item.order = self.next_order;
         self.next_order += 1;
+        if !item.payload.is_kept_by_sources() {
+            self.hurry_below = self.next_order;
+        }
         let source = item.payload.source();
         let mut looks = None;
         if let Some(item) = self.paused.keep(item) {
@@ -368,7 +378,8 @@ impl<P: Payload> Queue<P> {
     /// Everything that is in the queue now is due.
     pub fn flush(&mut self) -> Wake {
         self.flush_below = self.next_order; // what is in the back is due as soon as it comes to the front
-        Wake { all_lanes: true, ..Wake::default() }
+        let spool = std::mem::replace(&mut self.hurry_below, self.next_order) < self.next_order;
+        Wake { all_lanes: true, spool, ..Wake::default() }
     }
 
     /// Changes the number of lanes as soon as no request is under way, so that no batch overtakes another of

@@ -3,7 +3,7 @@
 mod pausing;
 
 use super::*;
-use crate::testing::{OVERHEAD, Rows};
+use crate::testing::{KEEPS, OVERHEAD, Rows};
 
 const DEADLINE: Duration = Duration::from_secs(5);
 const SPILL: Duration = Duration::from_millis(500);
@@ -227,6 +227,28 @@ fn batches_that_come_close_together_are_written_at_the_time_of_the_first() {
     }
     assert_eq!(stamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2]);
     assert_eq!(queue.next_write(now), Some(now + SPILL / 4 + SPILL));
+}
+
+#[test]
+fn what_its_source_keeps_is_written_only_after_it_could_have_been_sent() {
+    let (now, source) = (Instant::now(), Source::new(10));
+    let waiting = |deadline| {
+        let mut queue = Queue::new(Limits { deadline, ..limits(100, 100, true) }, 1, 100);
+        queue.settle(false, now);
+        queue.enqueue(source.batch(KEEPS, 1), now).unwrap();
+        queue
+    };
+    assert_eq!(waiting(MAX_GRACE).next_write(now), Some(now + MAX_GRACE + SPILL));
+    assert_eq!(stamps(&write(&mut waiting(MAX_GRACE), now + MAX_GRACE + SPILL, &mut 0)), [1]);
+    assert_eq!(waiting(DEADLINE).next_write(now), Some(now + SPILL), "that would be too late");
+
+    let mut queue = waiting(MAX_GRACE);
+    assert!(queue.flush().spool);
+    assert_eq!(queue.next_write(now), Some(now + SPILL), "its source waits now");
+
+    let mut queue = waiting(MAX_GRACE);
+    assert!(queue.enqueue(source.batch(1, 2), now).unwrap().spool);
+    assert_eq!(stamps(&write(&mut queue, now + SPILL, &mut 0)), [1, 2], "it holds up no other");
 }
 
 #[test]
