@@ -30,10 +30,10 @@ impl<P: Clone + Send + 'static> Ledger<P> {
     /// A receipt for what is handed on next, which ends at `end`.
     pub fn receipt(&self, end: P) -> Receipt {
         let ticket = self.ticket(end);
-        Receipt::kept(move |is_safe| ticket.settle(is_safe))
+        Receipt::new(move |is_safe| ticket.settle(is_safe))
     }
 
-    /// The same for a part that shares its receipt with those of other sources.
+    /// The same for whoever makes the receipt, perhaps one for the parts of several sources.
     pub(crate) fn ticket(&self, end: P) -> Ticket<P> {
         let mut inner = self.0.lock();
         let number = inner.first + inner.open.len() as u64;

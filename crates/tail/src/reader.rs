@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use encoding_rs::Encoding;
-use model::Labels;
 use model::flow::Consume;
 use model::logs::{Lines, Logs};
+use model::{Labels, Receipt};
 
 use crate::bundle::{Bundle, SMALL};
 use crate::content::{Buffer, Content, HEAD, Head, fill};
@@ -237,7 +237,8 @@ impl Reader {
         }
         // Earlier lines of the file may be in there.
         flush(round.bundle, round.next, positions, &mut round.unsaved);
-        let receipt = ledger.receipt(end);
+        let ticket = ledger.ticket(end);
+        let receipt = Receipt::kept(move |is_safe| ticket.settle(is_safe));
         round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
         receipt.settle();
         Ok(())

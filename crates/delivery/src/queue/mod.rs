@@ -54,7 +54,7 @@ pub(crate) struct Limits {
     pub total: usize,
     /// How long a batch waits for others before it is sent.
     pub deadline: Duration,
-    /// How long a batch may be unacknowledged before it is written to disk.
+    /// How long a batch may be unacknowledged before it is written to disk, but see [`MAX_GRACE`].
     pub spill_after: Duration,
     /// Whether there is a disk.
     pub disk: bool,

@@ -29,7 +29,8 @@ use metrics::Metrics;
 /// How often health and log are brought up to date.
 const REPORT: Duration = Duration::from_secs(1);
 /// At the end, lines that are under way have so long to become safe. The next start reads the others again.
-const SETTLE: Duration = Duration::from_secs(1);
+/// The flush makes it half a second; a queue that it no longer reaches takes up to two.
+const SETTLE: Duration = Duration::from_millis(2500);
 
 /// Damaged positions cost their lines once, at the start. Health says so for this long.
 const DAMAGE_SHOWN: Duration = Duration::from_secs(3600);

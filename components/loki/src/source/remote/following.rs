@@ -223,13 +223,9 @@ impl<R: Remote> Following<R> {
                 let Some(key) = self.share.give(&stop) else { return };
                 let Some(mut running) = self.running.remove(&key) else { return };
                 let (task, ledger) = (running.end(), running.ledger.clone());
-                let shared = self.shared.clone();
                 tokio::spawn(async move {
                     if let Some(task) = task {
                         let _ = task.await; // it was told to end
-                    }
-                    if !ledger.is_settled() {
-                        shared.next().each((), |queue| queue.flush());
                     }
                     settled(&ledger, Instant::now() + SETTLE).await;
                     if let Some(handover) = stop.handover {
@@ -356,7 +352,7 @@ impl<R: Remote> Following<R> {
         }
         self.shared.next().each((), |queue| queue.flush());
         let until = Instant::now() + SETTLE;
-        for running in self.running.values() {
+        for running in self.running.values().chain(self.leaving.values()) {
             settled(&running.ledger, until).await;
         }
         self.save(setup);
