@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use model::LabelsBuilder;
-use model::flow::{Consume, Passage, QueueControl, Room, Signal};
+use model::flow::{Consume, Downstream as _, NoQueue, Passage, QueueControl, Room, Signal};
 use syntax::{Block, Stability};
 
 use crate::component::{BuildError, Component, RunError};
@@ -30,6 +30,8 @@ pub trait Transform: Sized + Send + Sync + 'static {
     const ACTIVITY: &'static str;
     /// How often [`Transform::release`] is called; never for those that keep nothing.
     const TICK: Option<Duration> = None;
+    /// What it hands on, if that is data of its own making and not what came.
+    const MAKES: Option<<Self::Signal as Signal>::Kind> = None;
     /// The kind of data.
     type Signal: Signal;
     /// What the block takes.
@@ -248,6 +250,10 @@ impl<T: Transform> Consume<T::Signal> for Entrance<T> {
 
     fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let stage = self.0.load();
+        if let Some(made) = T::MAKES {
+            // Only room counts: what came is done with here.
+            return visit(&NoQueue(stage.next.room(made)));
+        }
         if T::TICK.is_none() {
             return stage.next.queues(kind, visit);
         }

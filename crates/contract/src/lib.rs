@@ -107,12 +107,12 @@ impl Suite {
         let exports = world.exports(&example.id)?;
         // One that is not ready yet may have no room of its own, so that only the other way round tells.
         world.collected.set_room(Room::Blocked);
-        let told = sink::room_behind(&exports)?;
+        let told = sink::room_behind(component.name, &exports)?;
         if told != Room::Blocked {
             return Some(format!("its queues are blocked and it says {told:?}: `queues` forgets some"));
         }
         world.collected.set_room(Room::Full);
-        (sink::room_behind(&exports)? == Room::Free)
+        (sink::room_behind(component.name, &exports)? == Room::Free)
             .then(|| "its queues are full and it says that there is room: see `Passage`".to_owned())
     }
 

@@ -66,16 +66,18 @@ impl Component for Sink {
     }
 }
 
-/// How much room there is behind the receiver among exports, if there is one.
-pub(crate) fn room_behind(exports: &Value) -> Option<Room> {
+/// How much room there is behind the receiver among a component's exports, if there is one.
+pub(crate) fn room_behind(name: &str, exports: &Value) -> Option<Room> {
+    // Connectors have to answer for what they take, not for what they give.
+    let kinds: &[Kind] = if name.starts_with("otelcol.connector.") { &[Kind::Traces] } else { &Kind::ALL };
     let mut found = None;
     crate::each_value(exports, &mut |value| {
         let metrics = || value.downcast::<MetricsReceiver>().map(|receiver| receiver.room(()));
         let logs = || value.downcast::<Receiver<Logs>>().map(|receiver| receiver.room(()));
         let profiles = || value.downcast::<Receiver<Profiles>>().map(|receiver| receiver.room(()));
         let worst = |receiver: &Receiver<Otlp>| {
-            let rooms = Kind::ALL.map(|kind| receiver.room(kind));
-            rooms.into_iter().find(|room| *room != Room::Free).unwrap_or(Room::Free)
+            let mut rooms = kinds.iter().map(|kind| receiver.room(*kind));
+            rooms.find(|room| *room != Room::Free).unwrap_or(Room::Free)
         };
         let input = || value.downcast::<Receiver<Otlp>>().map(|receiver| worst(&receiver));
         found = found.or_else(metrics).or_else(logs).or_else(profiles).or_else(input);

@@ -137,15 +137,13 @@ impl Passage<'_> {
         kind: S::Kind,
         visit: &mut dyn FnMut(&dyn QueueControl),
     ) {
-        visit(self);
-        let mut is_end = true;
+        // Before the queues, which a flush fills; not without any, as it would count as the only one.
+        let mut unseen = Some(self);
         behind.queues(kind, &mut |queue| {
-            is_end = false;
+            unseen.take().inspect(|passage| visit(*passage));
             visit(queue);
         });
-        if is_end {
-            visit(&NoQueue(Room::Free)); // it makes something else of the data, or nothing
-        }
+        unseen.filter(|passage| passage.is_blocked).inspect(|passage| visit(*passage));
     }
 }
 

@@ -118,6 +118,7 @@ impl Transform for Count {
     const NAME: &'static str = "otelcol.connector.count";
     const STABILITY: Stability = Stability::Experimental;
     const ACTIVITY: &'static str = "counting";
+    const MAKES: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;

@@ -56,6 +56,7 @@ impl Transform for HostInfo {
     const NAME: &'static str = "otelcol.connector.host_info";
     const ACTIVITY: &'static str = "noting hosts";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
+    const MAKES: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;

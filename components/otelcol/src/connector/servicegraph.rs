@@ -141,6 +141,7 @@ impl Transform for ServiceGraph {
     const NAME: &'static str = "otelcol.connector.servicegraph";
     const ACTIVITY: &'static str = "measuring requests between services";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
+    const MAKES: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;

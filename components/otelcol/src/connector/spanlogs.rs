@@ -66,6 +66,7 @@ pub struct SpanLogs(Arguments);
 impl Transform for SpanLogs {
     const NAME: &'static str = "otelcol.connector.spanlogs";
     const ACTIVITY: &'static str = "writing lines about spans";
+    const MAKES: Option<Kind> = Some(Kind::Logs);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;

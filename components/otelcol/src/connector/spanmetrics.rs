@@ -71,6 +71,7 @@ impl Transform for SpanMetrics {
     const NAME: &'static str = "otelcol.connector.spanmetrics";
     const ACTIVITY: &'static str = "measuring spans";
     const TICK: Option<Duration> = Some(Duration::from_secs(1));
+    const MAKES: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
