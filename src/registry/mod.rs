@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 
 use component::Registration;
 
-/// All families. They are gathered at run time: in a constant or a static, the compiler would copy their lists
-/// into this crate, and compile the code of every component a second time.
+/// All families. They are gathered at run time: in a constant or a static, the compiler would copy their
+/// lists into this crate, and compile the code of every component a second time.
 pub fn families() -> &'static [&'static [Registration]] {
     static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
         vec![

@@ -39,8 +39,8 @@ const MIN_KEPT: f64 = 1.0 / 16.0;
 /// Batches that come within this part of [`Limits::spill_after`] are written together, at the time of the
 /// first: each round of writing wakes several threads.
 const SPILL_TOGETHER: u32 = 4;
-/// What its sources keep is written later by [`Limits::deadline`], so that it need not be written at all while
-/// the receiver works; unless that is longer than this.
+/// What its sources keep is written later by [`Limits::deadline`], so that it need not be written at all
+/// while the receiver works; unless that is longer than this.
 const MAX_GRACE: Duration = Duration::from_secs(1);
 
 /// Sizes of a queue.
