@@ -1,6 +1,6 @@
 //! Which files have been read, and up to where: the positions of a component, found by inode and by path.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::MetadataExt as _;
@@ -11,7 +11,8 @@ use hashbrown::HashMap;
 
 use crate::generations::Id;
 use crate::mark::Mark;
-use crate::positions::{Entry, Positions, Slot};
+use crate::positions::{Entry, Positions};
+use crate::slots::{Slot, Slots};
 
 /// A position outlives its file for so long: volumes come back, and rotated files are compressed late.
 const KEPT: Duration = Duration::from_secs(24 * 3600);
@@ -19,7 +20,7 @@ const KEPT: Duration = Duration::from_secs(24 * 3600);
 /// Files that were read, of one component.
 pub(crate) struct Known {
     pub positions: Positions,
-    records: BTreeMap<Slot, Record>,
+    records: Slots<Record>,
     /// By labels and inode, and by labels and path.
     index: BTreeSet<(u64, Slot)>,
     /// Since when a path leads to nothing or to something else.
@@ -59,7 +60,7 @@ fn key(labels: &str, what: impl std::hash::Hash) -> u64 {
 impl Known {
     pub fn new(positions: Positions) -> Self {
         let mut known =
-            Self { positions, records: BTreeMap::new(), index: BTreeSet::new(), gone: HashMap::new() };
+            Self { positions, records: Slots::new(), index: BTreeSet::new(), gone: HashMap::new() };
         let inode = |(slot, entry): (Slot, &Entry)| Some((slot, Mark::parse(&entry.value)?.inode));
         for (slot, inode) in known.positions.iter().filter_map(inode).collect::<Vec<_>>() {
             known.enter(slot, inode, None);
@@ -91,7 +92,7 @@ impl Known {
 
     /// Its text is in another file now.
     pub fn moved(&mut self, slot: Slot, labels: &str, id: Id) {
-        let Some(record) = self.records.get_mut(&slot) else { return };
+        let Some(record) = self.records.get_mut(slot) else { return };
         self.index.remove(&(key(labels, record.inode), slot));
         self.index.insert((key(labels, id.inode), slot));
         (record.inode, record.device) = (id.inode, Some(id.device));
@@ -99,7 +100,7 @@ impl Known {
 
     fn hold(&mut self, slot: Slot) -> Hold {
         let reader = Arc::new(());
-        if let Some(record) = self.records.get_mut(&slot) {
+        if let Some(record) = self.records.get_mut(slot) {
             record.reader = Arc::downgrade(&reader);
         }
         self.gone.remove(&slot);
@@ -121,7 +122,7 @@ impl Known {
     }
 
     fn is_taken(&self, slot: Slot) -> bool {
-        self.records.get(&slot).is_some_and(|record| record.reader.strong_count() > 0)
+        self.records.get(slot).is_some_and(|record| record.reader.strong_count() > 0)
     }
 
     /// What is known of a file that begins with `head`. An inode is used again for other files, and on other
@@ -140,7 +141,7 @@ impl Known {
             if self.is_taken(slot) {
                 return Found::Taken;
             }
-            if let Some(record) = self.records.get_mut(&slot) {
+            if let Some(record) = self.records.get_mut(slot) {
                 record.device = Some(id.device);
                 return Found::Idle(self.hold(slot), mark);
             }
@@ -151,7 +152,7 @@ impl Known {
     /// Whether a record with this inode can be of this file. If its device is not known, and its own path
     /// still leads to that inode, it is of the file there.
     fn can_be(&self, slot: Slot, path: &str, id: Id) -> bool {
-        let Some(record) = self.records.get(&slot) else { return false };
+        let Some(record) = self.records.get(slot) else { return false };
         let own = self.path(slot);
         record.device.map_or_else(|| own == path || !leads_to(own, id.inode), |device| device == id.device)
     }
@@ -185,7 +186,7 @@ impl Known {
     }
 
     pub fn forget(&mut self, slot: Slot) {
-        let keys = self.records.remove(&slot).and_then(|record| self.keys(slot, record.inode));
+        let keys = self.records.remove(slot).and_then(|record| self.keys(slot, record.inode));
         for key in keys.into_iter().flatten() {
             self.index.remove(&(key, slot));
         }
@@ -196,9 +197,9 @@ impl Known {
     /// Forgets files that have been gone for long.
     pub fn clean(&mut self, now: Instant) {
         let mut gone = HashMap::new();
-        for (slot, record) in &self.records {
-            if record.reader.strong_count() == 0 && !leads_to(self.path(*slot), record.inode) {
-                gone.insert(*slot, self.gone.get(slot).copied().unwrap_or(now));
+        for (slot, record) in self.records.iter() {
+            if record.reader.strong_count() == 0 && !leads_to(self.path(slot), record.inode) {
+                gone.insert(slot, self.gone.get(&slot).copied().unwrap_or(now));
             }
         }
         let old: Vec<_> = gone.extract_if(|_, since| *since + KEPT < now).collect();
@@ -255,6 +256,6 @@ mod tests {
         assert_eq!(known.marks("l", "/nowhere/b").len(), 1);
         known.clean(now + 2 * KEPT);
         assert_eq!((known.marks("l", "/nowhere/a").len(), known.marks("l", "/nowhere/b").len()), (1, 0));
-        assert_eq!((known.index.len(), known.records.len(), known.gone.len()), (2, 1, 0));
+        assert_eq!((known.index.len(), known.records.iter().count(), known.gone.len()), (2, 1, 0));
     }
 }

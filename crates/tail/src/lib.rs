@@ -16,6 +16,7 @@ mod mark;
 mod options;
 mod positions;
 mod reader;
+mod slots;
 
 pub use content::Format;
 pub use encoding_rs::Encoding;
@@ -24,4 +25,5 @@ pub use follow::Trouble;
 pub use glob::{Matches, Search};
 pub use ledger::Ledger;
 pub use options::{Before, Options, Start};
-pub use positions::{Entry, Positions, Slot};
+pub use positions::{Entry, Positions};
+pub use slots::Slot;

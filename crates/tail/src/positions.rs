@@ -1,11 +1,12 @@
 //! Where sources are that can go back, on disk. A change is a line at the end of `positions.v1`
 //! (docs/logs.md), with a checksum; when most lines are outdated, the file is written anew.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+
+use crate::slots::{Slot, Slots};
 
 /// The file's name says its format.
 const NAME: &str = "positions.v1";
@@ -14,14 +15,6 @@ const NAME: &str = "positions.v1";
 const SMALL: u64 = 2 << 20;
 /// Room for changes that is kept after a burst of them.
 const KEPT: usize = 64 << 10;
-
-/// One position in the file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Slot(u32);
-
-impl Slot {
-    pub(crate) const FIRST: Self = Self(0);
-}
 
 /// What is known of a slot.
 #[derive(Debug, PartialEq, Eq)]
@@ -36,8 +29,7 @@ pub struct Entry {
 pub struct Positions {
     folder: PathBuf,
     file: Option<File>,
-    /// A hash table would leave as much memory behind as it takes, by doubling.
-    entries: BTreeMap<Slot, Entry>,
+    entries: Slots<Entry>,
     next: u32,
     /// Changes that are not in the file yet.
     changes: String,
@@ -62,7 +54,7 @@ impl Positions {
         let mut positions = Self {
             folder: folder.to_owned(),
             file: None,
-            entries: BTreeMap::new(),
+            entries: Slots::new(),
             next: 0,
             changes: String::new(),
             written: text.len() as u64,
@@ -92,13 +84,13 @@ impl Positions {
 
     /// Everything that is known.
     pub fn iter(&self) -> impl Iterator<Item = (Slot, &Entry)> {
-        self.entries.iter().map(|(slot, entry)| (*slot, entry))
+        self.entries.iter()
     }
 
     /// What is known of a slot.
     #[must_use]
     pub fn get(&self, slot: Slot) -> Option<&Entry> {
-        self.entries.get(&slot)
+        self.entries.get(slot)
     }
 
     /// Begins a position.
@@ -113,7 +105,7 @@ impl Positions {
 
     /// Changes a position.
     pub fn set(&mut self, slot: Slot, value: &str) {
-        if let Some(entry) = self.entries.get_mut(&slot).filter(|entry| &*entry.value != value) {
+        if let Some(entry) = self.entries.get_mut(slot).filter(|entry| &*entry.value != value) {
             entry.value = value.into();
             line(&mut self.changes, slot, ' ', value);
         }
@@ -121,7 +113,7 @@ impl Positions {
 
     /// Forgets a position.
     pub fn remove(&mut self, slot: Slot) {
-        if self.entries.remove(&slot).is_some() {
+        if self.entries.remove(slot).is_some() {
             line(&mut self.changes, slot, '-', "");
         }
     }
@@ -148,7 +140,7 @@ impl Positions {
 
     fn append(&mut self) -> io::Result<()> {
         if self.written > self.count_at {
-            let live = self.entries.values().map(|entry| entry.about.len() + entry.value.len() + 32);
+            let live = self.entries.iter().map(|(_, entry)| entry.about.len() + entry.value.len() + 32);
             self.count_at = SMALL.max(4 * live.sum::<usize>() as u64);
         }
         if self.written > self.count_at {
@@ -172,9 +164,9 @@ impl Positions {
 
     fn write_anew(&mut self) -> io::Result<()> {
         let mut text = String::new();
-        for (slot, entry) in &self.entries {
-            line(&mut text, *slot, '=', &entry.about);
-            line(&mut text, *slot, ' ', &entry.value);
+        for (slot, entry) in self.entries.iter() {
+            line(&mut text, slot, '=', &entry.about);
+            line(&mut text, slot, ' ', &entry.value);
         }
         fs::create_dir_all(&self.folder)?;
         let new = self.folder.join(format!("{NAME}.new"));
@@ -199,9 +191,9 @@ impl Positions {
         self.next = self.next.max(slot.0 + 1);
         let text = unescaped(&rest[end + 1..]);
         match rest.as_bytes()[end] {
-            b'=' => drop(self.entries.insert(slot, Entry { about: text, value: "".into() })),
-            b' ' => self.entries.get_mut(&slot)?.value = text,
-            b'-' => drop(self.entries.remove(&slot)),
+            b'=' => self.entries.insert(slot, Entry { about: text, value: "".into() }),
+            b' ' => self.entries.get_mut(slot)?.value = text,
+            b'-' => drop(self.entries.remove(slot)),
             _ => return None,
         }
         Some(())

@@ -1,0 +1,87 @@
+//! What belongs to positions, by their numbers. These count up, so that neighbours can share an allocation:
+//! a hash table or a tree would take twice the memory, for each of ten thousand files.
+
+use std::collections::BTreeMap;
+
+/// Slots that share an allocation. One that outlives its neighbours keeps all of it.
+const GROUP: usize = 8;
+
+/// One position in the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Slot(pub(crate) u32);
+
+impl Slot {
+    pub(crate) const FIRST: Self = Self(0);
+
+    /// The first slot of its group, and its place there.
+    fn place(self) -> (u32, usize) {
+        let at = self.0 % GROUP as u32;
+        (self.0 - at, at as usize)
+    }
+}
+
+/// See the module.
+pub(crate) struct Slots<T>(BTreeMap<u32, Box<[Option<T>; GROUP]>>);
+
+impl<T> Slots<T> {
+    pub fn new() -> Self {
+        Self(BTreeMap::new())
+    }
+
+    pub fn get(&self, slot: Slot) -> Option<&T> {
+        let (first, at) = slot.place();
+        self.0.get(&first)?[at].as_ref()
+    }
+
+    pub fn get_mut(&mut self, slot: Slot) -> Option<&mut T> {
+        let (first, at) = slot.place();
+        self.0.get_mut(&first)?[at].as_mut()
+    }
+
+    pub fn insert(&mut self, slot: Slot, value: T) {
+        let (first, at) = slot.place();
+        self.0.entry(first).or_default()[at] = Some(value);
+    }
+
+    pub fn remove(&mut self, slot: Slot) -> Option<T> {
+        let (first, at) = slot.place();
+        let group = self.0.get_mut(&first)?;
+        let value = group[at].take();
+        if group.iter().all(Option::is_none) {
+            self.0.remove(&first);
+        }
+        value
+    }
+
+    /// From the oldest to the newest.
+    pub fn iter(&self) -> impl Iterator<Item = (Slot, &T)> {
+        let places = self.0.iter().flat_map(|(first, group)| (*first..=u32::MAX).zip(group.iter()));
+        places.filter_map(|(number, value)| Some((Slot(number), value.as_ref()?)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    proptest! {
+        #[test]
+        fn it_is_a_map_that_keeps_no_empty_groups(steps: Vec<(u8, Option<u8>)>) {
+            let (mut slots, mut map) = (Slots::new(), BTreeMap::new());
+            for (number, value) in steps {
+                let slot = Slot(u32::from(number % 40));
+                prop_assert_eq!(slots.get(slot), map.get(&slot));
+                if let Some(value) = value {
+                    slots.insert(slot, value);
+                    map.insert(slot, value);
+                } else {
+                    prop_assert_eq!(slots.remove(slot), map.remove(&slot));
+                }
+            }
+            prop_assert!(slots.iter().eq(map.iter().map(|(slot, value)| (*slot, value))));
+            map.keys().for_each(|slot| _ = slots.remove(*slot));
+            prop_assert!(slots.0.is_empty());
+        }
+    }
+}
