@@ -400,7 +400,8 @@ mod tests {
     fn every_crate_of_the_program_is_heard_and_nobody_else_below_warnings() {
         // What runs at build time or in tests, and the chores, write no log.
         for name in crates().iter().filter(|name| {
-            !["syntax_derive", "commit", "metrics", "testkit", "contract", "xtask"].contains(&name.as_str())
+            !["syntax_derive", "allocator", "commit", "metrics", "testkit", "contract", "xtask"]
+                .contains(&name.as_str())
         }) {
             assert!(OURS.contains(&name.as_str()), "{name} is missing in OURS");
         }

@@ -79,7 +79,7 @@ impl Spans {
     pub async fn run(self, controller: Controller) {
         let mut loads = controller.loads();
         loop {
-            *self.0.config.lock() = controller.tracing();
+            self.configure(controller.tracing());
             self.hand_on();
             tokio::select! {
                 () = tokio::time::sleep(PAUSE) => {}
@@ -87,6 +87,19 @@ impl Spans {
                 changed = loads.changed() => if changed.is_err() { return },
             }
         }
+    }
+
+    fn configure(&self, config: Option<TracingConfig>) {
+        let was_taken = self.is_taken();
+        *self.0.config.lock() = config;
+        if self.is_taken() != was_taken {
+            tracing::callsite::rebuild_interest_cache();
+        }
+    }
+
+    /// Whether spans go anywhere.
+    fn is_taken(&self) -> bool {
+        self.0.config.lock().as_ref().is_some_and(|config| !config.write_to.is_empty())
     }
 
     /// Hands on what waits.
@@ -165,14 +178,9 @@ impl Visit for Open {
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
+    /// Each request that is sent has a span, which costs nothing while nobody takes it.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if is_traced(metadata) { Interest::sometimes() } else { Interest::always() }
-    }
-
-    /// Each request that is sent has a span, which is not made while nobody takes it.
-    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        !is_traced(metadata)
-            || self.0.config.lock().as_ref().is_some_and(|config| !config.write_to.is_empty())
+        if is_traced(metadata) && !self.is_taken() { Interest::never() } else { Interest::always() }
     }
 
     fn on_new_span(&self, attributes: &tracing::span::Attributes<'_>, id: &Id, context: Context<'_, S>) {

@@ -3,6 +3,12 @@
 //! lookup, or without one the first of IP, A/AAAA and SRV that yields something. Peers that are discovered
 //! otherwise are one more address here. Dialling what comes out is `node`'s business.
 
+mod dns;
+#[cfg(feature = "all")]
+mod hickory;
+#[cfg(not(feature = "all"))]
+mod libc;
+
 use std::{
     borrow::Cow,
     fmt,
@@ -12,18 +18,17 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
-use hickory_resolver::{
-    TokioResolver,
-    net::NetError,
-    proto::rr::{Name, RData},
-};
 use tokio::time::timeout;
 
 use crate::{
     discovery::{DiscoveryError, PeerDiscovery},
     transport::Step,
 };
+pub use dns::{Dns, LookupError};
+#[cfg(feature = "all")]
+pub use hickory::SystemDns;
+#[cfg(not(feature = "all"))]
+pub use libc::SystemDns;
 
 /// Longest wait for the lookups of one address.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -72,6 +77,9 @@ impl FromStr for JoinAddress {
         let text = text.trim();
         let error = |problem| JoinAddressError { text: text.to_owned(), problem };
         let (lookup, rest) = prefix(text);
+        if cfg!(not(feature = "all")) && lookup == Lookup::Srv {
+            return Err(error("SRV records need a program that was built without --no-default-features"));
+        }
         let (host, port) = host_and_port(rest).map_err(error)?;
         if host.is_empty() {
             return Err(error("the host is missing"));
@@ -132,98 +140,6 @@ fn host_and_port(text: &str) -> Result<(&str, Option<u16>), &'static str> {
         Some((_, rest)) if rest.contains(':') => Ok((text, None)),
         Some((host, text)) => Ok((host, Some(port(text)?))),
         None => Ok((text, None)),
-    }
-}
-
-/// Why a lookup gave nothing.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum LookupError {
-    /// The name servers say that there is no such name or record.
-    #[error("the name has no such records")]
-    Absent,
-    /// No answer, or one that says nothing about the name.
-    #[error("{0}")]
-    Failed(String),
-}
-
-/// The lookups that join addresses need.
-#[async_trait]
-pub trait Dns: Send + Sync + 'static {
-    /// A and AAAA records, including those that the hosts file gives.
-    ///
-    /// # Errors
-    /// No records, or no answer.
-    async fn ips(&self, host: &str) -> Result<Vec<IpAddr>, LookupError>;
-
-    /// The targets of SRV records.
-    ///
-    /// # Errors
-    /// No records, or no answer.
-    async fn srv_targets(&self, name: &str) -> Result<Vec<String>, LookupError>;
-}
-
-/// Resolves over the system's name servers, hosts file and search list.
-pub struct SystemDns {
-    resolver: Result<TokioResolver, String>,
-}
-
-impl SystemDns {
-    /// Reads the system's configuration; a failure shows at the first lookup, since addresses that are IPs
-    /// need none.
-    pub fn new() -> Self {
-        let built = TokioResolver::builder_tokio().and_then(|mut builder| {
-            // Peers come and go faster than records' lifetimes; a cached answer would hide a newcomer.
-            builder.options_mut().cache_size = 0;
-            builder.build()
-        });
-        Self {
-            resolver: built.map_err(|error| format!("the system's DNS configuration is unusable: {error}")),
-        }
-    }
-
-    fn resolver(&self) -> Result<&TokioResolver, LookupError> {
-        self.resolver.as_ref().map_err(|error| LookupError::Failed(error.clone()))
-    }
-}
-
-impl Default for SystemDns {
-    fn default() -> Self {
-        Self::new()
-    }
-}
-
-#[async_trait]
-impl Dns for SystemDns {
-    async fn ips(&self, host: &str) -> Result<Vec<IpAddr>, LookupError> {
-        if let Ok(address) = host.parse::<IpAddr>() {
-            return Ok(vec![address]);
-        }
-        let host = dns_name(host)?;
-        let found = self.resolver()?.lookup_ip(host).await.map_err(lookup_error)?;
-        Ok(found.iter().collect())
-    }
-
-    async fn srv_targets(&self, name: &str) -> Result<Vec<String>, LookupError> {
-        let name = dns_name(name)?;
-        let found = self.resolver()?.srv_lookup(name).await.map_err(lookup_error)?;
-        let targets = found.answers().iter().filter_map(|record| match &record.data {
-            RData::SRV(srv) => Some(srv.target.to_utf8()),
-            _ => None,
-        });
-        Ok(targets.collect())
-    }
-}
-
-/// Given a text, hickory refuses underscores within a label, as in Docker's `tasks.stack_service`.
-fn dns_name(text: &str) -> Result<Name, LookupError> {
-    Name::from_str_relaxed(text).map_err(|error| LookupError::Failed(error.to_string()))
-}
-
-fn lookup_error(error: NetError) -> LookupError {
-    if error.is_nx_domain() || error.is_no_records_found() {
-        LookupError::Absent
-    } else {
-        LookupError::Failed(error.to_string())
     }
 }
 

@@ -11,7 +11,7 @@ use loadtest::load::Load;
 use loadtest::scenario::Scenario;
 
 use super::flags::go_duration;
-use super::loadtest::{engine_options, play};
+use super::play::{engine_options, play};
 
 #[derive(Args)]
 pub struct Demo {

@@ -6,20 +6,16 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use clap::{Args, Subcommand, ValueEnum};
 use loadtest::alone::{self, JudgeAlone};
-use loadtest::engine::{self, EngineError, EngineOptions, Outcome};
+use loadtest::engine::EngineOptions;
 use loadtest::load::Load;
 use loadtest::logs::{self, LogLines};
 use loadtest::scenario::{self, Action, BASIS, NODES, Scenario};
 
 use super::flags::go_duration;
-
-/// Ended by Ctrl-C, as shells count it.
-const INTERRUPTED: u8 = 130;
-/// Wrong usage, as clap counts it.
-const USAGE: u8 = 2;
+use super::play::{code, engine_options, play, runtime, usage};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -264,41 +260,6 @@ fn read_logs(
     }
     let ours = &reports[0];
     Ok(code(ours.interrupted, ours.passed))
-}
-
-/// Runs the program itself, bound to this process.
-pub(super) fn engine_options() -> Result<EngineOptions> {
-    let binary = std::env::current_exe().context("can't find the running program")?;
-    let runner =
-        ["tools", "with-parent"].map(str::to_owned).into_iter().chain([std::process::id().to_string()]);
-    let runner = [binary.display().to_string()].into_iter().chain(runner).collect();
-    Ok(EngineOptions { runner, ..EngineOptions::new(binary) })
-}
-
-/// Plays a scenario and turns its outcome into an exit code.
-pub(super) fn play(options: EngineOptions, scenario: Scenario) -> Result<ExitCode> {
-    match runtime()?.block_on(engine::run(options, scenario)) {
-        Ok(outcome) => Ok(code(outcome.interrupted, Outcome::passed(&outcome))),
-        Err(error) if EngineError::is_usage(&error) => Ok(usage(&error)),
-        Err(error) => Err(error.into()),
-    }
-}
-
-fn code(interrupted: bool, passed: bool) -> ExitCode {
-    match (interrupted, passed) {
-        (true, _) => INTERRUPTED.into(),
-        (false, true) => ExitCode::SUCCESS,
-        (false, false) => ExitCode::FAILURE,
-    }
-}
-
-fn usage(error: &impl std::fmt::Display) -> ExitCode {
-    eprintln!("Error: {error}");
-    USAGE.into()
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime> {
-    Ok(tokio::runtime::Builder::new_multi_thread().enable_all().build()?)
 }
 
 fn variable(text: &str) -> Result<(String, String), String> {

@@ -11,10 +11,12 @@ mod flags;
 mod fmt;
 mod hints;
 mod join;
+#[cfg(feature = "all")]
 mod loadtest;
 mod log_level;
 #[cfg(feature = "all")]
 mod manual;
+mod play;
 #[cfg(feature = "all")]
 mod rbac;
 mod run;
@@ -67,6 +69,7 @@ enum Command {
     Demo(demo::Demo),
     /// Play a scenario on a cluster on this machine and judge every sample: to size a cluster, or to see what
     /// a change costs
+    #[cfg(feature = "all")]
     Loadtest(Box<loadtest::Loadtest>),
     /// Format a configuration
     #[command(alias = "format")]
@@ -148,6 +151,7 @@ pub fn main() -> ExitCode {
         Command::Join(join) => join.execute(),
         Command::Cluster(cluster) => cluster.execute(),
         Command::Demo(demo) => demo.execute(),
+        #[cfg(feature = "all")]
         Command::Loadtest(loadtest) => loadtest.execute(),
         Command::Fmt(fmt) => fmt.execute(),
         Command::Validate(validate) => validate.execute(),

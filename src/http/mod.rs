@@ -25,6 +25,7 @@ mod problems;
 mod rates;
 mod scale;
 mod simulate;
+#[cfg(feature = "all")]
 mod support;
 mod targets;
 mod traced;
@@ -49,6 +50,8 @@ pub use listener::{Door, Listener, MAX_CONNECTIONS, bind};
 pub use metrics::{Metrics, exposition_of};
 pub use places::Places;
 pub use rates::Rates;
+#[cfg(feature = "all")]
+use support::bundle;
 
 /// Lets other nodes ask what this one scrapes and how it sees keys.
 pub fn answer_peers(api: &Api, cluster: &cluster::Cluster) {
@@ -160,7 +163,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/-/healthy", get(healthy))
         .route("/-/reload", get(reload).post(reload))
         .route("/-/log-level", get(log_level::show).put(log_level::set))
-        .route("/-/support", get(support::bundle))
+        .route("/-/support", get(bundle))
         .route("/api/v0/component/{*rest}", axum::routing::any(components::proxy));
     let unprefixed = if pprof {
         unprefixed
@@ -262,6 +265,12 @@ fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
         }
         (None, None) => false,
     }
+}
+
+#[cfg(not(feature = "all"))]
+async fn bundle() -> Response {
+    let why = "support bundles need a program that was built without --no-default-features\n";
+    (StatusCode::NOT_IMPLEMENTED, why).into_response()
 }
 
 async fn unknown() -> Response {

@@ -19,6 +19,7 @@ pub fn families() -> &'static [&'static [Registration]] {
             exporter_components::COMPONENTS,
             #[cfg(feature = "all")]
             import_components::COMPONENTS,
+            #[cfg(feature = "all")]
             local_components::COMPONENTS,
             #[cfg(feature = "all")]
             loki_components::COMPONENTS,

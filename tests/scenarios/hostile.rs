@@ -6,7 +6,7 @@ use crate::support::hostile::{Hostile, Kind};
 use crate::support::pipe::Pipe;
 use crate::support::{PATIENCE, pause, until};
 use loadtest::judge::Report;
-use loadtest::measure::ProcessStats;
+use loadtest::stats::ProcessStats;
 
 /// The limit of a body in these tests. Misbehaviour may take twice that for each target that goes up to it
 /// (two at a time here: the bomb, which is a gigabyte, and the endless one), and what the allocator keeps in

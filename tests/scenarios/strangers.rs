@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::support::calm::calmly;
 use crate::support::{collector, get, metrics, until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node, metric_sum};
-use loadtest::measure::ProcessStats;
+use loadtest::stats::ProcessStats;
 use prost::Message as _;
 use stranger::{Intent, NodeRecord, NodeRecords, Stranger, ask, gossip, hello, kind, nobody, pose_as, want};
 use tokio::io::AsyncWriteExt as _;

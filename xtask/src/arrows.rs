@@ -9,7 +9,7 @@ use crate::run;
 /// Crates by layer, lowest first, with what a layer may use. Members of `sideways` layers never use each
 /// other.
 const LAYERS: &[Layer] = &[
-    Layer { crates: &["syntax-derive", "clock", "commit", "metrics", "sharding"], uses: &[] },
+    Layer { crates: &["syntax-derive", "allocator", "clock", "commit", "metrics", "sharding"], uses: &[] },
     Layer { crates: &["proto", "model", "syntax"], uses: &["syntax-derive"] },
     Layer { crates: &["otlp"], uses: &["proto", "model"] },
     Layer { crates: &["ottl"], uses: &["proto", "model", "syntax", "otlp"] },

@@ -33,6 +33,7 @@ const BANNED: &[(&str, &str)] = &[
     ("openssl-sys", "TLS is rustls with ring"),
     ("native-tls", "TLS is rustls with ring"),
     ("serde_yaml", "unmaintained; serde-saphyr is ours"),
+    ("icu_normalizer", "slow to build; run `cargo update -p idna_adapter --precise 1.1.0`"),
     ("serde_yml", "RUSTSEC-2025-0068"),
 ];
 

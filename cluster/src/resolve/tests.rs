@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use async_trait::async_trait;
+
 use super::*;
 
 /// Name servers with fixed answers; names that are not listed are absent, `broken` fails.
@@ -128,17 +130,4 @@ fn an_address_that_cannot_be_meant_is_refused_with_its_text() {
         let error = text.parse::<JoinAddress>().unwrap_err();
         assert!(error.to_string().contains(&format!("\"{text}\"")), "{error}");
     }
-}
-
-#[tokio::test]
-async fn names_with_underscores_are_looked_up() {
-    use hickory_resolver::{config::ResolverConfig, net::runtime::TokioRuntimeProvider};
-
-    // Without servers: of names below `invalid` the resolver knows itself that there are none.
-    let config = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
-    let resolver = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).build();
-    let dns = SystemDns { resolver: Ok(resolver.unwrap()) };
-    assert_eq!(dns.ips("tasks.shop_collector.invalid.").await, Err(LookupError::Absent));
-    assert_eq!(dns.srv_targets("tasks.shop_collector.invalid.").await, Err(LookupError::Absent));
-    assert_eq!(dns.ips("::1").await, Ok(vec![IpAddr::from([0_u16, 0, 0, 0, 0, 0, 0, 1])]));
 }

@@ -11,6 +11,7 @@ pub mod azure;
 pub mod consul;
 #[cfg(feature = "all")]
 pub mod digitalocean;
+#[cfg(feature = "all")]
 pub mod dns;
 #[cfg(feature = "all")]
 pub mod docker;
@@ -18,6 +19,7 @@ pub mod docker;
 pub mod dockerswarm;
 #[cfg(feature = "all")]
 pub mod eureka;
+#[cfg(feature = "all")]
 pub mod file;
 #[cfg(feature = "all")]
 mod found;
@@ -70,65 +72,43 @@ use component::discovery::Discoverer;
 use polled::Poll;
 
 /// The components of this family.
+#[cfg(feature = "all")]
 pub static COMPONENTS: &[Registration] = &[
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<aws::any::Aws>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<azure::Azure>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<consul::Consul>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<consul::agent::ConsulAgent>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<digitalocean::DigitalOcean>>>(),
     Registration::of::<Discoverer<dns::Dns>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<docker::Docker>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<dockerswarm::DockerSwarm>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<aws::ec2::Ec2>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<eureka::Eureka>>>(),
     Registration::of::<Discoverer<file::Files>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<gce::Gce>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<hetzner::Hetzner>>>(),
     Registration::of::<Discoverer<http::Http>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<ionos::Ionos>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<kubelet::Kubelet>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<kubernetes::Kubernetes>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<kuma::Kuma>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<aws::lightsail::Lightsail>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<linode::Linode>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<marathon::Marathon>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<zookeeper::Tree<zookeeper::Nerve>>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<nomad::Nomad>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<openstack::OpenStack>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<ovhcloud::OvhCloud>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<process::Processes>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<puppetdb::PuppetDb>>>(),
     Registration::of::<relabel::Relabel>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<scaleway::Scaleway>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<zookeeper::Tree<zookeeper::Serverset>>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<triton::Triton>>>(),
-    #[cfg(feature = "all")]
     Registration::of::<Discoverer<Poll<uyuni::Uyuni>>>(),
 ];
+
+/// Those that `collector demo` needs.
+#[cfg(not(feature = "all"))]
+pub static COMPONENTS: &[Registration] =
+    &[Registration::of::<Discoverer<http::Http>>(), Registration::of::<relabel::Relabel>()];

@@ -1,7 +1,6 @@
 //! The family `local.*`: what lies on this machine. Each component is a file and one line in [`COMPONENTS`].
 
 pub mod file;
-#[cfg(feature = "all")]
 pub mod file_match;
 
 use component::Registration;
@@ -9,6 +8,5 @@ use component::Registration;
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<file::LocalFile>(),
-    #[cfg(feature = "all")]
     Registration::of::<component::discovery::Discoverer<file_match::FileMatch>>(),
 ];

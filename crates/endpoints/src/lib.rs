@@ -3,27 +3,24 @@
 //! change of queue or server rebuilds only those families that have one.
 
 mod counters;
-mod datagrams;
 mod disk_queue;
 mod folders;
 mod gap;
-mod listeners;
+#[cfg(feature = "all")]
+mod listening;
 mod names;
 mod outputs;
 mod post;
-mod push;
 mod queued;
-mod refusal;
 mod writer;
 
 pub use counters::queue_counters;
-pub use datagrams::Datagrams;
 pub use disk_queue::DiskQueue;
 pub use folders::of_endpoint as queue_folder;
+#[cfg(feature = "all")]
+pub use listening::{Datagrams, Intake, Push, Pushing, Refusal, text};
 pub use names::{Addressed, check_each};
 pub use outputs::Outputs;
 pub use post::{Address, Answer, EXCERPT, Poster, headers};
-pub use push::{Intake, Push, Pushing};
 pub use queued::Queued;
-pub use refusal::{Refusal, text};
 pub use writer::{EXIT_DEADLINE, EndpointState, NamedWay, Sending, Started, Writer, Writing};

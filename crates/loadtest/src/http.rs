@@ -41,6 +41,10 @@ pub(crate) trait Handler: Send + Sync + 'static {
     fn handle(&self, request: Request<Incoming>) -> impl Future<Output = Reply> + Send;
 }
 
+/// Any handler, so that hyper's server is compiled once and not for each of them.
+type Answer = Arc<dyn Fn(Request<Incoming>) -> Answering + Send + Sync>;
+type Answering = Pin<Box<dyn Future<Output = Result<Reply, Infallible>> + Send>>;
+
 /// A listener; dropping it ends it and its connections.
 #[derive(Debug)]
 pub(crate) struct Server {
@@ -55,7 +59,11 @@ impl Server {
     }
 
     fn serve<H: Handler>(listener: TcpListener, handler: Arc<H>) -> io::Result<Self> {
-        Ok(Self { address: listener.local_addr()?, accepting: tokio::spawn(accept(listener, handler)) })
+        let answer: Answer = Arc::new(move |request| {
+            let handler = Arc::clone(&handler);
+            Box::pin(async move { Ok(handler.handle(request).await) })
+        });
+        Ok(Self { address: listener.local_addr()?, accepting: tokio::spawn(accept(listener, answer)) })
     }
 
     /// Ends the listener and its connections, and keeps the port: whoever connects is refused.
@@ -93,12 +101,12 @@ impl Drop for Server {
 }
 
 /// Accepts until it is aborted; the connections live in its set, so that they end with it.
-async fn accept<H: Handler>(listener: TcpListener, handler: Arc<H>) {
+async fn accept(listener: TcpListener, answer: Answer) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                Ok((stream, _)) => { connections.spawn(serve(stream, Arc::clone(&handler))); }
+                Ok((stream, _)) => { connections.spawn(serve(stream, Arc::clone(&answer))); }
                 Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
             },
             Some(_) = connections.join_next() => {}
@@ -107,13 +115,10 @@ async fn accept<H: Handler>(listener: TcpListener, handler: Arc<H>) {
 }
 
 /// Serves one connection to its end; a client that breaks off is its own affair.
-async fn serve<H: Handler>(stream: TcpStream, handler: Arc<H>) {
+async fn serve(stream: TcpStream, answer: Answer) {
     // Answers are small and waited for: without this, Nagle adds up to 40 ms to some.
     let _ = stream.set_nodelay(true);
-    let service = service_fn(|request| {
-        let handler = Arc::clone(&handler);
-        async move { Ok::<_, Infallible>(handler.handle(request).await) }
-    });
+    let service = service_fn(|request| answer(request));
     let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 

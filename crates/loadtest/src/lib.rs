@@ -3,7 +3,10 @@
 //! a comparison of agents. `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks
 //! are built from it. It knows the collector only as a binary with flags and an HTTP API, never as a library.
 
+#![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
+
 pub mod alloy;
+#[cfg(feature = "all")]
 pub mod alone;
 pub mod clock;
 pub mod engine;
@@ -11,12 +14,14 @@ pub mod judge;
 pub mod load;
 pub mod local_cluster;
 pub mod logs;
+#[cfg(feature = "all")]
 pub mod measure;
 pub mod process;
 pub mod receiver;
 pub mod relay;
 pub mod report;
 pub mod scenario;
+pub mod stats;
 pub mod targets;
 
 mod http;

@@ -1,5 +1,5 @@
-//! Measuring agents: what a process costs, and [`compare`]: agents run against the same targets and sink,
-//! warmed up and measured.
+//! Measuring agents for the benchmarks: they run against the same targets and sink, are warmed up and
+//! measured ([`compare`]).
 
 mod agent;
 mod cases;
@@ -7,7 +7,6 @@ mod compare;
 mod logs;
 mod otlp;
 mod outage;
-mod stats;
 mod table;
 
 pub use agent::{Agent, Job};
@@ -16,6 +15,4 @@ pub use compare::{CompareError, CompareOptions, Measured, compare};
 pub use logs::{LogAgent, LogFigures, LogLoad, read_logs};
 pub use otlp::{OtlpAgent, OtlpCase, OtlpFigures, OtlpLoad, pass_otlp};
 pub use outage::{Withstood, withstand};
-pub use stats::ProcessStats;
-pub(crate) use stats::bytes_below;
 pub use table::table;

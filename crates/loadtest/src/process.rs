@@ -299,10 +299,10 @@ pub async fn interrupted() {
     }
 }
 
-/// A free loopback port, held until it is let go right before a process takes it.
+/// A free loopback port, held until it is dropped right before a process takes it.
 #[derive(Debug)]
 pub(crate) struct Port {
-    held: TcpListener,
+    _held: TcpListener,
     number: u16,
 }
 
@@ -311,17 +311,11 @@ impl Port {
     pub(crate) fn hold() -> std::io::Result<Self> {
         let held = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let number = held.local_addr()?.port();
-        Ok(Self { held, number })
+        Ok(Self { _held: held, number })
     }
 
     /// Its number.
     pub(crate) fn number(&self) -> u16 {
-        self.number
-    }
-
-    /// Lets it go.
-    pub(crate) fn release(self) -> u16 {
-        drop(self.held);
         self.number
     }
 }
@@ -374,7 +368,7 @@ mod tests {
     #[tokio::test]
     async fn a_process_that_is_never_ready_is_told_with_the_last_answer() {
         let (_dir, process) = shell("sleep 60");
-        let port = Port::hold().unwrap().release();
+        let port = Port::hold().unwrap().number();
         let error = process.ready(&format!("http://127.0.0.1:{port}/"), Duration::ZERO).await.unwrap_err();
         assert!(matches!(&error, ProcessError::NotReady { last, .. } if last.contains("refused")), "{error}");
     }

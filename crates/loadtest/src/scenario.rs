@@ -4,17 +4,18 @@
 mod check;
 mod choice;
 mod endurance;
+#[cfg(feature = "all")]
 mod file;
 mod promise;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub use check::Problem;
 pub(crate) use check::check;
+pub use check::{Problem, ScenarioError};
 pub use choice::{Choice, Picked};
-pub(crate) use file::read_text;
-pub use file::{ScenarioError, parse, read};
+#[cfg(feature = "all")]
+pub use file::{parse, read};
 pub use promise::{Allow, Limit, Override};
 
 use crate::load::{Basis, Load};
@@ -257,4 +258,10 @@ impl Action {
             Self::Configure(..) => "configure",
         }
     }
+}
+
+/// The text of a file, whatever editor saved it, or why there is none.
+pub(crate) fn read_text(path: &Path) -> Result<String, String> {
+    let bytes = std::fs::read(path).map_err(|error| format!("can't read it: {error}"))?;
+    syntax::decode_text(&bytes).map(std::borrow::Cow::into_owned).map_err(|error| error.to_string())
 }

@@ -31,6 +31,9 @@ use crate::stream::Open;
 use crate::tls::TlsSource;
 use crate::url::decoded;
 
+/// What may be done with Google's token if a component does not say it, as in Prometheus: write to Cloud
+/// Monitoring.
+pub(crate) const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/monitoring.write";
 /// What we call ourselves to servers.
 pub const USER_AGENT: &str = concat!("collector/", env!("CARGO_PKG_VERSION"));
 
@@ -111,7 +114,7 @@ impl Default for ClientOptions {
             socket: None,
             round_robin_dns: false,
             internal: None,
-            google_scope: crate::google::SCOPE,
+            google_scope: GOOGLE_SCOPE,
             environment: Environment::of_process(),
         }
     }

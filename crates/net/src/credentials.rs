@@ -12,13 +12,12 @@ use http::request::Parts;
 use http_body_util::Full;
 use syntax::Secret;
 
-use crate::aws::Signer;
-use crate::azure::AzureTokens;
 use crate::client::ClientOptions;
+#[cfg(feature = "all")]
+use crate::cloud::Cloud;
 use crate::config::{Authorization, BasicAuth, CloudAuthConfig, HttpClientConfig};
 use crate::error::{ConfigError, Step, StepError};
 use crate::file::{SecretFile, read_secret};
-use crate::google::GoogleTokens;
 use crate::headers::sensitive;
 use crate::oauth2::TokenSource;
 
@@ -77,12 +76,17 @@ pub fn secret_in(path: &str) -> Result<Secret, String> {
 /// Where the header comes from.
 pub(crate) enum Credentials {
     None,
-    Basic { username: String, password: SecretSource },
-    Scheme { scheme: String, secret: SecretSource },
+    Basic {
+        username: String,
+        password: SecretSource,
+    },
+    Scheme {
+        scheme: String,
+        secret: SecretSource,
+    },
     OAuth2(Box<TokenSource>),
-    SigV4(Box<Signer>),
-    AzureAd(Box<AzureTokens>),
-    GoogleIam(Box<GoogleTokens>),
+    #[cfg(feature = "all")]
+    Cloud(Box<Cloud>),
 }
 
 impl Credentials {
@@ -91,16 +95,14 @@ impl Credentials {
         cloud: &CloudAuthConfig,
         options: &ClientOptions,
     ) -> Result<Self, ConfigError> {
-        if let Some(sigv4) = &cloud.sigv4 {
-            return Ok(Self::SigV4(Box::new(
-                Signer::new(sigv4, options)?.with_session(&config.further.session),
-            )));
+        #[cfg(feature = "all")]
+        if let Some(cloud) = Cloud::new(config, cloud, options)? {
+            return Ok(Self::Cloud(Box::new(cloud)));
         }
-        if let Some(azuread) = &cloud.azuread {
-            return AzureTokens::new(azuread, options).map(|tokens| Self::AzureAd(Box::new(tokens)));
-        }
-        if let Some(google_iam) = &cloud.google_iam {
-            return GoogleTokens::new(google_iam, options).map(|tokens| Self::GoogleIam(Box::new(tokens)));
+        #[cfg(not(feature = "all"))]
+        if *cloud != CloudAuthConfig::default() {
+            let cause = "they need a program that was built without --no-default-features";
+            return Err(ConfigError::new("sigv4, azuread, google_iam", cause));
         }
         if let Some(BasicAuth { username, password, password_file }) = &config.basic_auth {
             let password = SecretSource::new(password, "basic_auth.password_file", password_file);
@@ -130,12 +132,12 @@ impl Credentials {
     ///
     /// # Errors
     /// A secret can't be read or a token not be had.
+    #[cfg_attr(not(feature = "all"), allow(unused_variables, reason = "only clouds sign the body"))]
     pub(crate) async fn authorize(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
         let header = match self {
             Self::None => return Ok(()),
-            Self::SigV4(signer) => return signer.sign(request, body).await,
-            Self::GoogleIam(tokens) => return tokens.authorize(request).await,
-            Self::AzureAd(tokens) => tokens.header().await?,
+            #[cfg(feature = "all")]
+            Self::Cloud(cloud) => return cloud.authorize(request, body).await,
             _ if request.headers.contains_key(AUTHORIZATION) => return Ok(()),
             Self::Basic { username, password } => basic(username, password.secret()?.expose()),
             Self::Scheme { scheme, secret } => {

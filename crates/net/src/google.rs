@@ -27,8 +27,6 @@ use crate::token::{self, Token, ask, failed, form};
 
 /// The first word of errors.
 const WHO: &str = "google_iam";
-/// What may be done with a token if a component does not say it, as in Prometheus: write to Cloud Monitoring.
-pub(crate) const SCOPE: &str = "https://www.googleapis.com/auth/monitoring.write";
 /// What a token must be good for that another one is asked for with.
 const PLATFORM_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// Where tokens are had if a file does not say it.

@@ -5,15 +5,21 @@
 //!
 //! Cheap per request, so that thousands of targets can share one [`Client`] and hold an idle connection each.
 
+#![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
+
 #[cfg(test)]
 extern crate self as net;
 
 mod api;
 mod ask;
+#[cfg(feature = "all")]
 mod aws;
+#[cfg(feature = "all")]
 mod azure;
 mod body;
 mod client;
+#[cfg(feature = "all")]
+mod cloud;
 mod config;
 mod connect;
 mod connection;
@@ -23,6 +29,7 @@ mod dial;
 mod environment;
 mod error;
 mod file;
+#[cfg(feature = "all")]
 mod google;
 mod headers;
 mod heads;
@@ -48,10 +55,12 @@ mod tls;
 mod token;
 mod url;
 mod wire;
+#[cfg(feature = "all")]
 pub mod xml;
 
 pub use api::{Api, Missing, with_parameter};
 pub use ask::{Answer, NoAnswer};
+#[cfg(feature = "all")]
 pub use aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_signed};
 pub use body::{BodyError, read_body};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};

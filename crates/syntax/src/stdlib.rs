@@ -6,12 +6,15 @@ mod arrays;
 mod conversions;
 mod encoding;
 mod json;
+#[cfg(feature = "all")]
 mod json_path;
 mod sprintf;
 mod stability;
 mod strings;
 mod system;
+#[cfg(feature = "all")]
 mod timestamp;
+#[cfg(feature = "all")]
 mod yaml;
 
 pub use stability::Stability;
@@ -21,6 +24,10 @@ use crate::references::Reference;
 use crate::scope::Scope;
 use crate::value::{CallError, Function, Object, Value};
 use arguments::Arguments;
+#[cfg(feature = "all")]
+use {json_path::json_path, yaml::from_yaml};
+#[cfg(not(feature = "all"))]
+use {left_out as from_yaml, left_out as json_path};
 
 /// What the standard library depends on.
 #[derive(Clone, Debug, Default)]
@@ -43,14 +50,14 @@ const FUNCTIONS: [(&str, Body); 27] = [
     ("encoding.from_URLbase64", encoding::from_url_base64),
     ("encoding.from_base64", encoding::from_base64),
     ("encoding.from_json", json::from_json),
-    ("encoding.from_yaml", yaml::from_yaml),
+    ("encoding.from_yaml", from_yaml),
     ("encoding.to_URLbase64", encoding::to_url_base64),
     ("encoding.to_base64", encoding::to_base64),
     ("encoding.to_json", json::to_json),
     ("encoding.url_decode", encoding::url_decode),
     ("encoding.url_encode", encoding::url_encode),
     ("file.path_join", system::path_join),
-    ("json_path", json_path::json_path),
+    ("json_path", json_path),
     ("string.format", strings::format),
     ("string.join", strings::join),
     ("string.replace", strings::replace),
@@ -63,6 +70,11 @@ const FUNCTIONS: [(&str, Body); 27] = [
     ("string.trim_suffix", strings::trim_suffix),
     ("sys.env", system::env),
 ];
+
+#[cfg(not(feature = "all"))]
+fn left_out(_: Arguments<'_>) -> Result<Value, CallError> {
+    Err(CallError::Other("needs a program that was built without --no-default-features".to_owned()))
+}
 
 /// Functions that are not settled yet.
 const EXPERIMENTAL: [&str; 2] = ["array.combine_maps", "array.group_by"];

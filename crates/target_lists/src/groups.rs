@@ -62,6 +62,7 @@ pub fn from_json(text: &[u8], meta: (&str, &str)) -> Result<Vec<Target>, String>
 ///
 /// # Errors
 /// Names the place, and what is wrong there.
+#[cfg(feature = "all")]
 pub fn from_yaml(text: &[u8], meta: (&str, &str)) -> Result<Vec<Target>, String> {
     targets(syntax::from_yaml(&decoded(text)?)?, meta)
 }

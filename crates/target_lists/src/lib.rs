@@ -4,5 +4,7 @@
 mod groups;
 mod http;
 
-pub use groups::{from_json, from_yaml};
+pub use groups::from_json;
+#[cfg(feature = "all")]
+pub use groups::from_yaml;
 pub use http::HttpList;

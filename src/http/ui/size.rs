@@ -1,5 +1,5 @@
 //! Pages of a large cluster: 150 nodes in memory with 10,000 targets, and 300 components on the node that is
-//! asked. `cargo test --release --bin collector size -- --nocapture` shows how long each page takes.
+//! asked. `cargo test --release --lib size -- --nocapture` shows how long each page takes.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;

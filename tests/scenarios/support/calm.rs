@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
-use loadtest::measure::ProcessStats;
+use loadtest::stats::ProcessStats;
 
 /// Waiting for a processor within one [`LOOK`] that may break a promise at an interval of a second or less.
 const ENOUGH: Duration = Duration::from_millis(300);

@@ -12,8 +12,8 @@ use crate::clock::{millis, now_ms};
 use crate::http::FetchError;
 use crate::judge::{Judge, Live};
 use crate::local_cluster::{LocalCluster, Node, State, metric_sum};
-use crate::measure::ProcessStats;
 use crate::report::NodeCost;
+use crate::stats::ProcessStats;
 
 /// The counter of sent samples: Alloy's name, and so the collector's.
 const SENT: &str = "prometheus_remote_storage_samples_total";

@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::clock::parse_duration;
 use crate::engine::{EngineError, EngineOptions};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Node};
-use crate::measure::ProcessStats;
 use crate::process::interrupted;
 use crate::receiver::{Failure, Lasts};
+use crate::stats::ProcessStats;
 use flow::{Flow, LogLoad};
 pub use report::LogReport;
 

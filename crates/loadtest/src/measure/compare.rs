@@ -10,9 +10,9 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 use super::agent::{Agent, Job};
-use super::stats::ProcessStats;
 use crate::process::{Port, Process, ProcessError};
 use crate::receiver::{Received, Receiver, Sink};
+use crate::stats::ProcessStats;
 use crate::targets::{TargetOptions, Targets, TargetsError};
 
 /// How long an agent may take to answer its readiness page.
@@ -185,9 +185,10 @@ pub(super) async fn start(
         .map_err(|source| system("the agent's configuration", source))?;
     let mut command = Command::new(&agent.binary);
     command.args((agent.arguments)(&job)).args(&agent.extra);
-    let port = port.release();
+    let number = port.number();
+    drop(port);
     let process = Process::spawn(&agent.name, command, &log)?;
-    process.ready(&format!("http://127.0.0.1:{port}{}", agent.ready), READY_WITHIN).await?;
+    process.ready(&format!("http://127.0.0.1:{number}{}", agent.ready), READY_WITHIN).await?;
     Ok(process)
 }
 

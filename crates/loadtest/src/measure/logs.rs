@@ -15,10 +15,10 @@ use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::sleep;
 
-use super::ProcessStats;
 use crate::http::{Client, Handler, LOOPBACK, Reply, Server, text};
 use crate::local_cluster::metric_sum;
 use crate::process::{Port, Process};
+use crate::stats::ProcessStats;
 
 /// How long an agent may take for the lines that are there.
 const READ_WITHIN: Duration = Duration::from_secs(300);
@@ -196,7 +196,7 @@ struct Reader {
 
 impl Reader {
     async fn start(agent: &LogAgent, folder: &Path, glob: String, sink: String) -> Result<Self, String> {
-        let port = Port::hold().map_err(|error| error.to_string())?.release();
+        let port = Port::hold().map_err(|error| error.to_string())?.number();
         let job = LogJob { folder: folder.to_owned(), glob, port, sink };
         let mut command = Command::new(&agent.binary);
         command.args((agent.arguments)(&job).map_err(|error| error.to_string())?);

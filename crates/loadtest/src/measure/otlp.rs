@@ -18,9 +18,9 @@ use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::ProcessStats;
 use crate::http::{Handler, LOOPBACK, Reply, Server, text};
 use crate::process::{Port, Process};
+use crate::stats::ProcessStats;
 
 /// Items in a request: what SDKs send at once.
 const REQUEST: u64 = 512;
@@ -269,7 +269,7 @@ pub async fn pass_otlp(agent: &OtlpAgent, case: OtlpCase, load: &OtlpLoad) -> Re
     let folder = tempfile::tempdir().map_err(io)?;
     let sink = Arc::new(Sink::default());
     let server = Server::bind(LOOPBACK, sink.clone()).await.map_err(io)?;
-    let port = Port::hold().map_err(|error| error.to_string())?.release();
+    let port = Port::hold().map_err(|error| error.to_string())?.number();
     let file = folder.path().join("configuration");
     let configuration = (agent.configuration)(case, port, &format!("http://{}", server.address()));
     std::fs::write(&file, configuration).map_err(io)?;

@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::agent::Agent;
 use super::compare::{CompareError, CompareOptions, READY_WITHIN, STOP_WITHIN, start, stats, system};
-use super::stats::bytes_below;
 use crate::receiver::{Failure, Lasts, Receiver, Sink};
+use crate::stats::bytes_below;
 use crate::targets::Targets;
 
 /// Samples of the report that each scrape adds (`up` and the like).

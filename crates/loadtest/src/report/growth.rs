@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use crate::local_cluster::{LocalCluster, Node};
-use crate::measure::{ProcessStats, bytes_below};
+use crate::stats::{ProcessStats, bytes_below};
 
 /// Beside a quarter of what there was, so much may come on top: a node's share of the targets sways by an
 /// eighth, and requests and rotated files are under way.

@@ -1,5 +1,6 @@
 //! What makes no sense in a scenario, although it can be read: found before anything starts.
 
+use std::fmt;
 use std::time::Duration;
 
 use super::choice::{Choice, Picked};
@@ -17,6 +18,30 @@ pub struct Problem {
     pub line: u64,
     /// What is wrong, and what would be right.
     pub text: String,
+}
+
+/// Why a file is no scenario.
+#[derive(Debug, PartialEq, Eq)]
+pub struct ScenarioError {
+    /// The file.
+    pub file: String,
+    /// What is wrong, in order of the lines.
+    pub problems: Vec<Problem>,
+}
+
+impl std::error::Error for ScenarioError {}
+
+impl fmt::Display for ScenarioError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (number, problem) in self.problems.iter().enumerate() {
+            let new_line = if number > 0 { "\n" } else { "" };
+            match problem.line {
+                0 => write!(f, "{new_line}{}: {}", self.file, problem.text)?,
+                line => write!(f, "{new_line}{}:{line}: {}", self.file, problem.text)?,
+            }
+        }
+        Ok(())
+    }
 }
 
 /// All that is wrong with a scenario.

@@ -3,7 +3,6 @@
 //! right.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -11,46 +10,16 @@ use serde::Deserialize;
 use serde_saphyr::{Error, Spanned};
 use syntax::nearest;
 
-use super::check::{Problem, check};
+use super::check::{Problem, ScenarioError, check};
 use super::choice::{Choice, Picked};
 use super::promise::Override;
-use super::{Action, Change, ClusterPart, ReceiverFault, Scenario, Step, TargetChange};
+use super::{Action, Change, ClusterPart, ReceiverFault, Scenario, Step, TargetChange, read_text};
 use crate::load::{self, Load};
 use crate::logs::flow::LogLoad;
 use crate::relay::CutMode;
 
 /// Longest file that is read.
 const MAX_BYTES: u64 = 1 << 20;
-
-/// Why a file is no scenario.
-#[derive(Debug, PartialEq, Eq)]
-pub struct ScenarioError {
-    /// The file.
-    pub file: String,
-    /// What is wrong, in order of the lines.
-    pub problems: Vec<Problem>,
-}
-
-impl std::error::Error for ScenarioError {}
-
-impl fmt::Display for ScenarioError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (number, problem) in self.problems.iter().enumerate() {
-            let new_line = if number > 0 { "\n" } else { "" };
-            match problem.line {
-                0 => write!(f, "{new_line}{}: {}", self.file, problem.text)?,
-                line => write!(f, "{new_line}{}:{line}: {}", self.file, problem.text)?,
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The text of a file, whatever editor saved it, or why there is none.
-pub(crate) fn read_text(path: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| format!("can't read it: {error}"))?;
-    syntax::decode_text(&bytes).map(std::borrow::Cow::into_owned).map_err(|error| error.to_string())
-}
 
 /// Reads a scenario's file. Paths in it are meant from where it lies.
 ///

@@ -9,6 +9,7 @@ use rustls_pki_types::pem::PemObject;
 use serde_json::json;
 
 use super::*;
+use crate::client::GOOGLE_SCOPE as SCOPE;
 use crate::support::{Answer, Asked, Server, ok, status};
 
 /// Made for these tests; it opens nothing.

@@ -22,9 +22,10 @@ use super::config::HttpServerConfig;
 use super::listen::canonical;
 use super::metrics::{Broken, ServerMetrics, method_label};
 use super::protocols::Http2ServerConfig;
+use super::running::Phase;
 use super::timed::{Activity, Timed, Timeouts};
 use super::tls::TlsSource;
-use super::{Answer, Peer, Phase, Reply, RequestBody};
+use super::{Answer, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
 
 /// Connections at a time if the configuration sets no limit: far more than the senders of a large site need,

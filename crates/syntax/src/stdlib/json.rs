@@ -34,6 +34,7 @@ pub(super) fn value(json: Json, number: &dyn Fn(&serde_json::Number) -> Number) 
 }
 
 /// Integers stay integers.
+#[cfg(feature = "all")]
 pub(super) fn natural(number: &serde_json::Number) -> Number {
     match (number.as_i64(), number.as_u64()) {
         (Some(number), _) => Number::Int(number),

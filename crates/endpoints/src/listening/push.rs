@@ -19,9 +19,9 @@ use parking_lot::Mutex;
 use syntax::{Block, Stability};
 use tokio::sync::Semaphore;
 
-use crate::datagrams::Sockets;
-use crate::listeners::Listeners;
-use crate::refusal::Refusal;
+use super::datagrams::Sockets;
+use super::listeners::Listeners;
+use super::refusal::Refusal;
 
 /// How often the component says how it is.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);

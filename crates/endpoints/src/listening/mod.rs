@@ -1,0 +1,10 @@
+//! The shape of components that listen for what others push.
+
+mod datagrams;
+mod listeners;
+mod push;
+mod refusal;
+
+pub use datagrams::Datagrams;
+pub use push::{Intake, Push, Pushing};
+pub use refusal::{Refusal, text};

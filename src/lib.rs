@@ -1,0 +1,17 @@
+//! All of the program `collector` but its `main`.
+
+#![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
+
+mod app;
+mod cli;
+mod http;
+mod logging;
+mod registry;
+mod release;
+mod scale;
+mod shutdown;
+mod spans;
+
+// Tests that time pages have the program's allocator.
+use allocator as _;
+pub use cli::main;
