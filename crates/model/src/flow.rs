@@ -183,23 +183,32 @@ pub enum Room {
     Blocked,
 }
 
+impl Room {
+    /// Of ways side by side: blocked if any is, full only if all are.
+    pub fn of_all(rooms: impl IntoIterator<Item = Self>) -> Self {
+        rooms.into_iter().reduce(Self::beside).unwrap_or(Self::Free)
+    }
+
+    fn beside(self, other: Self) -> Self {
+        match (self, other) {
+            (Self::Blocked, _) | (_, Self::Blocked) => Self::Blocked,
+            (Self::Full, Self::Full) => Self::Full,
+            _ => Self::Free,
+        }
+    }
+}
+
 /// What sources ask of everything behind a consumer. Implemented for every consumer at once, so that none can
 /// answer differently.
 pub trait Downstream<S: Signal>: Consume<S> {
     /// [`Room::Blocked`] if any queue is blocked, [`Room::Full`] only if all are full, else [`Room::Free`].
     fn room(&self, kind: S::Kind) -> Room {
-        let (mut any, mut free, mut blocked) = (false, false, false);
+        let mut all: Option<Room> = None;
         self.queues(kind, &mut |queue| {
             let room = queue.room();
-            any = true;
-            free |= room == Room::Free;
-            blocked |= room == Room::Blocked;
+            all = Some(all.map_or(room, |all| all.beside(room)));
         });
-        match (blocked, free || !any) {
-            (true, _) => Room::Blocked,
-            (false, true) => Room::Free,
-            (false, false) => Room::Full,
-        }
+        all.unwrap_or(Room::Free)
     }
 
     /// Whether any queue is durable.

@@ -14,7 +14,7 @@ use component::{BuildError, Receiver, Setup};
 use endpoints::{Intake, Push, Refusal, text};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
-use model::flow::Consume as _;
+use model::flow::{Consume as _, Downstream as _, Room};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use net::server::{HttpServerConfig, Peer, ReadError, Reply, RequestBody};
@@ -246,7 +246,8 @@ async fn take(
     if !intake.push.limits.takes(rate_limiting) {
         return Err(too_many());
     }
-    intake.ask_for_room(()).map_err(refused)?; // before the body costs memory
+    let output = &current.arguments.output;
+    ask_for_room(intake, output, true, true).map_err(refused)?; // before the body costs memory
     let max = match max_allowed_payload_size.0 {
         0 => UNLIMITED,
         max => max as usize,
@@ -270,9 +271,25 @@ async fn take(
     for exception in &mut payload.exceptions {
         intake.push.maps.resolve(&current.arguments.sourcemaps, exception, &release).await;
     }
-    intake.ask_for_room(()).map_err(refused)?;
+    let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
+    ask_for_room(intake, output, payload.counts() != [0; 4], has_spans).map_err(refused)?;
     hand_on(intake, current, payload, origin);
     Ok(())
+}
+
+/// Lines and spans go different ways. As with the queues of one way, a request is refused if one of its ways
+/// is blocked or all are full.
+fn ask_for_room(intake: &Intake<Faro>, output: &Output, lines: bool, spans: bool) -> Result<(), Refusal> {
+    let of_lines = match intake.ask_for_room(()) {
+        Err(Refusal::Downstream(room)) => room,
+        _ => Room::Free,
+    };
+    let of_lines = (lines && !output.logs.is_empty()).then_some(of_lines);
+    let of_spans = output.traces.iter().filter(|_| spans).map(|consumer| consumer.room(Kind::Traces));
+    match Room::of_all(of_spans.chain(of_lines)) {
+        Room::Free => Ok(()),
+        room => Err(Refusal::Downstream(room)),
+    }
 }
 
 /// Compares digests, so that the time it takes tells nothing.
@@ -299,9 +316,7 @@ fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Refusal
 }
 
 fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, origin: Origin) {
-    let Payload { logs, exceptions, measurements, events, .. } = &payload;
-    let counts = [logs.len(), exceptions.len(), measurements.len(), events.len()];
-    for (counter, count) in intake.push.counted.iter().zip(counts) {
+    for (counter, count) in intake.push.counted.iter().zip(payload.counts()) {
         counter.inc_by(count as u64);
     }
     let (mut lines, mut streams) = (Vec::new(), Vec::<Labels>::new());

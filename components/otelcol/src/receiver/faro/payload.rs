@@ -195,6 +195,11 @@ impl Payload {
         })
     }
 
+    /// How many logs, exceptions, measurements and events it has: each becomes a line.
+    pub fn counts(&self) -> [usize; 4] {
+        [self.logs.len(), self.exceptions.len(), self.measurements.len(), self.events.len()]
+    }
+
     /// Each log, error, measurement and event as a line, with what the page says of itself.
     pub fn lines(&self) -> impl Iterator<Item = Pairs> {
         let meta = self.meta.pairs();

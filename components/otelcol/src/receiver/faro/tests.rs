@@ -70,6 +70,27 @@ async fn what_a_page_sends_becomes_lines_and_spans() {
 }
 
 #[tokio::test]
+async fn a_request_is_refused_if_nothing_of_it_finds_room() {
+    use model::flow::Room::{Blocked, Free, Full};
+    let logs = r#"{"logs": [{"message": "m"}]}"#;
+    let traces = &format!("{{{}", &PAYLOAD[PAYLOAD.find("\"traces\"").unwrap()..]);
+    let stage = Stage::new("", "");
+    for (for_lines, for_spans, expected) in [
+        (Free, Full, [202, 503, 202]),
+        (Full, Free, [503, 202, 202]),
+        (Full, Full, [503, 503, 503]),
+        (Free, Blocked, [503, 503, 503]),
+    ] {
+        stage.lines.queue().set_room(for_lines);
+        stage.spans.queue().set_room(for_spans);
+        for (body, status) in [logs, traces, PAYLOAD].into_iter().zip(expected) {
+            let reply = stage.send(Request::post("/"), body.to_owned()).await;
+            assert_eq!(reply.status(), status, "{for_lines:?} {for_spans:?} {body}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn pages_are_let_in_by_key_origin_and_number() {
     let stage = Stage::new(
         "api_key = \"k\"\ncors_allowed_origins = [\"https://shop.example\"]\nrate_limiting {\nrate = 0.001\nburst_size = 1\n}",
