@@ -14,7 +14,7 @@ use futures_util::{Stream, StreamExt as _};
 use model::Item;
 use model::labels::METRIC_NAME;
 use model::relabel::Rules;
-use scrape::shown_labels;
+use scrape::{shown_label, shown_labels};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::FromValue as _;
@@ -144,6 +144,7 @@ pub(super) fn watch(
         api: api.clone(),
         id: id.to_owned(),
         host: host.to_owned(),
+        text: wanted.text.clone(),
         passed: tap.open(wanted),
         rules: None,
         _place: place,
@@ -156,6 +157,8 @@ struct Watching {
     api: Api,
     id: String,
     host: String,
+    /// What is searched for.
+    text: String,
     passed: mpsc::Receiver<Passed>,
     /// The component's rules, as it exports them and one by one.
     rules: Option<(RelabelRules, Vec<Rules>)>,
@@ -170,8 +173,10 @@ impl Watching {
             if self.api.phase.is_leaving() || !is_on(&self.api, &self.host) {
                 return None;
             }
-            if let Ok(next) = next {
-                return Some(self.seen(next?));
+            let Ok(next) = next else { continue };
+            let next = next?;
+            if shows(&next, &self.text) {
+                return Some(self.seen(next));
             }
         }
     }
@@ -195,6 +200,20 @@ impl Watching {
             self.rules = rules.map(one_by_one);
         }
     }
+}
+
+/// An item without the passwords in its labels and its structured metadata.
+fn shown(item: &Item) -> Item {
+    let pair = |(name, value): &(String, String)| (name.clone(), shown_label(name, value).into_owned());
+    let (labels, metadata) = (shown_labels(&item.labels), item.metadata.iter().map(pair).collect());
+    Item { time: item.time, labels, metadata, text: item.text.clone() }
+}
+
+/// Whether a text is in what is shown. The tap searches items as they are, and its finds would spell out a
+/// password letter by letter.
+fn shows(passed: &Passed, text: &str) -> bool {
+    text.is_empty()
+        || passed.came.iter().chain(passed.went.iter().flatten()).any(|item| shown(item).has(text))
 }
 
 /// An answer that goes on for as long as somebody reads it.
@@ -229,13 +248,14 @@ fn streaming(kind: &'static str, write: fn(&Seen) -> String) -> MethodRouter<Api
 
 fn json(seen: &Seen) -> Value {
     let item = |item: &Item| {
+        let item = shown(item);
         let pairs = |pairs: &mut dyn Iterator<Item = (&str, &str)>| {
             pairs.map(|(name, value)| (name.to_owned(), value.into())).collect::<serde_json::Map<_, Value>>()
         };
         let mut metadata = item.metadata.iter().map(|(name, value)| (&**name, &**value));
         json!({
             "timeMs": item.time,
-            "labels": pairs(&mut shown_labels(&item.labels).iter()),
+            "labels": pairs(&mut item.labels.iter()),
             "structuredMetadata": pairs(&mut metadata),
             "text": item.text,
         })
@@ -272,9 +292,9 @@ pub(super) fn line(seen: &Seen) -> String {
 
 /// An item as people write it: `up{job="a"} 1`, `{job="a"} GET /`.
 pub(super) fn written(item: &Item) -> String {
+    let item = shown(item);
     let name = item.labels.get(METRIC_NAME).unwrap_or_default();
-    let shown = shown_labels(&item.labels);
-    let labels = shown.iter().filter(|(label, _)| *label != METRIC_NAME);
+    let labels = item.labels.iter().filter(|(label, _)| *label != METRIC_NAME);
     let metadata = item.metadata.iter().map(|(name, value)| (&**name, &**value));
     let labels: Vec<String> =
         labels.chain(metadata).map(|(name, value)| format!("{name}={value:?}")).collect();
@@ -313,6 +333,23 @@ mod tests {
         assert_eq!(written(&item(&[("instance", "me:hunter2@db")], "1")), "{instance=\"me:xxxxxxx@db\"} 1");
         assert_eq!(written(&item(&[("__name__", "up"), ("job", "a")], "1")), "up{job=\"a\"} 1");
         assert_eq!(written(&item(&[], "GET /")), "{} GET /");
+    }
+
+    #[test]
+    fn passwords_in_structured_metadata_are_not_shown() {
+        let item = Item { metadata: vec![("dsn".into(), "me:hunter2@db".into())], ..item(&[], "a") };
+        assert_eq!(written(&item), "{dsn=\"me:xxxxxxx@db\"} a");
+        let passed = Passed { came: Some(item), ..Passed::default() };
+        let json = json(&Seen { at: SystemTime::now(), passed, steps: vec![] });
+        assert_eq!(json["received"]["structuredMetadata"]["dsn"], "me:xxxxxxx@db");
+    }
+
+    #[test]
+    fn a_search_does_not_look_into_passwords() {
+        let sent = item(&[("instance", "me:hunter2@db")], "1");
+        let passed = Passed { went: Some(vec![sent]), ..Passed::default() };
+        let found = ["", "@db", "instance=me:", "me:h", "instance=hunter"].map(|text| shows(&passed, text));
+        assert_eq!(found, [true, true, true, false, false]);
     }
 
     #[test]
