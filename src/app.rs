@@ -143,6 +143,7 @@ impl App {
         self.data.spawn(api.flows.clone().run(controller.clone()));
         self.spans.register(api.metrics.registry())?;
         self.data.spawn(self.spans.clone().run(controller.clone()));
+        self.logging.register(api.metrics.registry())?;
         self.data.spawn(self.logging.clone().forward());
         if let Some(cluster) = &cluster {
             http::answer_peers(&api, cluster);

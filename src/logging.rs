@@ -193,6 +193,14 @@ impl Logging {
         self.refresh();
     }
 
+    /// Registers the metric of `write_to`.
+    ///
+    /// # Errors
+    /// The registry has it already.
+    pub fn register(&self, registry: &prometheus::Registry) -> Result<(), prometheus::Error> {
+        self.output.forwarded.register(registry)
+    }
+
     /// Hands lines on to where `write_to` says, for good.
     pub async fn forward(self) {
         self.output.forwarded.run().await;

@@ -7,6 +7,7 @@ use model::flow::{Consume as _, Downstream as _, Room};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use parking_lot::Mutex;
+use prometheus::{IntCounter, Registry};
 use tokio::sync::Notify;
 
 use super::line::Record;
@@ -28,9 +29,29 @@ pub(super) struct Forwarded {
 struct State {
     to: Vec<Receiver<Logs>>,
     waiting: Vec<(i64, String)>,
+    /// None until there is a registry.
+    dropped: Option<IntCounter>,
+}
+
+impl State {
+    fn count_dropped(&self, lines: usize) {
+        if let Some(dropped) = &self.dropped {
+            dropped.inc_by(lines as u64);
+        }
+    }
 }
 
 impl Forwarded {
+    /// Registers the metric.
+    pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
+        let dropped = IntCounter::new(
+            "collector_logging_dropped_lines_total",
+            "Lines of the collector's own log that found no room on their way to a receiver of write_to.",
+        )?;
+        self.state.lock().dropped = Some(dropped.clone());
+        registry.register(Box::new(dropped))
+    }
+
     /// From now on lines go there.
     pub fn set(&self, to: &[Receiver<Logs>]) {
         to.clone_into(&mut self.state.lock().to);
@@ -40,8 +61,11 @@ impl Forwarded {
     pub fn add(&self, record: &Record, line: &str) {
         let mut state = self.state.lock();
         let is_echo = record.component().is_some_and(|id| id.contains(ECHO));
-        if state.to.is_empty() || is_echo || state.waiting.len() >= MAX_WAITING {
+        if state.to.is_empty() || is_echo {
             return;
+        }
+        if state.waiting.len() >= MAX_WAITING {
+            return state.count_dropped(state.to.len());
         }
         let time = i64::try_from(record.at.as_nanosecond()).unwrap_or_default();
         state.waiting.push((time, line.to_owned()));
@@ -71,7 +95,11 @@ impl Forwarded {
         let streams = [[("component", "alloy")].into_iter().collect::<Labels>()];
         let entries: Vec<Entry<'_>> =
             waiting.iter().map(|(time, line)| Entry { time: *time, line, stream: 0, metadata: 0 }).collect();
-        for receiver in to.iter().filter(|receiver| receiver.room(()) == Room::Free) {
+        for receiver in &to {
+            if receiver.room(()) != Room::Free {
+                self.state.lock().count_dropped(entries.len());
+                continue;
+            }
             let receipt = Receipt::default();
             receiver.consume(Lines {
                 entries: &entries,
@@ -80,5 +108,32 @@ impl Forwarded {
                 receipt: &receipt,
             });
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::CollectedLines;
+
+    use super::*;
+    use crate::logging::line::tests::records;
+
+    #[test]
+    fn lines_that_find_no_room_are_counted() {
+        let (forwarded, registry) = (Forwarded::default(), Registry::new());
+        forwarded.register(&registry).unwrap();
+        let (lines, receiver) = (CollectedLines::default(), Receiver::new("logs"));
+        receiver.fill(lines.clone());
+        forwarded.set(&[receiver]);
+        let record = records(|| tracing::info!("a line")).remove(0);
+        let dropped_after = |count: usize| {
+            (0..count).for_each(|_| forwarded.add(&record, "a line"));
+            forwarded.hand_on();
+            forwarded.state.lock().dropped.as_ref().unwrap().get()
+        };
+        assert_eq!((dropped_after(MAX_WAITING + 2), lines.len()), (2, MAX_WAITING));
+        lines.queue().set_room(Room::Full);
+        assert_eq!(dropped_after(3), 5);
+        assert_eq!(registry.gather().len(), 1);
     }
 }

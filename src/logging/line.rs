@@ -179,7 +179,7 @@ impl Visit for Record {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use std::sync::Arc;
 
@@ -187,7 +187,7 @@ mod tests {
     use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 
     /// The records of what `events` log.
-    fn records(events: impl FnOnce()) -> Vec<Record> {
+    pub fn records(events: impl FnOnce()) -> Vec<Record> {
         struct Kept(Arc<Mutex<Vec<Record>>>);
         impl<S: tracing::Subscriber> Layer<S> for Kept {
             fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
