@@ -127,7 +127,14 @@ impl<P: Push> Intake<P> {
     /// There is none.
     pub fn ask_for_room(&self, kind: <P::Signal as Signal>::Kind) -> Result<(), Refusal> {
         let next = self.next();
-        let room = if P::WAITS_FOR_ALL { next.room_in_all(kind) } else { next.room(kind) };
+        self.admit(if P::WAITS_FOR_ALL { next.room_in_all(kind) } else { next.room(kind) })
+    }
+
+    /// The same for a component that has looked for room itself.
+    ///
+    /// # Errors
+    /// There is none.
+    pub fn admit(&self, room: Room) -> Result<(), Refusal> {
         *self.trouble.lock() = Some(room).filter(|room| *room != Room::Free);
         if room == Room::Free { Ok(()) } else { Err(Refusal::Downstream(room)) }
     }

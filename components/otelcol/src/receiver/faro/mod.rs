@@ -14,7 +14,7 @@ use component::{BuildError, Receiver, Setup};
 use endpoints::{Intake, Push, Refusal, text};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
-use model::flow::{Consume as _, Downstream as _, Room};
+use model::flow::{Consume as _, QueueControl, Room};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use net::server::{HttpServerConfig, Peer, ReadError, Reply, RequestBody};
@@ -277,19 +277,17 @@ async fn take(
     Ok(())
 }
 
-/// Lines and spans go different ways. As with the queues of one way, a request is refused if one of its ways
-/// is blocked or all are full.
+/// Asks the queues of lines, of spans, or of both, as if they were on one way.
 fn ask_for_room(intake: &Intake<Faro>, output: &Output, lines: bool, spans: bool) -> Result<(), Refusal> {
-    let of_lines = match intake.ask_for_room(()) {
-        Err(Refusal::Downstream(room)) => room,
-        _ => Room::Free,
-    };
-    let of_lines = (lines && !output.logs.is_empty()).then_some(of_lines);
-    let of_spans = output.traces.iter().filter(|_| spans).map(|consumer| consumer.room(Kind::Traces));
-    match Room::of_all(of_spans.chain(of_lines)) {
-        Room::Free => Ok(()),
-        room => Err(Refusal::Downstream(room)),
+    let mut rooms = Vec::new();
+    let mut ask = |queue: &dyn QueueControl| rooms.push(queue.room());
+    if lines {
+        intake.next().queues((), &mut ask);
     }
+    if spans {
+        output.traces.iter().for_each(|consumer| consumer.queues(Kind::Traces, &mut ask));
+    }
+    intake.admit(Room::of_all(rooms))
 }
 
 /// Compares digests, so that the time it takes tells nothing.
