@@ -6,8 +6,8 @@ use async_trait::async_trait;
 
 use super::dns::{Dns, LookupError};
 
-/// `EAI_NONAME` and `EAI_NODATA` in glibc's words (sysdeps/posix/gai_strerror-strs.h): Rust's error has only the
-/// text.
+/// `EAI_NONAME` and `EAI_NODATA` in glibc's words (sysdeps/posix/gai_strerror-strs.h): Rust's error has only
+/// the text.
 const ABSENT: [&str; 2] = ["Name or service not known", "No address associated with hostname"];
 
 /// Resolves as other programs of the system do, which have no SRV records.
