@@ -49,6 +49,8 @@ async fn lines_outlast_an_absent_receiver_and_a_restart() {
     let gateway = source(pushed, "loki.write.out.receiver") + &write;
     let (first, api) = start(folder.path(), "gateway", &gateway);
     until("lines are taken", PATIENCE, || push(pushed, 0, 50)).await;
+    // Components listen before the API is open.
+    until("it is ready", PATIENCE, async || get(&format!("http://{api}/-/ready")).await.0 == 200).await;
     let health = get(&format!("http://{api}/metrics")).await.1;
     assert!(health.contains("loki_source_api_entries_written"), "{health}");
     first.stop(PATIENCE).await.unwrap();
