@@ -7,13 +7,12 @@ mod explain;
 mod pem;
 #[cfg(feature = "all")]
 mod provider;
-mod roots;
 #[cfg(feature = "all")]
 mod signatures;
 pub(crate) mod verify;
 
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use rustls::client::{WantsClientCert, WebPkiServerVerifier};
@@ -27,7 +26,6 @@ pub(crate) use explain::explain;
 pub(crate) use pem::Pem;
 #[cfg(feature = "all")]
 pub(crate) use provider::provider;
-use roots::system_roots;
 use verify::{Anything, PinnedToo};
 
 /// The provider of every connection, in both directions.
@@ -184,6 +182,22 @@ impl TlsSource {
         }
         Ok((Arc::new(roots), ca.certificates()?))
     }
+}
+
+/// The system's roots, read once: they are a few hundred certificates.
+fn system_roots() -> Result<Arc<RootCertStore>, ConfigError> {
+    static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
+    let roots = ROOTS.get_or_init(|| {
+        let mut store = RootCertStore::empty();
+        store.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        Arc::new(store)
+    });
+    if roots.is_empty() {
+        let cause =
+            "this system has no root certificates: install them (ca-certificates) or set tls_config.ca_file";
+        return Err(ConfigError::new("tls_config.ca_file", cause));
+    }
+    Ok(roots.clone())
 }
 
 fn versions(min: Option<TlsVersion>) -> &'static [&'static SupportedProtocolVersion] {
