@@ -81,7 +81,7 @@ pub struct DiskConfig {
 pub const DEFAULT_MEMORY_BYTES: usize = 128 << 20;
 /// Default of [`DiskConfig::max_bytes`].
 pub const DEFAULT_DISK_BYTES: u64 = 8 << 30;
-/// Of a small volume an endpoint takes no more than this part by default.
+/// By default, all queues on a volume together use at most this percentage of it.
 pub const VOLUME_PERCENT: u64 = 80;
 /// What an endpoint may keep on disk at least: a few segments of useful size.
 pub const MIN_DISK_BYTES: u64 = 1 << 20;

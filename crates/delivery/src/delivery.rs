@@ -1,6 +1,6 @@
 //! An endpoint put together: queue, shards, disk, and their start and end.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,9 +10,8 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 use tracing::{info, warn};
 
-use crate::config::{
-    Config, ConfigError, DEFAULT_DISK_BYTES, DiskConfig, MIN_DISK_BYTES, QueueConfig, VOLUME_PERCENT,
-};
+use crate::budget::Quota;
+use crate::config::{Config, ConfigError, DiskConfig, QueueConfig};
 use crate::counters::Counters;
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
@@ -100,7 +99,7 @@ impl<P: Payload> Opened<P> {
         let log = config.buffer.disk.as_ref().map(open_log).transpose()?;
         let url: Box<str> = without_credentials(&config.url).into();
         let counters = counters(&url);
-        let max_bytes = log.as_ref().map_or(0, Log::max_bytes);
+        let max_bytes = log.as_ref().map_or(0, |log| log.quota().limit());
         counters.disk_max_bytes.set(i64::try_from(max_bytes).unwrap_or(i64::MAX));
         counters.shards_desired.set(config.queue.min_shards as i64);
         counters.shards.set(config.queue.min_shards as i64);
@@ -263,19 +262,9 @@ fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
 }
 
 fn open_log<P: Payload>(disk: &DiskConfig) -> Result<Log<P>, StartError> {
-    let open = || {
-        std::fs::create_dir_all(&disk.directory)?;
-        let max_bytes = disk.max_bytes.map_or_else(|| share_of_volume(&disk.directory), Ok)?;
-        Log::open(&disk.directory, max_bytes, disk.fsync)
-    };
+    let open =
+        || Log::open_shared(&disk.directory, &Quota::new(&disk.directory, disk.max_bytes)?, disk.fsync);
     open().map_err(|source| StartError::Disk { directory: disk.directory.clone(), source })
-}
-
-/// What an endpoint may use of the volume that the directory is on.
-fn share_of_volume(directory: &Path) -> std::io::Result<u64> {
-    let volume = rustix::fs::statvfs(directory)?;
-    let share = volume.f_frsize.saturating_mul(volume.f_blocks) / 100 * VOLUME_PERCENT;
-    Ok(share.clamp(MIN_DISK_BYTES, DEFAULT_DISK_BYTES))
 }
 
 fn limits(config: &Config) -> Limits {
@@ -319,12 +308,5 @@ mod tests {
         );
         assert_eq!(without_credentials("http://host/api"), "http://host/api");
         assert_eq!(without_credentials("user:secret@host"), "invalid URL");
-    }
-
-    #[test]
-    fn no_volume_gives_more_than_its_share_or_the_default() {
-        let share = share_of_volume(Path::new("/")).unwrap();
-        assert!((MIN_DISK_BYTES..=DEFAULT_DISK_BYTES).contains(&share), "{share}");
-        assert!(share_of_volume(Path::new("/nowhere")).is_err());
     }
 }

@@ -2,6 +2,7 @@
 //! and status.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use model::flow::{QueueControl, Room};
@@ -9,6 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::budget::Account;
 use crate::config::{Config, WhenFull};
 use crate::counters::Counters;
 use crate::payload::Payload;
@@ -33,6 +35,8 @@ pub struct Endpoint<P: Payload> {
     /// How it is doing, see `reports`.
     pub(crate) condition: Mutex<Condition>,
     when_full: WhenFull,
+    /// The disk budget of the log, while the log is open.
+    account: OnceLock<Weak<Account>>,
     /// Whose it is: what is logged of it may happen in tasks of others.
     pub(crate) span: tracing::Span,
 }
@@ -59,6 +63,7 @@ impl<P: Payload> Endpoint<P> {
             progress: Progress::default(),
             condition: Mutex::default(),
             when_full: config.when_full,
+            account: OnceLock::new(),
             span: tracing::Span::current(),
         }
     }
@@ -179,9 +184,21 @@ impl<P: Payload> Endpoint<P> {
     /// Whether so much waits that the oldest data on disk will soon have to go. What is in memory counts: a
     /// burst comes faster than it is written.
     fn disk_is_full(&self, queue: &Queue<P>) -> bool {
-        let on_disk = if self.counters.disk_rows.get() > 0 { self.counters.disk_bytes.get() } else { 0 };
-        let waiting = on_disk + queue.usage().bytes as i64;
-        queue.has_disk() && waiting > self.counters.disk_max_bytes.get() / 10 * 9
+        let is_full = |account: Arc<Account>| account.needs_backpressure(queue.usage().bytes as u64);
+        queue.has_disk() && self.account().is_some_and(is_full)
+    }
+
+    /// Connects the endpoint to the disk budget of its log.
+    pub(crate) fn set_account(&self, account: &Arc<Account>) {
+        if self.when_full != WhenFull::DropOldest {
+            account.protect();
+        }
+        self.account.get_or_init(|| Arc::downgrade(account));
+    }
+
+    /// Returns the disk budget of the log, if the log is open.
+    pub(crate) fn account(&self) -> Option<Arc<Account>> {
+        self.account.get()?.upgrade()
     }
 
     /// How the endpoint is doing.

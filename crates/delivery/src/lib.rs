@@ -2,6 +2,7 @@
 //! It knows no signal and no protocol: those give a [`Payload`], a [`Codec`] for its records on disk, and a
 //! [`Protocol`] that makes requests and sends them.
 
+mod budget;
 mod config;
 mod counters;
 mod delivery;
@@ -18,6 +19,7 @@ mod status;
 #[cfg(test)]
 mod testing;
 
+pub use budget::Quota;
 pub use config::{
     BufferConfig, Config, ConfigError, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, MIN_DISK_BYTES,
     QueueConfig, VOLUME_PERCENT, WhenFull,

@@ -162,8 +162,12 @@ impl<P: Payload> Endpoint<P> {
 
     /// Notes that there was no room for `rows`: on disk because of its `limit`, or else in memory.
     pub(crate) fn no_room(&self, rows: u64, limit: Option<u64>) {
+        let max_bytes = self.account().map_or(0, |account| account.quota().max_bytes());
         let mut condition = self.condition.lock();
         let cause = match (limit, &condition.status.disk) {
+            (Some(limit), _) if limit < max_bytes => {
+                format!("the disk queue is full (its share of the volume is {limit} bytes)").into()
+            }
             (Some(limit), _) => format!("the disk queue is full (max_bytes is {limit})").into(),
             (None, Some(failure)) => failure.message.clone(),
             (None, None) => "the queue is full".into(),

@@ -8,8 +8,9 @@ use syntax::Block;
 /// The part of a receiver's queue that is on disk.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DiskQueue {
-    /// Most bytes on disk; when more would be needed, the oldest data is dropped and counted. 0 for 8 GiB, or
-    /// 80 % of the volume if that is less.
+    /// Maximum size on disk, in bytes. Beyond it, the oldest data is dropped and counted. 0 means 8 GiB. All
+    /// queues on a volume also share one budget: 80 % of the volume, or the sum of their `max_bytes` if that
+    /// is larger, and never more than the free space.
     pub max_bytes: u64,
     /// Whether what was written is synchronised each second, so that it survives a loss of power too.
     pub fsync: bool,

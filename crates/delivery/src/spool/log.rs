@@ -10,11 +10,13 @@ use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use tracing::warn;
 
 use super::acknowledged::Acknowledged;
 use super::segment::{Found, Reader, Segment, Writer};
+use crate::budget::{Account, Admission, Quota};
 use crate::payload::Payload;
 
 /// Segments are cut at this size: large enough that repeating the layouts of a million series (about 20 MB)
@@ -23,6 +25,8 @@ use crate::payload::Payload;
 const SEGMENT_BYTES: u64 = 128 << 20;
 /// With a small limit, segments are this part of it.
 const SEGMENTS_AT_LEAST: u64 = 8;
+/// Sharing the budget with other logs does not make segments smaller than this.
+const MIN_SEGMENT_BYTES: u64 = 16 << 10;
 /// A segment that is wholly acknowledged is replaced if it is larger than this; smaller ones are not worth
 /// the file operations.
 const REPLACE_BYTES: u64 = 1 << 20;
@@ -35,8 +39,7 @@ pub struct Log<P: Payload> {
     directory: PathBuf,
     /// Locked as long as it is open.
     _lock: File,
-    max_bytes: u64,
-    segment_bytes: u64,
+    account: Arc<Account>,
     /// Whether what was written is made to survive a loss of power.
     fsync: bool,
     /// Oldest first.
@@ -69,8 +72,14 @@ pub struct Losses {
 }
 
 impl<P: Payload> Log<P> {
-    /// Opens a directory, which is created if missing, and locks it. [`Log::recover`] must follow.
+    /// Opens a log that has a quota of `max_bytes` to itself. See [`Log::open_shared`].
     pub fn open(directory: &Path, max_bytes: u64, fsync: bool) -> io::Result<Self> {
+        Self::open_shared(directory, &Quota::new(directory, Some(max_bytes))?, fsync)
+    }
+
+    /// Opens and locks a directory on the volume of `quota`, and creates it if it is missing.
+    /// [`Log::recover`] must follow.
+    pub fn open_shared(directory: &Path, quota: &Quota, fsync: bool) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
         let lock = File::create(directory.join(LOCK))?;
         lock.try_lock().map_err(|error| match error {
@@ -88,8 +97,7 @@ impl<P: Payload> Log<P> {
         Ok(Self {
             directory: directory.to_owned(),
             _lock: lock,
-            max_bytes,
-            segment_bytes: (max_bytes / SEGMENTS_AT_LEAST).min(SEGMENT_BYTES),
+            account: quota.open_account(directory, segments.iter().map(|segment| segment.bytes).sum()),
             fsync,
             segments: segments.into(),
             writer: None,
@@ -153,15 +161,28 @@ impl<P: Payload> Log<P> {
         self.samples.saturating_sub(self.cursor_samples)
     }
 
-    /// Bytes that all segments may have.
-    pub fn max_bytes(&self) -> u64 {
-        self.max_bytes
+    /// Returns the quota that this log counts against.
+    pub fn quota(&self) -> &Quota {
+        self.account.quota()
+    }
+
+    /// Returns this log's part of the quota.
+    pub(crate) fn account(&self) -> &Arc<Account> {
+        &self.account
+    }
+
+    /// Returns the size at which a new segment starts. Data is dropped one segment at a time, so a segment is
+    /// a small part of the log's fair share.
+    fn segment_bytes(&self) -> u64 {
+        let of_share =
+            (self.account.guaranteed() / SEGMENTS_AT_LEAST).clamp(MIN_SEGMENT_BYTES, SEGMENT_BYTES);
+        of_share.min(self.quota().max_bytes() / SEGMENTS_AT_LEAST)
     }
 
     /// Whether the oldest samples are about to be dropped, or have been since the receiver last took a
     /// segment's worth.
     pub fn is_full(&self) -> bool {
-        self.bytes() + 2 * self.segment_bytes > self.max_bytes
+        self.bytes() + 2 * self.segment_bytes() > self.account.limit()
     }
 
     /// The first record that is there.
@@ -178,7 +199,7 @@ impl<P: Payload> Log<P> {
     /// first one's record; the others follow it. Those that stay in memory must come first, and may be there
     /// only while nothing is to be read.
     pub fn append(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<u64> {
-        let written = self.open_segment().and_then(|()| self.write(payloads, losses));
+        let written = self.write(payloads, losses);
         if written.is_err() {
             self.writer = None; // what it knows of the segment's chunks is not true any more
         }
@@ -187,7 +208,7 @@ impl<P: Payload> Log<P> {
 
     /// Makes sure that there is a writer whose segment has room.
     fn open_segment(&mut self) -> io::Result<()> {
-        if self.segments.back().is_some_and(|segment| segment.bytes >= self.segment_bytes)
+        if self.segments.back().is_some_and(|segment| segment.bytes >= self.segment_bytes())
             && let Some(mut full) = self.writer.take()
             && self.fsync
         {
@@ -196,6 +217,7 @@ impl<P: Payload> Log<P> {
         if self.writer.is_none() {
             if let Some(unused) = self.segments.pop_back_if(|last| last.first == self.next) {
                 fs::remove_file(&unused.path)?; // nothing was written to it: its name is free again
+                self.account.set_stored(self.bytes());
             }
             let mut segment = Segment::new(&self.directory, self.next, self.samples);
             self.writer = Some(Writer::create(&mut segment)?);
@@ -204,22 +226,55 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    fn write(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<u64> {
-        let first = self.next;
-        let Some(writer) = &mut self.writer else { return Ok(first) };
-        for (record, (payload, _)) in (first..).zip(payloads) {
-            writer.prepare(record, payload);
+    /// Writes records for `payloads`. Returns false if they are larger than the whole quota.
+    fn store(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<bool> {
+        loop {
+            self.open_segment()?;
+            let Some(writer) = &mut self.writer else { continue };
+            for (record, (payload, _)) in (self.next..).zip(payloads) {
+                writer.prepare(record, payload);
+            }
+            let bytes = writer.prepared() as u64;
+            if bytes > self.quota().max_bytes() {
+                self.writer = None; // forgets what was prepared
+                return Ok(false);
+            }
+            self.reserve(bytes, losses)?;
+            // If the current segment was dropped, the records must be encoded again for a new one.
+            if let (Some(writer), Some(segment)) = (&mut self.writer, self.segments.back_mut()) {
+                let written = writer.write(segment);
+                self.account.set_stored(self.bytes());
+                return written.map(|()| true);
+            }
         }
-        let bytes = writer.prepared() as u64;
-        while self.segments.len() > 1 && self.bytes() + bytes > self.max_bytes {
+    }
+
+    /// Reserves space for a write, and drops the oldest segments while the log is above its fair share.
+    fn reserve(&mut self, bytes: u64, losses: &mut Losses) -> io::Result<()> {
+        loop {
+            match self.account.reserve(bytes) {
+                Admission::Granted => return Ok(()),
+                Admission::Evict if !self.segments.is_empty() => self.drop_oldest(losses),
+                Admission::Evict | Admission::Full => return Err(rustix::io::Errno::NOSPC.into()),
+            }
+        }
+    }
+
+    /// Drops the oldest segments while another log needs their space.
+    pub fn evict(&mut self, losses: &mut Losses) {
+        while !self.segments.is_empty() && self.account.must_evict() {
             self.drop_oldest(losses);
         }
-        let too_large = bytes > self.max_bytes;
-        if too_large {
-            self.writer = None; // forgets what was prepared
-        } else if let (Some(writer), Some(segment)) = (&mut self.writer, self.segments.back_mut()) {
-            writer.write(segment)?;
-        }
+    }
+
+    /// Releases the space that a failed [`Log::append`] reserved for its retry.
+    pub(super) fn cancel_reservation(&self) {
+        self.account.set_stored(self.bytes());
+    }
+
+    fn write(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<u64> {
+        let first = self.next;
+        let too_large = !self.store(payloads, losses)?;
         for (payload, in_memory) in payloads {
             let samples = payload.rows() as u64;
             if too_large && !in_memory {
@@ -339,7 +394,9 @@ impl<P: Payload> Log<P> {
     fn remove_acknowledged(&mut self) {
         while let Some(first) = self.segments.front() {
             let (end, samples) = self.end_of(0);
-            let in_use = self.segments.len() == 1 && self.writer.is_some() && first.bytes < REPLACE_BYTES;
+            let in_use = self.segments.len() == 1
+                && self.writer.is_some()
+                && first.bytes < REPLACE_BYTES.min(self.segment_bytes());
             if end > self.acknowledged.below() || in_use {
                 return;
             }
@@ -368,6 +425,7 @@ impl<P: Payload> Log<P> {
         if let Err(error) = fs::remove_file(&segment.path) {
             warn!(segment = %segment.path.display(), %error, "a segment that is not needed any more can't be removed");
         }
+        self.account.set_stored(self.bytes());
     }
 
     /// Lets the next [`Log::save`] write, whether or not anything changed.

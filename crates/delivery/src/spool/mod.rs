@@ -51,6 +51,8 @@ struct Work<P: Payload> {
     /// Bytes to read.
     read: usize,
     save: bool,
+    /// False while a failed write waits for its retry.
+    may_write: bool,
 }
 
 /// What came of it.
@@ -66,6 +68,7 @@ struct Done<P: Payload> {
 
 impl<P: Payload> Spool<P> {
     pub fn new(log: Log<P>, endpoint: Arc<Endpoint<P>>) -> Self {
+        endpoint.set_account(log.account());
         Self { log: Some(log), endpoint, saved_at: Instant::now(), retry_at: None }
     }
 
@@ -73,15 +76,17 @@ impl<P: Payload> Spool<P> {
     /// works.
     pub async fn run(mut self, mut finish: oneshot::Receiver<()>) -> Option<Log<P>> {
         self.recover().await;
-        while self.log.is_some() {
+        while let Some(account) = self.log.as_ref().map(|log| log.account().clone()) {
             if self.round(false).await {
                 continue;
             }
+            self.report_backlog();
             let until = self.rest();
             tokio::select! {
                 biased;
                 _ = &mut finish => break,
                 () = self.endpoint.spool.notified() => {}
+                () = account.eviction_requested() => {}
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
             }
         }
@@ -132,16 +137,18 @@ impl<P: Payload> Spool<P> {
             log.touch(); // with nothing left to write, it shows whether the disk works again
         }
         // More than fits on disk would be dropped at once.
-        let at_once =
-            self.log.as_ref().map_or(WRITE_BYTES, |log| WRITE_BYTES.min(log.max_bytes() as usize / 2));
+        let limit = self.log.as_ref().map_or(u64::MAX, |log| log.account().limit());
+        let at_once = (limit / 2).min(WRITE_BYTES as u64) as usize;
         let work = self.endpoint.with(|queue| Work {
             write: if may_write { queue.begin_write(now, last, at_once) } else { Vec::new() },
             acknowledged: queue.take_acknowledged(),
             read: if last { 0 } else { queue.room() },
             save,
+            may_write,
         });
         let unsaved = save && self.log.as_ref().is_some_and(Log::is_unsaved);
-        if work.write.is_empty() && work.acknowledged.is_empty() && work.read == 0 && !unsaved {
+        let evict = self.log.as_ref().is_some_and(|log| log.account().must_evict());
+        if work.write.is_empty() && work.acknowledged.is_empty() && work.read == 0 && !unsaved && !evict {
             return false;
         }
         match self.lend(move |log| work.run(log)).await {
@@ -203,7 +210,7 @@ impl<P: Payload> Spool<P> {
             self.saved_at = now;
         }
         if let Some(log) = self.log.as_ref().filter(|_| losses.dropped > 0) {
-            self.endpoint.no_room(losses.dropped, Some(log.max_bytes()));
+            self.endpoint.no_room(losses.dropped, Some(log.quota().limit()));
         }
         if let Some(error) = failure {
             self.retry_at = Some(now + RETRY_AFTER);
@@ -230,6 +237,16 @@ impl<P: Payload> Spool<P> {
         if let Some(log) = &self.log {
             self.endpoint.counters.disk_bytes.set(log.bytes() as i64);
             self.endpoint.counters.disk_rows.set(log.unread_samples() as i64);
+            self.endpoint.counters.disk_max_bytes.set(i64::try_from(log.quota().limit()).unwrap_or(i64::MAX));
+        }
+        self.report_backlog();
+    }
+
+    /// Updates the figures from which the disk budget decides on backpressure.
+    fn report_backlog(&self) {
+        if let Some(log) = &self.log {
+            let buffered = self.endpoint.with(|queue| queue.usage().bytes);
+            log.account().set_backlog(buffered as u64, log.is_behind());
         }
     }
 
@@ -282,9 +299,13 @@ impl<P: Payload> Work<P> {
     fn run(self, log: &mut Log<P>) -> Done<P> {
         let mut losses = Losses::default();
         log.acknowledge(&self.acknowledged);
+        log.evict(&mut losses);
         let payloads: Vec<(&P, bool)> =
             self.write.iter().map(|one| (&one.payload, one.front.is_some())).collect();
         let written = if payloads.is_empty() { Ok(0) } else { log.append(&payloads, &mut losses) };
+        if payloads.is_empty() && self.may_write {
+            log.cancel_reservation();
+        }
         let read = log.read(self.read, &mut losses);
         let saved = if self.save { log.save().and_then(|()| log.sync()) } else { Ok(()) };
         Done { written, saved, read, losses, behind: log.is_behind(), write: self.write }

@@ -1,0 +1,365 @@
+//! The accounting of one volume: what each log uses, its fair share, and which log must free space. This
+//! module does no I/O and reads no clock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::Notify;
+
+use crate::config::{DEFAULT_DISK_BYTES, MIN_DISK_BYTES, VOLUME_PERCENT};
+
+/// Queues leave this fraction of a volume free, for acknowledgements and read positions.
+const HEADROOM_DIVISOR: u64 = 32;
+/// The upper bound of that headroom.
+const MAX_HEADROOM: u64 = 16 << 20;
+/// A log without unread records may buffer this fraction of its quota in memory without backpressure, so an
+/// endpoint that keeps up is not blocked by the backlog of another.
+const EXEMPT_DIVISOR: u64 = 32;
+
+/// A measurement of a volume, in bytes.
+#[derive(Clone, Copy)]
+pub(super) struct Space {
+    /// Zero if the file system does not report a size.
+    pub size: u64,
+    pub available: u64,
+}
+
+/// Identifies a log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Key {
+    quota: u64,
+    log: u64,
+}
+
+/// The result of a request for space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// The log may write.
+    Granted,
+    /// The log would exceed its fair share. It must drop its oldest segment and try again.
+    Evict,
+    /// There is no space now, and the log must not drop data to make some.
+    Full,
+}
+
+/// The bytes of a log, or of all logs of a quota.
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    /// On disk.
+    stored: u64,
+    /// On disk or reserved.
+    claimed: u64,
+    /// On disk once the data in memory has been written too.
+    projected: u64,
+}
+
+/// Selects the figure of [`Usage`] by which shares are compared.
+type Metric = fn(Usage) -> u64;
+const CLAIMED: Metric = |usage| usage.claimed;
+const PROJECTED: Metric = |usage| usage.projected;
+
+#[derive(Default)]
+struct LogEntry {
+    stored: u64,
+    reserved: u64,
+    /// Bytes in the memory of the log's queue.
+    buffered: u64,
+    /// Whether the log has unread records. If not, all its pending data is part of `buffered`.
+    behind: bool,
+    /// Whether the log's sources can wait.
+    protected: bool,
+    eviction_requested: bool,
+    wake: Arc<Notify>,
+}
+
+impl LogEntry {
+    fn usage(&self) -> Usage {
+        let projected =
+            if self.behind { self.stored + self.buffered } else { self.stored.max(self.buffered) };
+        Usage { stored: self.stored, claimed: self.stored + self.reserved, projected }
+    }
+}
+
+struct QuotaEntry {
+    max_bytes: Option<u64>,
+    /// The sum over `logs`, cached because the data path reads it.
+    total: Usage,
+    logs: BTreeMap<u64, LogEntry>,
+}
+
+impl QuotaEntry {
+    fn replace(&mut self, old: Usage, new: Usage) {
+        self.total.stored = self.total.stored - old.stored + new.stored;
+        self.total.claimed = self.total.claimed - old.claimed + new.claimed;
+        self.total.projected = self.total.projected - old.projected + new.projected;
+    }
+}
+
+/// The quotas and logs of one volume.
+pub(super) struct Ledger {
+    /// The last measurement, adjusted for what the logs have written and deleted since.
+    space: Space,
+    /// Bytes written minus bytes deleted.
+    net_written: i64,
+    quotas: BTreeMap<u64, QuotaEntry>,
+    next_id: u64,
+}
+
+impl Ledger {
+    pub fn new(space: Space) -> Self {
+        Self { space, net_written: 0, quotas: BTreeMap::new(), next_id: 0 }
+    }
+
+    pub fn net_written(&self) -> i64 {
+        self.net_written
+    }
+
+    /// Applies a measurement that started when [`Ledger::net_written`] was `written`.
+    pub fn set_space(&mut self, space: Space, written: i64) {
+        let available = space.available.saturating_add_signed(written - self.net_written);
+        self.space = Space { available, ..space };
+    }
+
+    pub fn add_quota(&mut self, max_bytes: Option<u64>) -> u64 {
+        self.next_id += 1;
+        let quota = QuotaEntry { max_bytes, total: Usage::default(), logs: BTreeMap::new() };
+        self.quotas.insert(self.next_id, quota);
+        self.next_id
+    }
+
+    pub fn remove_quota(&mut self, quota: u64) {
+        self.quotas.remove(&quota);
+    }
+
+    pub fn add_log(&mut self, quota: u64, stored: u64, wake: Arc<Notify>) -> Key {
+        self.next_id += 1;
+        if let Some(quota) = self.quotas.get_mut(&quota) {
+            let log = LogEntry { stored, behind: stored > 0, wake, ..LogEntry::default() };
+            quota.replace(Usage::default(), log.usage());
+            quota.logs.insert(self.next_id, log);
+        }
+        Key { quota, log: self.next_id }
+    }
+
+    /// Removes a log. Files that it leaves behind count like those of any other program.
+    pub fn remove_log(&mut self, key: Key) {
+        if let Some(quota) = self.quotas.get_mut(&key.quota)
+            && let Some(log) = quota.logs.remove(&key.log)
+        {
+            quota.replace(log.usage(), Usage::default());
+        }
+    }
+
+    pub fn set_stored(&mut self, key: Key, bytes: u64) {
+        let change = bytes as i64 - self.log(key).map_or(bytes, |log| log.stored) as i64;
+        self.net_written += change;
+        self.space.available = self.space.available.saturating_add_signed(-change);
+        self.update(key, |log| (log.stored, log.reserved) = (bytes, 0));
+    }
+
+    pub fn set_backlog(&mut self, key: Key, buffered: u64, behind: Option<bool>) {
+        self.update(key, |log| (log.buffered, log.behind) = (buffered, behind.unwrap_or(log.behind)));
+    }
+
+    pub fn protect(&mut self, key: Key) {
+        self.update(key, |log| log.protected = true);
+    }
+
+    fn log(&self, key: Key) -> Option<&LogEntry> {
+        self.quotas.get(&key.quota)?.logs.get(&key.log)
+    }
+
+    fn update(&mut self, key: Key, change: impl FnOnce(&mut LogEntry)) {
+        let Some(quota) = self.quotas.get_mut(&key.quota) else { return };
+        let Some(log) = quota.logs.get_mut(&key.log) else { return };
+        let old = log.usage();
+        change(log);
+        let new = log.usage();
+        quota.replace(old, new);
+    }
+
+    fn total(&self, metric: Metric) -> u64 {
+        self.quotas.values().map(|quota| metric(quota.total)).sum()
+    }
+
+    fn quota_total(&self, quota: u64) -> Usage {
+        self.quotas.get(&quota).map(|quota| quota.total).unwrap_or_default()
+    }
+
+    fn default_budget(&self) -> u64 {
+        (self.space.size / 100 * VOLUME_PERCENT).max(MIN_DISK_BYTES)
+    }
+
+    fn headroom(&self) -> u64 {
+        (self.space.size / HEADROOM_DIVISOR).min(MAX_HEADROOM)
+    }
+
+    /// Returns the bytes that the logs could have on disk if only free space limited them.
+    fn physical_capacity(&self) -> u64 {
+        if self.space.size == 0 {
+            return u64::MAX;
+        }
+        self.total(|usage| usage.stored) + self.space.available.saturating_sub(self.headroom())
+    }
+
+    /// Returns the budget of the volume. Explicit `max_bytes` settings can raise it above the default.
+    fn capacity(&self) -> u64 {
+        if self.space.size == 0 {
+            return u64::MAX;
+        }
+        let explicit = self.quotas.values().filter_map(|quota| quota.max_bytes).fold(0, u64::saturating_add);
+        self.default_budget().max(explicit).min(self.physical_capacity())
+    }
+
+    /// Returns whether another program has filled the volume. Dropping data would then hand the space to
+    /// that program, one segment after another, until the whole backlog is gone.
+    fn is_filled_by_others(&self) -> bool {
+        self.space.available < self.headroom() / 2
+    }
+
+    pub fn quota_used(&self, quota: u64) -> u64 {
+        self.quota_total(quota).stored
+    }
+
+    pub fn quota_max(&self, quota: u64) -> u64 {
+        let explicit = self.quotas.get(&quota).and_then(|quota| quota.max_bytes);
+        explicit.unwrap_or_else(|| self.default_budget().min(DEFAULT_DISK_BYTES))
+    }
+
+    pub fn quota_limit(&self, quota: u64) -> u64 {
+        self.quota_share(quota, CLAIMED)
+    }
+
+    pub fn log_limit(&self, key: Key) -> u64 {
+        self.log_share(key, CLAIMED)
+    }
+
+    fn quota_share(&self, quota: u64, metric: Metric) -> u64 {
+        let others = self.quotas.iter().filter(|(id, _)| **id != quota).map(|(_, other)| metric(other.total));
+        fair_share(self.capacity(), others.collect()).min(self.quota_max(quota))
+    }
+
+    fn log_share(&self, key: Key, metric: Metric) -> u64 {
+        let logs = self.quotas.get(&key.quota).into_iter().flat_map(|quota| &quota.logs);
+        let others = logs.filter(|(id, _)| **id != key.log).map(|(_, other)| metric(other.usage()));
+        fair_share(self.quota_share(key.quota, metric), others.collect())
+    }
+
+    pub fn guaranteed(&self, key: Key) -> u64 {
+        let logs = self.quotas.get(&key.quota).map_or(1, |quota| quota.logs.len().max(1));
+        let of_volume = self.capacity() / self.quotas.len().max(1) as u64;
+        of_volume.min(self.quota_max(key.quota)) / logs as u64
+    }
+
+    /// Returns whether both levels have `bytes` of unused space.
+    pub fn fits(&self, key: Key, bytes: u64) -> bool {
+        self.quota_total(key.quota).claimed + bytes <= self.quota_max(key.quota)
+            && self.total(CLAIMED) + bytes <= self.capacity()
+    }
+
+    /// Decides on a write. A log within its fair share does not wait for the others to free space unless the
+    /// volume is physically full, so the budget can be exceeded until they have done so.
+    pub fn reserve(&mut self, key: Key, bytes: u64) -> Admission {
+        self.update(key, |log| log.reserved = 0);
+        if self.fits(key, bytes) {
+            self.update(key, |log| log.reserved = bytes);
+            return Admission::Granted;
+        }
+        let limit = self.log_limit(key);
+        if bytes > limit || self.is_filled_by_others() {
+            return Admission::Full;
+        }
+        if self.log(key).map_or(0, |log| log.stored) + bytes > limit {
+            return Admission::Evict;
+        }
+        // The reservation outlasts `Full`, so that the other logs free the space for the next attempt.
+        self.update(key, |log| log.reserved = bytes);
+        self.request_eviction(key.quota);
+        if self.total(CLAIMED) <= self.physical_capacity() { Admission::Granted } else { Admission::Full }
+    }
+
+    /// Returns the log that must free space for a write to `quota`. When a level is over its budget, its
+    /// largest member is always above the fair share.
+    fn victim(&self, quota: u64) -> Option<Key> {
+        if self.quota_total(quota).claimed > self.quota_max(quota) {
+            self.largest_log(quota, CLAIMED)
+        } else if self.total(CLAIMED) > self.capacity() && !self.is_filled_by_others() {
+            self.largest_log(self.largest_quota(CLAIMED)?, CLAIMED)
+        } else {
+            None
+        }
+    }
+
+    fn largest_quota(&self, metric: Metric) -> Option<u64> {
+        self.quotas.iter().max_by_key(|(_, quota)| metric(quota.total)).map(|(id, _)| *id)
+    }
+
+    fn largest_log(&self, quota: u64, metric: Metric) -> Option<Key> {
+        let largest = self.quotas.get(&quota)?.logs.iter().max_by_key(|(_, log)| metric(log.usage()));
+        largest.map(|(log, _)| Key { quota, log: *log })
+    }
+
+    fn request_eviction(&mut self, quota: u64) {
+        if let Some(victim) = self.victim(quota) {
+            self.update(victim, |log| {
+                log.eviction_requested = true;
+                log.wake.notify_one();
+            });
+        }
+    }
+
+    /// Returns whether a log must drop a segment. Only a write starts an eviction: a backlog that exceeds a
+    /// lowered budget is kept until the space is needed.
+    pub fn must_evict(&mut self, key: Key) -> bool {
+        let Some(log) = self.log(key).filter(|log| log.eviction_requested) else { return false };
+        let is_victim = self.victim(key.quota) == Some(key);
+        if is_victim && log.stored > 0 {
+            return true;
+        }
+        self.update(key, |log| log.eviction_requested = false);
+        if !is_victim {
+            self.request_eviction(key.quota); // another log may be the largest now
+        }
+        false
+    }
+
+    /// Returns whether more data for this log would soon cost data of a log whose sources can wait.
+    pub fn needs_backpressure(&self, key: Key) -> bool {
+        let Some(log) = self.log(key) else { return false };
+        let max_bytes = self.quota_max(key.quota);
+        if !log.behind && log.buffered <= max_bytes.min(self.default_budget()) / EXEMPT_DIVISOR {
+            return false;
+        }
+        let quota_is_tight = is_nearly_full(self.quota_total(key.quota).projected, max_bytes);
+        let volume_is_tight = is_nearly_full(self.total(PROJECTED), self.capacity());
+        if !quota_is_tight && !volume_is_tight {
+            return false;
+        }
+        let victim_is_protected = |quota: u64| {
+            self.largest_log(quota, PROJECTED).and_then(|key| self.log(key)).is_some_and(|log| log.protected)
+        };
+        is_nearly_full(log.usage().projected, self.log_share(key, PROJECTED))
+            || quota_is_tight && victim_is_protected(key.quota)
+            || volume_is_tight && self.largest_quota(PROJECTED).is_some_and(victim_is_protected)
+    }
+}
+
+/// Backpressure starts at 90 %. The rest is for data that sources have already sent.
+fn is_nearly_full(bytes: u64, capacity: u64) -> bool {
+    bytes > capacity / 10 * 9
+}
+
+/// Returns the max-min fair share of `capacity` for a member with unlimited demand, given the demands of the
+/// `others`.
+fn fair_share(mut capacity: u64, mut others: Vec<u64>) -> u64 {
+    others.sort_unstable();
+    let mut members = others.len() as u64 + 1;
+    for demand in others {
+        if demand > capacity / members {
+            break;
+        }
+        capacity -= demand;
+        members -= 1;
+    }
+    capacity / members
+}

@@ -1,0 +1,216 @@
+//! The disk budget: how much space the queues of this process may use, and which queue drops data when the
+//! space is exhausted.
+//!
+//! There are two levels. All endpoints on a volume share the volume's budget, and all logs of an endpoint
+//! share the endpoint's [`Quota`]. Both levels are max-min fair: a member may use any capacity that the
+//! others leave unused, and only a member above its fair share loses data. `ledger` has the arithmetic; this
+//! module adds locking and measures the volume.
+
+mod ledger;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
+
+pub(crate) use ledger::Admission;
+use ledger::{Key, Ledger, Space};
+
+/// Free space is measured at most this often while writes succeed.
+const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The volumes that have a quota, by device number.
+static VOLUMES: Mutex<BTreeMap<u64, Weak<Volume>>> = Mutex::new(BTreeMap::new());
+
+/// Measures the volume that contains a directory.
+type Measure = Box<dyn Fn(&Path) -> io::Result<Space> + Send + Sync>;
+
+/// The budget of one file system.
+struct Volume {
+    /// The data path takes this lock, so it is never held during a system call.
+    ledger: Mutex<Ledger>,
+    measure: Measure,
+    measured_at: Mutex<Instant>,
+}
+
+impl Volume {
+    fn new(space: Space, measure: Measure) -> Arc<Self> {
+        let ledger = Mutex::new(Ledger::new(space));
+        Arc::new(Self { ledger, measure, measured_at: Mutex::new(Instant::now()) })
+    }
+
+    /// Returns the volume that contains `directory`.
+    fn containing(directory: &Path) -> io::Result<Arc<Self>> {
+        let (device, space) = (fs::metadata(directory)?.dev(), measure(directory)?);
+        let mut volumes = VOLUMES.lock();
+        volumes.retain(|_, volume| volume.strong_count() > 0);
+        Ok(volumes.get(&device).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let volume = Self::new(space, Box::new(measure));
+            volumes.insert(device, Arc::downgrade(&volume));
+            volume
+        }))
+    }
+
+    /// Measures the free space again. On an error, the previous estimate remains in effect.
+    fn refresh(&self, directory: &Path) {
+        *self.measured_at.lock() = Instant::now();
+        let written = self.ledger.lock().net_written();
+        if let Ok(space) = (self.measure)(directory) {
+            self.ledger.lock().set_space(space, written);
+        }
+    }
+}
+
+fn measure(directory: &Path) -> io::Result<Space> {
+    let volume = rustix::fs::statvfs(directory)?;
+    let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
+    Ok(Space { size: bytes(volume.f_blocks), available: bytes(volume.f_bavail) })
+}
+
+/// The disk space of one endpoint. Clones refer to the same quota, and any number of logs can share it.
+#[derive(Clone)]
+pub struct Quota(Arc<Registration>);
+
+/// Removes the quota from its volume when the last clone is dropped.
+struct Registration {
+    volume: Arc<Volume>,
+    id: u64,
+}
+
+impl Quota {
+    /// Creates a quota on the volume that contains `directory`, and creates the directory if it is missing.
+    /// Without `max_bytes`, the quota is [`DEFAULT_DISK_BYTES`](crate::DEFAULT_DISK_BYTES), or
+    /// [`VOLUME_PERCENT`](crate::VOLUME_PERCENT) of the volume if that is less.
+    ///
+    /// # Errors
+    /// The directory cannot be created, or its volume cannot be measured.
+    pub fn new(directory: &Path, max_bytes: Option<u64>) -> io::Result<Self> {
+        fs::create_dir_all(directory)?;
+        Ok(Self::on(Volume::containing(directory)?, max_bytes))
+    }
+
+    fn on(volume: Arc<Volume>, max_bytes: Option<u64>) -> Self {
+        let id = volume.ledger.lock().add_quota(max_bytes);
+        Self(Arc::new(Registration { volume, id }))
+    }
+
+    /// Returns the bytes that the open logs of this quota have on disk.
+    #[must_use]
+    pub fn used(&self) -> u64 {
+        self.ledger().quota_used(self.0.id)
+    }
+
+    /// Returns the bytes that this quota can use now: [`Quota::max_bytes`], or less if other quotas or other
+    /// files take up the volume.
+    #[must_use]
+    pub fn limit(&self) -> u64 {
+        self.ledger().quota_limit(self.0.id)
+    }
+
+    /// Returns the configured or default size.
+    #[must_use]
+    pub fn max_bytes(&self) -> u64 {
+        self.ledger().quota_max(self.0.id)
+    }
+
+    /// Adds a log in `directory` that already has `stored` bytes on disk.
+    pub(crate) fn open_account(&self, directory: &Path, stored: u64) -> Arc<Account> {
+        let wake = Arc::new(Notify::new());
+        let key = self.ledger().add_log(self.0.id, stored, wake.clone());
+        self.0.volume.refresh(directory);
+        Arc::new(Account { quota: self.clone(), key, directory: directory.to_owned(), wake })
+    }
+
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.0.volume.ledger.lock()
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.volume.ledger.lock().remove_quota(self.id);
+    }
+}
+
+/// One log's part of a [`Quota`].
+pub(crate) struct Account {
+    quota: Quota,
+    key: Key,
+    directory: PathBuf,
+    wake: Arc<Notify>,
+}
+
+impl Account {
+    /// Returns the quota that the log belongs to.
+    pub fn quota(&self) -> &Quota {
+        &self.quota
+    }
+
+    /// Reserves space for a write. The reservation lasts until [`Account::set_stored`]. May block.
+    pub fn reserve(&self, bytes: u64) -> Admission {
+        let volume = &self.quota.0.volume;
+        let is_stale = volume.measured_at.lock().elapsed() >= MEASURE_INTERVAL;
+        // Data is never dropped because of an outdated measurement.
+        if is_stale || !self.quota.ledger().fits(self.key, bytes) {
+            volume.refresh(&self.directory);
+        }
+        self.quota.ledger().reserve(self.key, bytes)
+    }
+
+    /// Records the size of the log's files, and ends its reservation.
+    pub fn set_stored(&self, bytes: u64) {
+        self.quota.ledger().set_stored(self.key, bytes);
+    }
+
+    /// Records the bytes that the log's queue has in memory, and whether the log has unread records.
+    pub fn set_backlog(&self, buffered: u64, behind: bool) {
+        self.quota.ledger().set_backlog(self.key, buffered, Some(behind));
+    }
+
+    /// Marks the log as one whose sources can wait. Other such logs apply backpressure instead of taking its
+    /// space.
+    pub fn protect(&self) {
+        self.quota.ledger().protect(self.key);
+    }
+
+    /// Returns whether sources should wait, given that the log's queue has `buffered` bytes in memory.
+    pub fn needs_backpressure(&self, buffered: u64) -> bool {
+        let mut ledger = self.quota.ledger();
+        ledger.set_backlog(self.key, buffered, None);
+        ledger.needs_backpressure(self.key)
+    }
+
+    /// Returns whether the log must drop its oldest segment because another log needs the space.
+    pub fn must_evict(&self) -> bool {
+        self.quota.ledger().must_evict(self.key)
+    }
+
+    /// Waits until [`Account::must_evict`] may have become true.
+    pub async fn eviction_requested(&self) {
+        self.wake.notified().await;
+    }
+
+    /// Returns the size that the log can reach now without losing data.
+    pub fn limit(&self) -> u64 {
+        self.quota.ledger().log_limit(self.key)
+    }
+
+    /// Returns the size that the log could keep if every log needed as much space as possible.
+    pub fn guaranteed(&self) -> u64 {
+        self.quota.ledger().guaranteed(self.key)
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        self.quota.ledger().remove_log(self.key);
+    }
+}
