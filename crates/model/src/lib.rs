@@ -35,5 +35,5 @@ pub use json::mended_json;
 pub use labels::{Labels, LabelsBuilder};
 pub use layout::{Layout, LayoutBuilder, Repeated};
 pub use metadata::{Metadata, MetricType};
-pub use receipt::Receipt;
+pub use receipt::{Receipt, Rejection};
 pub use short::Short;

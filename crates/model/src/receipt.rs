@@ -1,8 +1,8 @@
 //! What a source learns of data that it could send again.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// Goes along with data until it is safe. Everybody who keeps a part of the data has a clone and settles it:
 /// delivered, on disk, or dropped and counted. A clone that is dropped without that means that a part is
@@ -10,20 +10,39 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Clone, Default)]
 pub struct Receipt(Option<Arc<Share>>);
 
+/// Why data was dropped, for a sender that waits for the result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rejection {
+    /// The HTTP status of the receiver's response, or zero if no response arrived.
+    pub status: u16,
+    /// The cause, without secrets.
+    pub message: Arc<str>,
+}
+
+/// Called with whether all clones were settled, and with the first rejection.
+type Done = Box<dyn FnOnce(bool, Option<Rejection>) + Send + Sync>;
+
 impl Receipt {
     /// A receipt that calls `done` once, when the last clone has gone: with true if all were settled. It is
     /// called wherever that happens, so it must neither wait nor hand on data.
     pub fn new(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
+        Self::with(false, Box::new(|is_safe, _| done(is_safe)))
+    }
+
+    /// Like [`Receipt::new`], for a source that can pass a rejection on to its sender.
+    pub fn reporting(done: impl FnOnce(bool, Option<Rejection>) + Send + Sync + 'static) -> Self {
         Self::with(false, Box::new(done))
     }
 
     /// The same for a source that keeps the data, such as a file, and reads on without waiting for it.
     pub fn kept(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
-        Self::with(true, Box::new(done))
+        Self::with(true, Box::new(|is_safe, _| done(is_safe)))
     }
 
-    fn with(is_kept: bool, done: Box<dyn FnOnce(bool) + Send + Sync>) -> Self {
-        Self(Some(Arc::new(Share { settled: AtomicBool::new(true), is_kept, done: Some(done) })))
+    fn with(is_kept: bool, done: Done) -> Self {
+        let share =
+            Share { settled: AtomicBool::new(true), rejection: OnceLock::new(), is_kept, done: Some(done) };
+        Self(Some(Arc::new(share)))
     }
 
     /// One for all of these.
@@ -34,7 +53,10 @@ impl Receipt {
             return wanted.pop().unwrap_or_default();
         }
         let is_kept = wanted.iter().all(Self::is_kept);
-        let done = move |safe| {
+        let done = move |safe, rejection: Option<Rejection>| {
+            if let Some(rejection) = rejection {
+                wanted.iter().for_each(|receipt| receipt.reject(&rejection));
+            }
             if safe {
                 wanted.into_iter().for_each(Self::settle);
             }
@@ -46,6 +68,13 @@ impl Receipt {
     pub fn settle(mut self) {
         // Taken out, so that the drop of `self` finds nothing that is lost.
         drop(self.0.take());
+    }
+
+    /// Records why a part of the data was dropped. The clone must still be settled.
+    pub fn reject(&self, rejection: &Rejection) {
+        if let Some(share) = &self.0 {
+            share.rejection.get_or_init(|| rejection.clone());
+        }
     }
 
     /// Whether anybody waits for it.
@@ -78,14 +107,15 @@ impl fmt::Debug for Receipt {
 /// What the clones of a receipt share.
 struct Share {
     settled: AtomicBool,
+    rejection: OnceLock<Rejection>,
     is_kept: bool,
-    done: Option<Box<dyn FnOnce(bool) + Send + Sync>>,
+    done: Option<Done>,
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
         if let Some(done) = self.done.take() {
-            done(self.settled.load(Ordering::Acquire));
+            done(self.settled.load(Ordering::Acquire), self.rejection.take());
         }
     }
 }
@@ -118,6 +148,19 @@ mod tests {
         first.settle();
         assert_eq!(*told.lock().unwrap(), [false]);
         Receipt::default().settle();
+    }
+
+    #[test]
+    fn a_rejection_reaches_only_sources_that_can_report_it() {
+        let (sender, reported) = std::sync::mpsc::channel();
+        let reporting = Receipt::reporting(move |safe, rejection| sender.send((safe, rejection)).unwrap());
+        let (plain, of_plain) = receipt();
+        let rejection = Rejection { status: 400, message: "invalid".into() };
+        let both = Receipt::of_all([reporting, plain]);
+        both.reject(&rejection);
+        both.settle();
+        assert_eq!(reported.recv().unwrap(), (true, Some(rejection)));
+        assert_eq!(*of_plain.lock().unwrap(), [true]);
     }
 
     #[test]
