@@ -11,6 +11,7 @@ mod cli;
 mod clocks;
 mod clustering;
 mod compose;
+mod delivery_reports;
 mod discover;
 mod durability;
 mod examples;

@@ -52,6 +52,25 @@ pub struct QueueConfig {
     pub retry_on_http_429: bool,
     /// Samples older than this are dropped unsent; zero sends all.
     pub sample_age_limit: Duration,
+    /// When a failing request is dropped.
+    pub retry_limit: RetryLimit,
+}
+
+/// Limits on the retries of one request. By default there are none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RetryLimit {
+    /// Attempts after the first.
+    pub retries: Option<u32>,
+    /// Time since the first attempt.
+    pub elapsed: Option<Duration>,
+}
+
+impl RetryLimit {
+    /// Limits the attempts after the first. Zero means no limit, as in `max_backoff_retries`.
+    #[must_use]
+    pub fn of_retries(retries: u32) -> Self {
+        Self { retries: Some(retries).filter(|retries| *retries > 0), elapsed: None }
+    }
 }
 
 /// Where batches wait that the receiver has not acknowledged yet.
@@ -77,6 +96,8 @@ pub struct DiskConfig {
     pub fsync: bool,
 }
 
+/// The most shards of a queue. A higher setting usually means "no limit", and each shard is a task.
+pub(crate) const MAX_SHARDS: usize = 1024;
 /// Default of [`BufferConfig::memory_bytes`].
 pub const DEFAULT_MEMORY_BYTES: usize = 128 << 20;
 /// Default of [`DiskConfig::max_bytes`].
@@ -99,6 +120,7 @@ impl Default for QueueConfig {
             max_backoff: Duration::from_secs(5),
             retry_on_http_429: true,
             sample_age_limit: Duration::ZERO,
+            retry_limit: RetryLimit::default(),
         }
     }
 }

@@ -1,22 +1,27 @@
-//! What a queue counts. Who starts an endpoint names the metrics.
+//! The metrics of a queue. Whoever starts an endpoint names them.
 
+use std::ops::{AddAssign, SubAssign};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge};
 
-/// Handles of one endpoint's metrics. Counts are of rows where nothing else is said.
+/// The metric handles of one endpoint, shared with its partitions. Counts are rows unless stated otherwise.
 pub struct Counters<T> {
-    /// Told what waits in memory, after each change.
-    pub pending: Box<dyn Fn(T) + Send + Sync>,
-    /// Payloads that were not taken because the queue was full.
+    /// What waits in memory.
+    pub pending: Pending<T>,
+    /// Payloads that were not accepted because the queue was full.
     pub refused_payloads: IntCounter,
     /// Their rows.
     pub refused: IntCounter,
-    /// What was written to disk.
+    /// Written to disk.
     pub spilled: IntCounter,
-    /// What was read back.
+    /// Read back from disk.
     pub replayed: IntCounter,
-    /// What was dropped as the oldest on a full disk.
+    /// Dropped as the oldest data on a full disk.
     pub disk_full: IntCounter,
-    /// What could not be read back.
+    /// Could not be read back.
     pub corrupt: IntCounter,
     /// Records that could not be read.
     pub corrupt_records: IntCounter,
@@ -24,20 +29,150 @@ pub struct Counters<T> {
     pub disk_errors: IntCounter,
     /// Sources that were paused for too long.
     pub pauses_expired: IntCounter,
-    /// What was taken over from nodes that left.
+    /// Taken over from nodes that left.
     pub adopted: IntCounter,
-    /// Bytes of memory.
-    pub queue_bytes: IntGauge,
-    /// What is kept back of paused sources.
-    pub paused: IntGauge,
+    /// In partially rejected requests, and not accounted for by the response.
+    pub unconfirmed: IntCounter,
+    /// Moved to the isolation queue.
+    pub isolated: IntCounter,
+    /// Partitions that exist now, including the isolation queue.
+    pub partitions: GaugeShare,
+    /// Bytes in memory.
+    pub queue_bytes: GaugeShare,
+    /// Held back for paused sources.
+    pub paused: GaugeShare,
     /// Bytes on disk.
-    pub disk_bytes: IntGauge,
-    /// Bytes that there may be.
-    pub disk_max_bytes: IntGauge,
-    /// What is on disk and not in memory.
-    pub disk_rows: IntGauge,
+    pub disk_bytes: GaugeShare,
+    /// The limit on bytes on disk.
+    pub disk_max_bytes: GaugeShare,
+    /// On disk and not in memory.
+    pub disk_rows: GaugeShare,
     /// Shards that send.
-    pub shards: IntGauge,
-    /// Shards that the rates of what comes and goes ask for.
-    pub shards_desired: IntGauge,
+    pub shards: GaugeShare,
+    /// Shards that the incoming and outgoing rates call for.
+    pub shards_desired: GaugeShare,
+}
+
+impl<T: Copy + Default + AddAssign + SubAssign> Counters<T> {
+    /// Returns handles for a partition. It adds to the counts and sizes, but not to the limits and shards.
+    pub(crate) fn for_partition(&self) -> Self {
+        Self {
+            pending: Pending { total: self.pending.total.clone(), own: Mutex::default() },
+            refused_payloads: self.refused_payloads.clone(),
+            refused: self.refused.clone(),
+            spilled: self.spilled.clone(),
+            replayed: self.replayed.clone(),
+            disk_full: self.disk_full.clone(),
+            corrupt: self.corrupt.clone(),
+            corrupt_records: self.corrupt_records.clone(),
+            disk_errors: self.disk_errors.clone(),
+            pauses_expired: self.pauses_expired.clone(),
+            adopted: self.adopted.clone(),
+            unconfirmed: self.unconfirmed.clone(),
+            isolated: self.isolated.clone(),
+            partitions: self.partitions.another(),
+            queue_bytes: self.queue_bytes.another(),
+            paused: self.paused.another(),
+            disk_bytes: self.disk_bytes.another(),
+            disk_max_bytes: GaugeShare::default(),
+            disk_rows: self.disk_rows.another(),
+            shards: GaugeShare::default(),
+            shards_desired: GaugeShare::default(),
+        }
+    }
+}
+
+#[cfg(test)]
+impl Counters<usize> {
+    /// Returns handles that belong to no registry.
+    pub(crate) fn unregistered() -> Self {
+        let counter = || IntCounter::new("test", "test").unwrap();
+        Self {
+            pending: Pending::new(drop),
+            refused_payloads: counter(),
+            refused: counter(),
+            spilled: counter(),
+            replayed: counter(),
+            disk_full: counter(),
+            corrupt: counter(),
+            corrupt_records: counter(),
+            disk_errors: counter(),
+            pauses_expired: counter(),
+            adopted: counter(),
+            unconfirmed: counter(),
+            isolated: counter(),
+            partitions: GaugeShare::default(),
+            queue_bytes: GaugeShare::default(),
+            paused: GaugeShare::default(),
+            disk_bytes: GaugeShare::default(),
+            disk_max_bytes: GaugeShare::default(),
+            disk_rows: GaugeShare::default(),
+            shards: GaugeShare::default(),
+            shards_desired: GaugeShare::default(),
+        }
+    }
+}
+
+/// One queue's part of a gauge that sums several queues. Dropping it removes that part.
+#[derive(Default)]
+pub struct GaugeShare {
+    gauge: Option<IntGauge>,
+    own: AtomicI64,
+}
+
+impl GaugeShare {
+    /// Sets this part.
+    pub fn set(&self, value: i64) {
+        let change = value.wrapping_sub(self.own.swap(value, Relaxed));
+        if let Some(gauge) = self.gauge.as_ref().filter(|_| change != 0) {
+            gauge.add(change);
+        }
+    }
+
+    /// Returns this part.
+    pub fn get(&self) -> i64 {
+        self.own.load(Relaxed)
+    }
+
+    fn another(&self) -> Self {
+        Self { gauge: self.gauge.clone(), own: AtomicI64::new(0) }
+    }
+}
+
+impl From<IntGauge> for GaugeShare {
+    fn from(gauge: IntGauge) -> Self {
+        Self { gauge: Some(gauge), own: AtomicI64::new(0) }
+    }
+}
+
+impl Drop for GaugeShare {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}
+
+/// One queue's part of what an endpoint has in memory.
+pub struct Pending<T> {
+    total: Arc<Mutex<Total<T>>>,
+    own: Mutex<T>,
+}
+
+struct Total<T> {
+    sum: T,
+    report: Box<dyn Fn(T) + Send>,
+}
+
+impl<T: Copy + Default + AddAssign + SubAssign> Pending<T> {
+    /// `report` receives the sum over all queues after each change.
+    pub fn new(report: impl Fn(T) + Send + 'static) -> Self {
+        let total = Total { sum: T::default(), report: Box::new(report) };
+        Self { total: Arc::new(Mutex::new(total)), own: Mutex::default() }
+    }
+
+    pub(crate) fn set(&self, value: T) {
+        let mut total = self.total.lock();
+        total.sum -= std::mem::replace(&mut *self.own.lock(), value);
+        total.sum += value;
+        (total.report)(total.sum);
+    }
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use model::Rejection;
 use model::flow::{QueueControl, Room};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -13,6 +14,7 @@ use tokio::time::Instant;
 use crate::budget::Account;
 use crate::config::{Config, WhenFull};
 use crate::counters::Counters;
+use crate::family::Family;
 use crate::payload::Payload;
 use crate::queue::{Queue, Refused, Wake};
 use crate::reports::Condition;
@@ -34,6 +36,8 @@ pub struct Endpoint<P: Payload> {
     pub(crate) progress: Progress,
     /// How it is doing, see `reports`.
     pub(crate) condition: Mutex<Condition>,
+    /// Its partitions.
+    pub(crate) family: Family<P>,
     when_full: WhenFull,
     /// The disk budget of the log, while the log is open.
     account: OnceLock<Weak<Account>>,
@@ -62,6 +66,7 @@ impl<P: Payload> Endpoint<P> {
             idle: Notify::new(),
             progress: Progress::default(),
             condition: Mutex::default(),
+            family: Family::default(),
             when_full: config.when_full,
             account: OnceLock::new(),
             span: tracing::Span::current(),
@@ -79,7 +84,7 @@ impl<P: Payload> Endpoint<P> {
         let wake = change(&mut queue);
         let usage = queue.usage();
         // Under the lock, so that the last change is the one that is seen.
-        (self.counters.pending)(usage.pending);
+        self.counters.pending.set(usage.pending);
         self.counters.queue_bytes.set(usage.bytes as i64);
         self.counters.paused.set(usage.held_rows as i64);
         let safe = queue.take_safe();
@@ -128,17 +133,36 @@ impl<P: Payload> Endpoint<P> {
     /// Takes a payload; if there is no room, it is dropped and counted. Whether it was taken.
     pub fn take(&self, payload: P) -> bool {
         let rows = payload.rows() as u64;
+        let unsettled = P::SETTLES.then(|| payload.clone());
         let refused = self.try_change(|queue| queue.enqueue(payload, Instant::now()));
         if let Some(reason) = refused {
             self.counters.refused_payloads.inc();
             self.counters.refused.inc_by(rows);
             if reason == Refused::Full {
                 self.no_room(rows, None);
+                if let Some(payload) = unsettled {
+                    payload.reject(&Rejection { status: 503, message: "the queue is full".into() });
+                    payload.settle();
+                }
             }
             return false;
         }
         self.progress.came.fetch_add(rows, Relaxed);
         true
+    }
+
+    /// Adds a payload that another queue of the endpoint keeps if this one has no capacity. Returns whether it
+    /// was added.
+    pub(crate) fn transfer(&self, payload: P) -> bool {
+        let rows = payload.rows() as u64;
+        let is_added = self.try_change(|queue| queue.enqueue(payload, Instant::now())).is_none();
+        self.progress.came.fetch_add(if is_added { rows } else { 0 }, Relaxed);
+        is_added
+    }
+
+    /// Returns the undelivered rows in memory and on disk.
+    pub(crate) fn backlog_rows(&self) -> u64 {
+        self.with(|queue| queue.usage().rows) as u64 + self.counters.disk_rows.get().unsigned_abs()
     }
 
     /// Takes what a node that leaves has not delivered, all or nothing.
@@ -188,6 +212,11 @@ impl<P: Payload> Endpoint<P> {
         queue.has_disk() && self.account().is_some_and(is_full)
     }
 
+    /// Returns whether sources should wait because the disk is nearly full.
+    pub(crate) fn must_wait_for_disk(&self, queue: &Queue<P>) -> bool {
+        self.when_full != WhenFull::DropOldest && self.disk_is_full(queue)
+    }
+
     /// Connects the endpoint to the disk budget of its log.
     pub(crate) fn set_account(&self, account: &Arc<Account>) {
         if self.when_full != WhenFull::DropOldest {
@@ -201,8 +230,15 @@ impl<P: Payload> Endpoint<P> {
         self.account.get()?.upgrade()
     }
 
-    /// How the endpoint is doing.
+    /// Returns the status of the endpoint, including its partitions.
     pub fn status(&self) -> Status {
+        let mut status = self.own_status();
+        self.family.add_to(&mut status);
+        status
+    }
+
+    /// Returns the status of this queue alone.
+    pub(crate) fn own_status(&self) -> Status {
         let (shards, usage) = self.with(|queue| (queue.lanes(), queue.usage()));
         let (queue_bytes, pending_samples) = (usage.bytes, usage.rows);
         let disk_samples = self.counters.disk_rows.get().unsigned_abs();
@@ -220,8 +256,8 @@ impl<P: Payload> Endpoint<P> {
 
 impl<P: Payload> QueueControl for Endpoint<P> {
     fn room(&self) -> Room {
-        let waits = self.when_full != WhenFull::DropOldest;
-        match self.with(|queue| queue.takes_more() && !(waits && self.disk_is_full(queue))) {
+        let has_capacity = self.with(|queue| queue.takes_more() && !self.must_wait_for_disk(queue));
+        match has_capacity && !self.family.needs_backpressure(self.when_full == WhenFull::StopAll) {
             true => Room::Free,
             false if self.when_full == WhenFull::StopAll => Room::Blocked,
             false => Room::Full,

@@ -1,43 +1,49 @@
-//! The largest request that the receiver takes, as far as it has refused larger ones (413). Pure.
+//! The size limit of a receiver, learned from the requests that it rejected as too large.
 
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Larger requests are tried again so much later: limits get raised, and a try costs few requests that are
-/// sent again.
+/// Larger requests are tried again after this time. Limits get raised, and a try costs only a few requests.
 const RETRY_AFTER: Duration = Duration::from_secs(600);
+/// The lowest limit that is learned. Real receivers accept at least this much.
+pub(crate) const MIN_LIMIT: usize = 16 << 10;
 
-/// See the module. Sizes are those before compression: only they are known while a request is made.
+/// See the module. Sizes are those before compression, because only they are known while a request is built.
 #[derive(Default)]
-pub struct Largest(Mutex<State>);
+pub(crate) struct Largest(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// No request is made larger than this until then.
+    /// The limit, and when it expires.
     limit: Option<(usize, Instant)>,
-    /// Whether a limit was told before.
-    told: bool,
+    is_reported: bool,
 }
 
 impl Largest {
-    /// How large a request may be now.
-    pub fn now(&self, now: Instant) -> usize {
+    /// Returns the current limit.
+    pub fn limit(&self, now: Instant) -> usize {
         self.0.lock().limit.filter(|(_, until)| now < *until).map_or(usize::MAX, |(limit, _)| limit)
     }
 
-    /// Notes that a request of `size` was refused, which was made when `limit` was in force. The next ones
-    /// have half as much at most, unless another refusal has led to less in the meantime. True if that is
-    /// news.
-    pub fn refused(&self, size: usize, limit: usize, now: Instant) -> bool {
+    /// Halves the limit after the rejection of a request of `size` that was built with `limit`, unless another
+    /// rejection has lowered it since. Returns true the first time.
+    pub fn lower(&self, size: usize, limit: usize, now: Instant) -> bool {
         let mut state = self.0.lock();
         if state.limit.is_some_and(|(current, until)| now < until && current < limit) {
             return false;
         }
-        // A request has one row at least, whatever its limit.
-        state.limit = Some(((size.min(limit) / 2).max(1), now + RETRY_AFTER));
-        !std::mem::replace(&mut state.told, true)
+        state.limit = Some(((size.min(limit) / 2).max(MIN_LIMIT), now + RETRY_AFTER));
+        !std::mem::replace(&mut state.is_reported, true)
+    }
+
+    /// Notes that a single row of `size` was too large. The rejections on the way to that row do not show
+    /// that smaller requests are too large.
+    pub fn blame_row(&self, size: usize) {
+        if let Some((limit, _)) = &mut self.0.lock().limit {
+            *limit = (*limit).max(size / 2);
+        }
     }
 }
 
@@ -45,26 +51,38 @@ impl Largest {
 mod tests {
     use super::*;
 
+    const MIB: usize = 1 << 20;
+
     #[test]
-    fn each_refusal_halves_once_however_many_requests_were_under_way() {
+    fn concurrent_rejections_halve_the_limit_once() {
         let largest = Largest::default();
         let now = Instant::now();
-        assert_eq!(largest.now(now), usize::MAX);
-        assert!(largest.refused(1000, usize::MAX, now), "news");
-        assert!(!largest.refused(1000, usize::MAX, now), "was under way at the same time");
-        assert_eq!(largest.now(now), 500);
-        assert!(!largest.refused(700, 500, now), "a row more than the limit went in");
-        assert_eq!(largest.now(now), 250);
+        assert_eq!(largest.limit(now), usize::MAX);
+        assert!(largest.lower(8 * MIB, usize::MAX, now));
+        assert!(!largest.lower(8 * MIB, usize::MAX, now));
+        assert_eq!(largest.limit(now), 4 * MIB);
+        assert!(!largest.lower(5 * MIB, 4 * MIB, now), "a request may exceed its limit by one row");
+        assert_eq!(largest.limit(now), 2 * MIB);
     }
 
     #[test]
-    fn after_a_while_larger_requests_are_tried_again() {
+    fn the_limit_expires() {
         let largest = Largest::default();
         let now = Instant::now();
-        largest.refused(1000, usize::MAX, now);
-        assert_eq!(largest.now(now + RETRY_AFTER / 2), 500);
-        assert_eq!(largest.now(now + RETRY_AFTER), usize::MAX);
-        assert!(!largest.refused(1000, usize::MAX, now + RETRY_AFTER), "known already");
-        assert_eq!(largest.now(now + RETRY_AFTER), 500);
+        largest.lower(2 * MIB, usize::MAX, now);
+        assert_eq!(largest.limit(now + RETRY_AFTER / 2), MIB);
+        assert_eq!(largest.limit(now + RETRY_AFTER), usize::MAX);
+        assert!(!largest.lower(2 * MIB, usize::MAX, now + RETRY_AFTER), "reported only once");
+        assert_eq!(largest.limit(now + RETRY_AFTER), MIB);
+    }
+
+    #[test]
+    fn one_huge_row_does_not_leave_a_tiny_limit() {
+        let largest = Largest::default();
+        let now = Instant::now();
+        (0..20).for_each(|_| _ = largest.lower(4 * MIB, largest.limit(now), now));
+        assert_eq!(largest.limit(now), MIN_LIMIT);
+        largest.blame_row(4 * MIB);
+        assert_eq!(largest.limit(now), 2 * MIB);
     }
 }

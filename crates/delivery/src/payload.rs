@@ -2,6 +2,8 @@
 
 use std::ops::{AddAssign, SubAssign};
 
+use model::Rejection;
+
 /// Waits in a queue: a batch of samples, a block of lines. A clone shares the content.
 pub trait Payload: Clone + Send + Sync + 'static {
     /// What its rows are called in messages: `samples`.
@@ -18,6 +20,22 @@ pub trait Payload: Clone + Send + Sync + 'static {
 
     /// Whose it is: payloads of one source keep their order, those of others may overtake them.
     fn source(&self) -> u64;
+
+    /// Payloads with different keys never share a request, and the failures of one key do not delay the
+    /// others. The key may contain secrets. It is empty for data without a tenant of its own.
+    fn partition(&self) -> &str {
+        ""
+    }
+
+    /// The tenant that the payload names, for messages. It never contains secrets.
+    fn tenant(&self) -> Option<&str> {
+        None
+    }
+
+    /// How much the receiver depends on the order of the source's rows.
+    fn order(&self) -> Order {
+        Order::Preferred
+    }
 
     /// How many samples or lines it has.
     fn rows(&self) -> usize;
@@ -44,6 +62,28 @@ pub trait Payload: Clone + Send + Sync + 'static {
 
     /// It is safe: delivered, on disk, or dropped for good and counted. One that goes without this is lost.
     fn settle(&self) {}
+
+    /// Whether its senders wait for the receiver's response, so that a copy on disk does not settle it.
+    fn awaits_response(&self) -> bool {
+        false
+    }
+
+    /// Some of its rows were dropped. Senders that are still waiting receive the cause.
+    fn reject(&self, rejection: &Rejection) {
+        let _ = rejection;
+    }
+}
+
+/// What a receiver requires of the order of a source's rows. Rows are sent in order in any case; this only
+/// limits the probes that follow repeated failures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// The receiver accepts rows in any order.
+    Preferred,
+    /// The receiver may reject a row that arrives after a later one.
+    ByRow,
+    /// The same between payloads, but the rows of one payload are independent, like the series of a scrape.
+    ByPayload,
 }
 
 /// The records of one file, which is read without any other.

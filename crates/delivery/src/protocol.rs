@@ -1,74 +1,62 @@
-//! How an endpoint speaks to its receiver: the trait that a signal gives.
+//! The trait that connects a wire protocol to the queue.
 
 use std::future::Future;
-use std::time::Duration;
+use std::ops::Range;
 
 use crate::payload::Payload;
+use crate::response::Response;
 
-/// Speaks to one kind of receiver. Order, retries, the number of shards, disk and shutdown are the queue's.
+/// Encodes requests, sends them and classifies the responses. It makes no decisions: retrying, splitting,
+/// isolating and dropping follow the one policy in `shards`.
 pub trait Protocol: Send + Sync + 'static {
-    /// What waits.
+    /// What the queue holds.
     type Payload: Payload;
-    /// What is sent at a time.
+    /// An encoded request.
     type Request: Send + Sync;
-    /// What a shard keeps between requests, such as buffers.
+    /// State that a shard reuses between requests, such as buffers.
     type Shard: Default + Send;
 
-    /// Makes a request of what waits first: payloads in order, each with its first row that was not sent.
-    /// Takes from the lane only what it looks at.
+    /// Encodes a prefix of `payloads`, each from the given row on. The payloads belong to one partition. The
+    /// request covers at least one row, and otherwise about `max_bytes` at most before compression.
     fn build(
         &self,
-        lane: &mut dyn Iterator<Item = (Self::Payload, usize)>,
+        payloads: &mut dyn Iterator<Item = (Self::Payload, usize)>,
+        max_bytes: usize,
         shard: &mut Self::Shard,
     ) -> Built<Self::Request>;
 
-    /// Sends a request once. `attempt` counts from zero.
-    fn send(
-        &self,
-        request: &Self::Request,
-        shard: &mut Self::Shard,
-        attempt: u32,
-    ) -> impl Future<Output = Verdict> + Send;
+    /// Copies some rows of a payload, without its receipts. Called only after failures.
+    fn slice(&self, payload: &Self::Payload, rows: Range<usize>) -> Self::Payload;
 
-    /// A request is done with: delivered, rejected, or empty.
-    fn done(&self, request: &Self::Request, shard: &mut Self::Shard) {
-        let _ = (request, shard);
+    /// Sends a request once and classifies the response. `attempt` counts from zero. The protocol counts
+    /// accepted and partially rejected rows in its metrics here.
+    fn send(&self, request: &Self::Request, attempt: u32) -> impl Future<Output = Response> + Send;
+
+    /// Counts a request whose rows will be sent again, in the same request or in others.
+    fn count_retry(&self, request: &Self::Request);
+
+    /// Counts a request whose rows are dropped.
+    fn count_drop(&self, request: &Self::Request, response: &Response);
+
+    /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
+    fn done(&self, request: &Self::Request) {
+        let _ = request;
     }
 
-    /// Called every few seconds: caches can be swept.
+    /// Called every few seconds, for example to sweep caches.
     fn tick(&self) {}
 }
 
-/// A request, and the part of the lane that it covers.
+/// An encoded request and the rows that it covers.
 pub struct Built<R> {
-    /// What is sent.
+    /// The request.
     pub request: R,
-    /// Whether nothing is in it, as all was left out: then it is not sent.
-    pub is_empty: bool,
-    /// How many payloads it covers wholly.
-    pub whole: usize,
-    /// Up to which row it covers the next one.
-    pub part: usize,
-    /// How many rows these are.
+    /// The rows that it covers, including those that were filtered out.
     pub rows: usize,
-    /// How many of them are in it, the others being left out.
+    /// The rows that were not filtered out.
     pub kept: usize,
-}
-
-/// What became of a request.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// It is done with, delivered or rejected.
-    Done,
-    /// To be made again, at once: smaller, or in another encoding.
-    Rebuild,
-    /// To be sent again after a pause.
-    Again {
-        /// The pause that the receiver asked for.
-        after: Option<Duration>,
-        /// Why, for people.
-        message: String,
-        /// Whether it is to be made anew then.
-        rebuild: bool,
-    },
+    /// Whether everything was filtered out. An empty request is not sent.
+    pub is_empty: bool,
+    /// Its size before compression.
+    pub bytes: usize,
 }

@@ -1,7 +1,6 @@
 //! What happens to an endpoint, said where people look: in the log, not too often; in [`Status`], for as long
 //! as it is true; in counters.
 
-use std::fmt::Display;
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime};
@@ -11,6 +10,7 @@ use tracing::{error, info, warn};
 
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
+use crate::response::Outcome;
 use crate::status::{Failure, Occasionally, RECURS_WITHIN, Refusals, Status};
 
 /// Failures that last are logged this often.
@@ -30,6 +30,11 @@ pub(crate) struct Condition {
     dropping: Option<Dropping>,
     retry_log: Occasionally,
     reject_log: Occasionally,
+    /// Rows that were rejected, and rows that are unconfirmed, since `reject_log` last passed a message.
+    unlogged: (usize, usize),
+    isolate_log: Occasionally,
+    warning_log: Occasionally,
+    partition_log: Occasionally,
     disk_log: Occasionally,
     drop_log: Occasionally,
 }
@@ -70,31 +75,46 @@ impl Condition {
 }
 
 impl<P: Payload> Endpoint<P> {
-    /// Notes that the receiver took a request.
-    pub fn delivered(&self) {
+    /// Notes that the receiver stored data.
+    pub(crate) fn note_accepted(&self) {
         let mut condition = self.condition.lock();
         condition.status.delivered_at = Some(SystemTime::now());
         condition.delivered_at = Some(Instant::now());
         condition.refusals.taken(Instant::now());
-        condition.failing_since = None;
-        if condition.status.retrying.take().is_some() && condition.retry_log.is_over() {
-            info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "sending works again");
-        }
     }
 
-    /// When the receiver last took a request.
-    pub fn delivered_at(&self) -> Option<Instant> {
+    /// Returns when the receiver last stored data.
+    pub(crate) fn accepted_at(&self) -> Option<Instant> {
         self.condition.lock().delivered_at
     }
 
-    /// Notes that a request failed and is sent again.
-    pub(crate) fn retrying(&self, attempt: u32, message: &str) {
+    /// Notes that a request succeeded, and logs the recovery if requests were failing.
+    pub(crate) fn recovered(&self) {
+        if self.stopped_retrying() && self.condition.lock().retry_log.is_over() {
+            info!(parent: &self.span, remote_name = &*self.name, url = &*self.url, "sending has recovered");
+        }
+    }
+
+    /// Notes that the failing request has left this queue. Returns whether there was one.
+    pub(crate) fn stopped_retrying(&self) -> bool {
+        let mut condition = self.condition.lock();
+        condition.failing_since = None;
+        condition.status.retrying.take().is_some()
+    }
+
+    /// Records in the status that the queue's requests fail.
+    pub(crate) fn note_failure(&self, message: &str) {
         self.progress.failed.store(true, Relaxed);
         let mut condition = self.condition.lock();
         condition.failing_since.get_or_insert_with(Instant::now);
         let at = condition.status.retrying.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
         condition.status.retrying = Some(Failure { at, message: message.into() });
-        if let Some(suppressed) = condition.retry_log.check(Instant::now(), LOG_EVERY) {
+    }
+
+    /// Reports a request that failed and will be retried.
+    pub(crate) fn retrying(&self, attempt: u32, message: &str) {
+        self.note_failure(message);
+        if let Some(suppressed) = self.condition.lock().retry_log.check(Instant::now(), LOG_EVERY) {
             warn!(
                 parent: &self.span,
                 remote_name = &*self.name,
@@ -102,27 +122,120 @@ impl<P: Payload> Endpoint<P> {
                 error = message,
                 attempt,
                 suppressed,
-                "sending failed, will send again"
+                "sending failed; will retry"
             );
         }
     }
 
-    /// Notes that the receiver will never take what was in a request: `lost` says how much.
-    pub fn rejected(&self, lost: impl Display, message: &str) {
+    /// Reports the loss of `rows` after a final `outcome`, or after the last permitted attempt.
+    pub(crate) fn dropped(&self, rows: usize, outcome: Outcome, message: &str) {
+        let event = match outcome {
+            Outcome::Unsendable => "failed to build a request; its data is dropped",
+            Outcome::Failed => "gave up retrying a request; its data is dropped",
+            _ => "the receiver rejected a request; its data is dropped",
+        };
+        self.report_loss(event, (rows, 0), message);
+    }
+
+    /// Reports a request of which the receiver rejected `lost` rows, and may have rejected `unconfirmed` more.
+    pub(crate) fn partially_rejected(&self, lost: usize, unconfirmed: usize, message: &str) {
+        self.counters.unconfirmed.inc_by(unconfirmed as u64);
+        self.report_loss("the receiver rejected part of a request", (lost, unconfirmed), message);
+    }
+
+    /// The logged amounts include those of suppressed messages.
+    fn report_loss(&self, event: &str, (lost, unconfirmed): (usize, usize), message: &str) {
         let mut condition = self.condition.lock();
         condition.refusals.refused(Failure::now(message), Instant::now());
+        condition.unlogged.0 += lost;
+        condition.unlogged.1 += unconfirmed;
         if let Some(suppressed) = condition.reject_log.check(Instant::now(), LOG_REJECTED_EVERY) {
+            let (lost, unconfirmed) = std::mem::take(&mut condition.unlogged);
             error!(
                 parent: &self.span,
                 remote_name = &*self.name,
                 url = &*self.url,
                 error = message,
-                %lost,
+                lost,
+                unconfirmed = Some(unconfirmed).filter(|rows| *rows > 0),
+                unit = P::ROWS,
                 suppressed,
-                "the receiver rejected a request, its {} are lost",
-                P::ROWS
+                "{event}"
             );
         }
+    }
+
+    /// Logs the losses that the rate limit of the log has suppressed.
+    pub(crate) fn log_suppressed_losses(&self) {
+        let (lost, unconfirmed) = std::mem::take(&mut self.condition.lock().unlogged);
+        if lost + unconfirmed > 0 {
+            error!(
+                parent: &self.span,
+                remote_name = &*self.name,
+                url = &*self.url,
+                lost,
+                unconfirmed = Some(unconfirmed).filter(|rows| *rows > 0),
+                unit = P::ROWS,
+                "more data was dropped since the previous message"
+            );
+        }
+    }
+
+    /// Reports a warning that came with a successful response.
+    pub(crate) fn accepted_with_warning(&self, warning: &str) {
+        if let Some(suppressed) = self.condition.lock().warning_log.check(Instant::now(), LOG_EVERY) {
+            let (remote_name, url) = (&*self.name, &*self.url);
+            warn!(parent: &self.span, remote_name, url, warning, suppressed, "the receiver accepted a request with a warning");
+        }
+    }
+
+    /// Reports the first request that exceeded the receiver's size limit.
+    pub(crate) fn too_large(&self, bytes: usize, error: &str) {
+        let (remote_name, url) = (&*self.name, &*self.url);
+        warn!(parent: &self.span, remote_name, url, error, bytes, "request is too large for the receiver; sending smaller requests");
+    }
+
+    /// Reports rows that were moved to the isolation queue.
+    pub(crate) fn isolated(&self, rows: usize, message: &str) {
+        self.counters.isolated.inc_by(rows as u64);
+        if let Some(suppressed) = self.condition.lock().isolate_log.check(Instant::now(), LOG_EVERY) {
+            warn!(
+                parent: &self.span,
+                remote_name = &*self.name,
+                url = &*self.url,
+                error = message,
+                isolated = rows,
+                unit = P::ROWS,
+                suppressed,
+                "isolated data that keeps failing; it is retried separately"
+            );
+        }
+    }
+
+    /// Reports that the directory of a partition could not be opened.
+    pub(crate) fn partition_failed(&self, error: &io::Error) {
+        self.counters.disk_errors.inc();
+        if let Some(suppressed) = self.condition.lock().partition_log.check(Instant::now(), LOG_EVERY) {
+            warn!(
+                parent: &self.span,
+                remote_name = &*self.name,
+                url = &*self.url,
+                %error,
+                suppressed,
+                "failed to create a queue partition; the failing request delays other data"
+            );
+        }
+    }
+
+    /// Notes that a task of the queue has panicked. The panic hook logs the cause.
+    pub(crate) fn crashed(&self) {
+        self.condition.lock().status.crashed = Some(Failure::now("a delivery task panicked"));
+    }
+
+    /// Returns whether the queue has a disk that it can write to.
+    pub(crate) fn disk_is_usable(&self) -> bool {
+        let is_working = |status: &Status| status.disk.is_none() && status.crashed.is_none();
+        self.with(|queue| queue.has_disk()) && is_working(&self.condition.lock().status)
     }
 
     /// Notes that the disk can't be written.

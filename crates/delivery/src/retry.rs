@@ -10,11 +10,6 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 /// `Retry-After` is stretched by up to this part, so that not all senders come back at once.
 const RETRY_AFTER_JITTER: f64 = 0.1;
 
-/// Texts of answers with 400 that mean 404: VictoriaMetrics and VictoriaLogs (`lib/httpserver`), vmauth
-/// (`app/vmauth`), and Go's `net/http` if a TLS port is spoken to without TLS.
-pub const ELSEWHERE: [&str; 3] =
-    ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
-
 /// How long the header `Retry-After` asks to wait: seconds or an HTTP date (RFC 9110, 10.2.3); nothing if it
 /// can't be read.
 #[must_use]

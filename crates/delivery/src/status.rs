@@ -34,6 +34,8 @@ pub struct Status {
     pub disk: Option<Failure>,
     /// Samples are dropped as there is no room for them; since when, how many and why.
     pub dropping: Option<Failure>,
+    /// A task of the endpoint has panicked. The endpoint does not work until it is started again.
+    pub crashed: Option<Failure>,
     /// Shards that send in parallel.
     pub shards: usize,
     /// Samples in memory that are not acknowledged.

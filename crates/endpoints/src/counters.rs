@@ -1,6 +1,6 @@
 //! What queues count where Alloy has no names for it. They bear the labels of their endpoint.
 
-use delivery::Counters;
+use delivery::{Counters, GaugeShare, Pending};
 use metrics::{Error, Metrics};
 
 /// The metrics of an endpoint's queue; `rows` says what its payloads consist of.
@@ -9,10 +9,13 @@ use metrics::{Error, Metrics};
 /// Others have the names.
 pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, Error> {
     let counter = |name: &str, help: String| metrics.counter(&format!("collector_queue_{name}_total"), &help);
-    let gauge = |name: &str, help: String| metrics.gauge(&format!("collector_queue_{name}"), &help);
-    let pending = gauge("pending", format!("How many {rows} are in memory and not acknowledged."))?;
+    let gauge = |name: &str, help: String| {
+        metrics.gauge(&format!("collector_queue_{name}"), &help).map(GaugeShare::from)
+    };
+    let help = format!("How many {rows} are in memory and not acknowledged.");
+    let pending = metrics.gauge("collector_queue_pending", &help)?;
     Ok(Counters {
-        pending: Box::new(move |count| pending.set(count as i64)),
+        pending: Pending::new(move |count| pending.set(count as i64)),
         refused_payloads: counter("refused_batches", "Batches for which there was no room.".to_owned())?,
         refused: counter("refused", format!("How many {rows} there was no room for."))?,
         spilled: counter("spilled", format!("How many {rows} were written to disk."))?,
@@ -26,6 +29,15 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
         disk_errors: counter("disk_errors", "Failed attempts to write to disk.".to_owned())?,
         pauses_expired: counter("pauses_expired", "Sources that were paused for too long.".to_owned())?,
         adopted: counter("adopted", format!("How many {rows} were taken over from nodes that left."))?,
+        unconfirmed: counter(
+            "unconfirmed",
+            format!("Number of {rows} in partially rejected requests that the response did not account for."),
+        )?,
+        isolated: counter("isolated", format!("Number of {rows} moved to the isolation queue."))?,
+        partitions: gauge(
+            "partitions",
+            "Number of separate queues for failing tenants and isolated data.".to_owned(),
+        )?,
         queue_bytes: gauge("memory_bytes", "Bytes of memory that the queue takes.".to_owned())?,
         paused: gauge("paused", format!("How many {rows} of paused sources are kept back."))?,
         disk_bytes: gauge("disk_bytes", "Bytes that the queue takes on disk.".to_owned())?,

@@ -1,10 +1,11 @@
 //! The requests of an endpoint over the HTTP client of all components.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use component::{BuildError, Setup};
+use delivery::{Outcome, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri, header};
 use http_body_util::BodyExt as _;
 use net::{Client, ClientOptions, CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl, InternalAddress};
@@ -55,12 +56,15 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// Whether its 400 speaks of the URL, and not of what was sent. Errors about that quote labels, which
-    /// may say anything.
+    /// Classifies the response by the rules that all protocols share. `describe` is called unless the
+    /// request succeeded.
     #[must_use]
-    pub fn is_from_elsewhere(&self) -> bool {
-        let says = |text: &&str| self.excerpt.contains(*text);
-        self.status == 400 && !self.excerpt.contains('{') && delivery::ELSEWHERE.iter().any(says)
+    pub fn classify(&self, describe: impl FnOnce() -> String) -> Response {
+        let outcome = delivery::classify(self.status, &self.excerpt);
+        let message = if outcome == Outcome::Accepted { String::new() } else { describe() };
+        let retry_after = self.headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now()));
+        Response { outcome, status: self.status, retry_after, message }
     }
 
     /// In words, with what to do about it if that is known. `rows`: what was sent, such as `lines`; `url`:
@@ -69,7 +73,7 @@ impl Answer {
     pub fn describe(&self, rows: &str, url: &str) -> String {
         let text = self.excerpt.trim();
         let text = if text.starts_with('<') { "a web page" } else { text };
-        let status = if self.is_from_elsewhere() { 404 } else { self.status };
+        let status = if delivery::is_wrong_url(self.status, text) { 404 } else { self.status };
         let advice = match status {
             300..=399 => {
                 format!(" (a redirect that can't be followed with {rows}: set `url` to where it leads)")
@@ -209,8 +213,10 @@ mod tests {
     fn a_wrong_path_is_told_from_wrong_data() {
         let answer = |text: &str| Answer { status: 400, excerpt: text.into(), ..Answer::default() };
         let path = answer("unsupported path requested: \"/push\"");
-        assert!(path.is_from_elsewhere() && path.describe("lines", "").contains("are kept: check `url`"));
-        assert!(!answer("stream '{a=\"missing route for\"}' is too old").is_from_elsewhere());
+        assert!(path.describe("lines", "").contains("are kept: check `url`"));
+        assert!(
+            !answer("stream '{a=\"missing route for\"}' is too old").describe("lines", "").contains("url")
+        );
     }
 
     /// What is sent with these configured headers, and what is made of `answer`.

@@ -1,116 +1,95 @@
-//! What a receiver's answer says about the samples of a request. They leave the queue only if the receiver
-//! itself says of them that it stored them or never will; any other answer speaks of something else
-//! (credentials, a path, a proxy in between), and the request is sent again. Pure.
+//! Classifies the responses of remote write receivers, beyond the rules that all protocols share. This module
+//! does no I/O.
 
-use std::time::{Duration, SystemTime};
-
-use delivery::ELSEWHERE;
+use delivery::{Outcome, RejectedRows, is_web_page, is_wrong_url};
 
 use crate::encode::{Message, Tally};
 use crate::negotiation::{Compression, Encoding, Foreign};
 use crate::send::{self, PostError, Response, Written};
 
-/// What became of a request.
+/// The classification of a response.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The receiver has it, or most of it.
-    Delivered {
-        /// What it says that it did not write.
-        lost: Tally,
-    },
-    /// To be sent again, not before this time if the receiver named one.
-    Again(Option<Duration>),
-    /// To be sent again in smaller requests.
-    TooLarge,
-    /// The receiver will never take it, or not all of it.
-    Rejected {
-        /// What it did not write.
-        lost: Tally,
-    },
-    /// The receiver refuses all of it for one sample.
-    Spoiled,
-    /// The receiver does not understand this.
+    /// What happened to the data.
+    Data(Outcome),
+    /// The receiver does not seem to understand the encoding.
     Foreign(Foreign),
 }
 
-/// A request, as far as it matters for what an answer means.
+/// The properties of a request that its response depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
-    /// What was sent.
+    /// What it contained.
     pub sent: Tally,
-    /// How.
+    /// Its encoding.
     pub dialect: Encoding,
-    /// Whether the receiver took a request in this dialect before.
+    /// Whether the receiver has accepted this encoding before.
     pub confirmed: bool,
-    /// Whether 429 means "later".
-    pub retry_on_429: bool,
 }
 
-/// Texts of answers with 400 that mean 413: VictoriaMetrics (`lib/protoparser/promremotewrite/stream`),
-/// Cortex (`pkg/util/http.go`), Mimir (`pkg/distributor/push.go`), and whoever reads by Go's
-/// `http.MaxBytesReader`.
-const TOO_LARGE: [&str; 5] = [
-    "too big packed request",
-    "too big unpacked request",
-    "received message larger than max",
-    "err-mimir-distributor-max-write-message-size",
-    "request body too large",
-];
+/// Mimir responds with 202 and this text to the replica that it has not elected (`pkg/distributor/errors.go`).
+const OTHER_REPLICA: &str = "replicas did not match";
 
-/// What Mimir says with 429 of a request that has more samples than its tenant may ever send at once, so that
-/// waiting does not help (`pkg/distributor/errors.go`).
-const ABOVE_BURST: [&str; 1] = ["exceeded the ingestion burst size limit"];
-
-/// What Mimir says with 202 to the replica that it has not elected; it has the other's samples (same file).
-const OTHER_REPLICA: [&str; 1] = ["replicas did not match"];
-
-/// How texts begin with which Prometheus refuses a whole request for one sample
-/// (`storage/remote/write_handler.go`; the texts are in `storage/interface.go`). Other receivers store the
-/// good ones, and say more than that.
-const ONE_SPOILS_ALL: [&str; 4] =
+/// Prometheus rejects a whole 1.0 request with one of these texts (`storage/remote/write_handler.go`).
+const PROMETHEUS_ERRORS: [&str; 4] =
     ["out of order sample", "out of bounds", "duplicate sample for timestamp", "too old sample"];
 
-/// How long the receiver asks to wait.
-fn wait_asked(response: &Response, now: SystemTime) -> Option<Duration> {
-    delivery::retry_after(response.retry_after.as_deref()?, now)
+/// Returns what a 2.0 receiver reports as not written. With 1.0 the headers mean nothing: Prometheus 3.8.0
+/// and Alloy 1.13.0 send zeros although they have stored everything.
+pub fn unwritten(response: &Response, asked: Asked) -> Option<Tally> {
+    let is_reported = asked.dialect.message == Message::V2 && response.written.is_said();
+    let unreported = if response.status < 300 { asked.sent } else { Tally::default() };
+    is_reported.then(|| asked.sent.without(response.written.or(unreported)))
 }
 
-/// What an answer means. `now` is for `Retry-After` with a date.
-pub fn judge(answer: &Result<Response, PostError>, asked: Asked, now: SystemTime) -> Verdict {
-    let Ok(response) = answer else { return Verdict::Again(None) };
-    let Asked { sent, dialect, confirmed, retry_on_429 } = asked;
-    let zstd = dialect.compression == Compression::Zstd;
-    let v2 = dialect.message == Message::V2;
-    // With 1.0 the headers say nothing: Prometheus 3.8.0 and Alloy 1.13.0 send zeros though they have stored
-    // everything.
-    let written = if v2 { response.written } else { Written::default() };
-    match response.status {
-        413 => Verdict::TooLarge,
-        400 if response.says(&TOO_LARGE) => Verdict::TooLarge,
-        429 if response.says(&ABOVE_BURST) => Verdict::TooLarge,
-        202 if response.says(&OTHER_REPLICA) => Verdict::Delivered { lost: Tally::default() },
-        415 if v2 || zstd => Verdict::Foreign(Foreign::Unknown),
-        // Receivers that can't read a request find it malformed. One that knows 2.0 must say what it wrote,
-        // and may have been replaced by one that does not.
-        400 if v2 && !written.is_said() => Verdict::Foreign(Foreign::Unknown),
-        400 if zstd && !confirmed && !written.is_said() => Verdict::Foreign(Foreign::Compression),
-        _ if response.is_from_elsewhere() => Verdict::Again(wait_asked(response, now)),
-        // A receiver of 1.0 that does not look at the content type finds nothing in a message of 2.0 and is
-        // content. Mimir 2.17 with Kafka stores everything and says that it wrote nothing: sent again by 1.0,
-        // it is the same once more.
-        200..300 if v2 && written.or(Tally::default()).total() == 0 => Verdict::Foreign(Foreign::Message),
-        200..300 => Verdict::Delivered { lost: sent.without(written.or(sent)) },
-        400 if !written.is_said()
-            && sent.samples + sent.histograms > 1
-            && response.begins(&ONE_SPOILS_ALL) =>
-        {
-            Verdict::Spoiled
+/// Classifies a response.
+pub fn judge(response: &Response, asked: Asked) -> Verdict {
+    let Asked { dialect, confirmed, .. } = asked;
+    let (zstd, v2) = (dialect.compression == Compression::Zstd, dialect.message == Message::V2);
+    let text = response.body_excerpt.trim();
+    let outcome = delivery::classify(response.status, text);
+    let unwritten = unwritten(response, asked).map(|unwritten| unwritten.samples + unwritten.histograms);
+    let is_about_samples = matches!(outcome, Outcome::Partial(_))
+        || PROMETHEUS_ERRORS.iter().any(|error| text.starts_with(error));
+    let may_be_encoding = unwritten.is_none() && !is_about_samples && !(confirmed && is_web_page(text));
+    Verdict::Data(match (response.status, outcome, unwritten) {
+        (_, Outcome::TooLarge, _) => outcome,
+        (202, ..) if text.contains(OTHER_REPLICA) => Outcome::Accepted,
+        (415, ..) if v2 || zstd => return Verdict::Foreign(Foreign::Unknown),
+        // A receiver that cannot decode a request reports it as malformed. One that supports 2.0 must report
+        // what it wrote.
+        (400, ..) if may_be_encoding && v2 => return Verdict::Foreign(Foreign::Unknown),
+        (400, ..) if may_be_encoding && zstd && !confirmed => return Verdict::Foreign(Foreign::Compression),
+        // A 1.0 receiver that ignores the content type decodes a 2.0 message as empty, and accepts it. Mimir
+        // 2.17 with Kafka stores everything and reports nothing, so resending it as 1.0 is harmless.
+        (_, Outcome::Accepted, _) if v2 && is_nothing(response.written) => {
+            return Verdict::Foreign(Foreign::Message);
         }
-        // 409 is how Thanos calls samples that are out of order or there already (`pkg/receive/handler.go`).
-        400 | 409 | 422 => Verdict::Rejected { lost: sent.without(written.or(Tally::default())) },
-        429 if !retry_on_429 => Verdict::Rejected { lost: sent },
-        _ => Verdict::Again(wait_asked(response, now)),
-    }
+        // A receiver may discard exemplars. They are counted, but that is no failure.
+        (_, Outcome::Accepted, None | Some(0)) | (_, Outcome::Failed, _) => outcome,
+        (_, _, Some(rows)) => Outcome::Partial(RejectedRows::Exactly(rows)),
+        // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after storing
+        // the valid samples. The specification forbids a retry.
+        (status, _, None) if status == 409 || text.is_empty() || outcome != Outcome::Rejected => {
+            Outcome::Partial(RejectedRows::AtLeast(rejected_samples(text).max(1)))
+        }
+        _ => outcome,
+    })
+}
+
+fn is_nothing(written: Written) -> bool {
+    written.or(Tally::default()).total() == 0
+}
+
+/// Sums the counts in the errors of Thanos, such as `add 18 samples: out of order sample`
+/// (`pkg/receive/writer_errors.go`). Replicas may repeat an error, so each distinct one counts once.
+fn rejected_samples(text: &str) -> usize {
+    let errors = text.split("add ").skip(1).filter_map(|error| {
+        let (count, reason) = error.split_once(" samples: ")?;
+        Some((count.parse::<usize>().ok()?, reason.split(';').next()?.trim()))
+    });
+    let distinct: std::collections::BTreeSet<_> = errors.collect();
+    distinct.into_iter().fold(0, |sum, (count, _)| count.saturating_add(sum))
 }
 
 /// An answer in words, with what to do about it if that is known.
@@ -120,13 +99,14 @@ pub fn describe(answer: &Result<Response, PostError>) -> String {
         Ok(response) => response,
     };
     let text = send::excerpt(response.body_excerpt.trim());
-    let text = if response.is_page() { "a web page" } else { text };
+    let is_from_elsewhere = is_web_page(text) || is_wrong_url(response.status, text);
+    let text = if is_web_page(text) { "a web page" } else { text };
     let advice = match response.status {
         300..=399 => " (a redirect that can't be followed with samples: set `url` to where it leads)",
         401 | 403 => " (the samples are kept: check the endpoint's credentials)",
         404 | 405 | 410 => " (the samples are kept: check `url`, remote write is not served there)",
         415 => " (the samples are kept: check `url`, no receiver of remote write answers so)",
-        _ if response.is_from_elsewhere() => {
+        _ if is_from_elsewhere && response.status != 413 => {
             " (the samples are kept: check `url`, this is not the answer of a receiver)"
         }
         500..=599 => " (the samples are kept and sent again)",
@@ -136,42 +116,23 @@ pub fn describe(answer: &Result<Response, PostError>) -> String {
     format!("status {}{colon}{text}{advice}", response.status)
 }
 
-impl Response {
-    fn says(&self, texts: &[&str]) -> bool {
-        texts.iter().any(|text| self.body_excerpt.contains(text))
-    }
-
-    fn begins(&self, texts: &[&str]) -> bool {
-        texts.iter().any(|text| self.body_excerpt.trim_start().starts_with(text))
-    }
-
-    /// Whether the answer is a page for people: receivers answer in plain text or not at all, proxies and
-    /// login pages in markup.
-    fn is_page(&self) -> bool {
-        self.body_excerpt.trim_start().starts_with('<')
-    }
-
-    /// Whether something else than the receiver has answered, or the receiver for another path. Receivers say
-    /// what is wrong with samples: a refusal without a word comes from something in between that can't read
-    /// the request.
-    fn is_from_elsewhere(&self) -> bool {
-        let refuses = matches!(self.status, 400 | 409 | 422);
-        let is_wordless = self.body_excerpt.trim().is_empty() && !self.written.is_said();
-        self.is_page() || refuses && (is_wordless || self.says(&ELSEWHERE))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     const SENT: Tally = Tally { samples: 10, histograms: 3, exemplars: 2 };
-    const ALL: Verdict = Verdict::Delivered { lost: Tally { samples: 0, histograms: 0, exemplars: 0 } };
-    const NEVER: Verdict = Verdict::Rejected { lost: SENT };
-    const AGAIN: Verdict = Verdict::Again(None);
+    const ALL: Verdict = Verdict::Data(Outcome::Accepted);
+    const SOME: Verdict = Verdict::Data(Outcome::Partial(RejectedRows::AtLeast(1)));
+    const WHOLE: Verdict = Verdict::Data(Outcome::Rejected);
+    const AGAIN: Verdict = Verdict::Data(Outcome::Failed);
+    const TOO_LARGE: Verdict = Verdict::Data(Outcome::TooLarge);
+
+    fn exactly(rows: usize) -> Verdict {
+        Verdict::Data(Outcome::Partial(RejectedRows::Exactly(rows)))
+    }
 
     fn asked(message: Message, compression: Compression) -> Asked {
-        Asked { sent: SENT, dialect: Encoding { message, compression }, confirmed: false, retry_on_429: true }
+        Asked { sent: SENT, dialect: Encoding { message, compression }, confirmed: false }
     }
 
     fn plain() -> Asked {
@@ -179,16 +140,12 @@ mod tests {
     }
 
     fn verdict(status: u16, text: &str, asked: Asked) -> Verdict {
-        judge(
-            &Ok(Response { status, body_excerpt: text.into(), ..Response::default() }),
-            asked,
-            SystemTime::now(),
-        )
+        judge(&Response { status, body_excerpt: text.into(), ..Response::default() }, asked)
     }
 
     /// The verdict on an answer that says what was written.
     fn written(status: u16, asked: Asked, written: Written) -> Verdict {
-        judge(&Ok(Response { status, written, ..Response::default() }), asked, SystemTime::now())
+        judge(&Response { status, written, ..Response::default() }, asked)
     }
 
     #[test]
@@ -207,10 +164,6 @@ mod tests {
         ] {
             assert_eq!(verdict(status, "", plain()), AGAIN, "{status}");
         }
-        assert_eq!(judge(&Err(PostError("refused".into())), plain(), SystemTime::now()), AGAIN);
-        for status in [400, 409, 422] {
-            assert_eq!(verdict(status, "\n", plain()), AGAIN, "{status} without a word");
-        }
         let page = "\n<!DOCTYPE html><title>Sign in</title>";
         for status in [200, 400, 409, 422] {
             assert_eq!(verdict(status, page, plain()), AGAIN, "{status}: from a proxy");
@@ -225,39 +178,34 @@ mod tests {
     }
 
     #[test]
-    fn the_receivers_own_refusal_of_the_samples_is_for_ever() {
+    fn a_receiver_that_stored_the_valid_samples_gets_no_retry() {
         for (status, text) in [
             (400, "user=1: err: out of order sample. timestamp=…"),
             (400, "err-mimir-max-series-per-user"),
+            (400, "\n"),
+            (409, ""),
             (409, "store locally for endpoint 127.0.0.1:10901: conflict"),
-            (422, "invalid label name"),
         ] {
-            assert_eq!(verdict(status, text, plain()), NEVER, "{status} {text}");
+            assert_eq!(verdict(status, text, plain()), SOME, "{status} {text}");
         }
-        assert_eq!(
-            verdict(429, "", Asked { retry_on_429: false, ..plain() }),
-            NEVER,
-            "if 429 is not to be sent again"
-        );
+        let thanos = "2 errors: add 3 samples: out of order sample; add 4 samples: out of bounds";
+        assert_eq!(verdict(409, thanos, plain()), Verdict::Data(Outcome::Partial(RejectedRows::AtLeast(7))));
     }
 
     #[test]
-    fn prometheus_refuses_all_for_one_sample() {
-        for text in ["out of order sample\n", "out of bounds", "duplicate sample for timestamp for series {}"]
-        {
-            assert_eq!(verdict(400, text, plain()), Verdict::Spoiled, "{text}");
-            let one = Asked { sent: Tally { samples: 1, ..Tally::default() }, ..plain() };
-            assert_eq!(verdict(400, text, one), Verdict::Rejected { lost: one.sent }, "{text}");
+    fn prometheus_and_unknown_receivers_reject_the_whole_request() {
+        for text in ["out of order sample\n", "out of bounds", "invalid label name"] {
+            assert_eq!(verdict(400, text, plain()), WHOLE, "{text}");
         }
     }
 
     #[test]
     fn a_request_may_be_too_large_whatever_it_is_made_of() {
         for asked in [plain(), asked(Message::V2, Compression::Zstd)] {
-            assert_eq!(verdict(413, "<html>413 Request Entity Too Large</html>", asked), Verdict::TooLarge);
+            assert_eq!(verdict(413, "<html>413 Request Entity Too Large</html>", asked), TOO_LARGE);
             assert_eq!(
                 verdict(400, "too big unpacked request; mustn't exceed 33554432 bytes", asked),
-                Verdict::TooLarge
+                TOO_LARGE
             );
         }
     }
@@ -274,11 +222,8 @@ mod tests {
         );
         assert_eq!(written(204, v2, Written::default()), Verdict::Foreign(Foreign::Message));
         let some = Written { samples: Some(4), ..Written::default() };
-        assert_eq!(
-            written(200, v2, some),
-            Verdict::Delivered { lost: Tally { samples: 6, ..Tally::default() } }
-        );
-        assert_eq!(written(400, v2, some), Verdict::Rejected { lost: Tally { samples: 6, ..SENT } });
+        assert_eq!(written(200, v2, some), exactly(6));
+        assert_eq!(written(400, v2, some), exactly(9));
         assert_eq!(written(500, v2, some), AGAIN, "all of it again, if the receiver wants that");
     }
 
@@ -295,15 +240,17 @@ mod tests {
         );
         let confirmed = Asked { confirmed: true, ..asked(Message::V2, Snappy) };
         assert_eq!(verdict(400, "no", confirmed), foreign(Foreign::Unknown), "it may have been replaced");
+        assert_eq!(verdict(400, "<html>Bad Request</html>", confirmed), AGAIN, "a proxy has responded");
+        assert_eq!(verdict(400, "err-mimir-sample-out-of-order", confirmed), SOME, "it decoded the samples");
         assert_eq!(
             written(400, asked(Message::V2, Snappy), Written::from(Tally::default())),
-            NEVER,
+            exactly(13),
             "it speaks 2.0"
         );
         assert_eq!(verdict(400, "", asked(Message::V1, Zstd)), foreign(Foreign::Compression));
         assert_eq!(
             verdict(400, "no", Asked { confirmed: true, ..asked(Message::V1, Zstd) }),
-            NEVER,
+            WHOLE,
             "it took zstd before"
         );
     }
@@ -327,9 +274,9 @@ mod tests {
     #[test]
     fn mimir_says_some_things_in_words_only() {
         let size = "its message size is larger (err-mimir-distributor-max-write-message-size).";
-        assert_eq!(verdict(400, size, plain()), Verdict::TooLarge);
+        assert_eq!(verdict(400, size, plain()), TOO_LARGE);
         let burst = "the tenant exceeded the ingestion burst size limit, set to 1000, with 2000 items";
-        assert_eq!(verdict(429, burst, plain()), Verdict::TooLarge);
+        assert_eq!(verdict(429, burst, plain()), TOO_LARGE);
         assert_eq!(verdict(429, "the tenant exceeded the ingestion rate limit", plain()), AGAIN);
         let replica = "replicas did not match, rejecting sample: replica=b, elected=a";
         assert_eq!(verdict(202, replica, asked(Message::V2, Compression::Snappy)), ALL);

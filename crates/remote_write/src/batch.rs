@@ -1,8 +1,9 @@
 //! Batches of samples as what waits in a queue.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use delivery::Payload;
+use delivery::{Order, Payload};
 use model::Batch;
 
 use crate::codec::Columns;
@@ -15,6 +16,14 @@ const OVERHEAD: usize = 256;
 #[derive(Clone, Debug)]
 pub struct Queued(pub Batch);
 
+impl Queued {
+    /// Returns the samples in `rows`.
+    pub(crate) fn slice(&self, rows: Range<usize>) -> Self {
+        let others: Vec<u32> = (0..rows.start).chain(rows.end..self.0.len()).map(|row| row as u32).collect();
+        Self(self.0.clone().without(&others, self.0.layout.without(&others)))
+    }
+}
+
 impl Payload for Queued {
     const ROWS: &'static str = "samples";
     type Tally = Tally;
@@ -22,6 +31,11 @@ impl Payload for Queued {
 
     fn source(&self) -> u64 {
         self.0.source
+    }
+
+    /// Rows with one timestamp are different series. A pushed batch may repeat a series.
+    fn order(&self) -> Order {
+        if self.0.timestamps.is_none() { Order::ByPayload } else { Order::ByRow }
     }
 
     fn rows(&self) -> usize {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::{Drained, Endpoint, Largest, Opened, StartError, Status};
+use delivery::{Drained, Endpoint, Opened, StartError, Status, Undelivered};
 use model::flow::{Consume, QueueControl, Samples};
 use model::{Batch, Labels};
 use parking_lot::Mutex;
@@ -78,16 +78,17 @@ impl Delivery {
         show_limits(&metrics, &config);
         let endpoint = opened.endpoint().clone();
         let families = Arc::new(Families::default());
+        let reporter = Arc::new(Reporter::new(&endpoint, metrics.clone()));
         let entrance = Arc::new(Entrance {
-            endpoint: endpoint.clone(),
+            endpoint,
+            reporter: reporter.clone(),
             families: config.metadata.is_some().then(|| families.clone()),
             content: config.content,
             metrics: metrics.clone(),
         });
         let backlog_receiver = BacklogReceiver::new(entrance.clone());
         let external_labels = config.external_labels.clone();
-        let reporter = Reporter::new(&endpoint, metrics.clone());
-        let sender = Arc::new(sender(config, post, endpoint, reporter, families));
+        let sender = Arc::new(sender(config, post, reporter, families));
         let mut tasks = JoinSet::new();
         if let Some(config) = sender.config.metadata.clone() {
             tasks.spawn_on(metadata::run(sender.clone(), config), handle);
@@ -130,7 +131,8 @@ impl Delivery {
     /// with the backlog.
     pub async fn shutdown_for_others(self, deadline: Duration) -> Backlog {
         let endpoint = self.queue.endpoint().clone();
-        let (drained, log) = self.queue.shutdown_for_others(deadline).await;
+        // Isolated samples stay on this node's disk.
+        let Undelivered { drained, log, .. } = self.queue.shutdown_for_others(deadline).await;
         Backlog::new(endpoint, self.shown, self.external_labels, log, drained)
     }
 }
@@ -143,13 +145,7 @@ fn show_limits(metrics: &EndpointMetrics, config: &Config) {
     metrics.message_version.set(if config.dialect.message == Message::V2 { 2 } else { 1 });
 }
 
-fn sender(
-    config: Config,
-    post: Posting,
-    endpoint: Arc<Endpoint<Queued>>,
-    reporter: Reporter,
-    families: Arc<Families>,
-) -> Sender {
+fn sender(config: Config, post: Posting, reporter: Arc<Reporter>, families: Arc<Families>) -> Sender {
     let encoder = |message| {
         let (external, relabel) = (config.external_labels.clone(), config.relabel.clone());
         Encoder::new(external, relabel, config.content, message, config.queue.max_samples_per_send)
@@ -157,8 +153,6 @@ fn sender(
     Sender {
         encoders: Encoders { v1: encoder(Message::V1), v2: encoder(Message::V2) },
         negotiation: Negotiation::new(config.dialect),
-        largest: Largest::default(),
-        endpoint,
         reporter,
         families,
         post,
@@ -173,6 +167,7 @@ pub(crate) struct Entrance {
     /// What is known about the families of series that came, if it is sent.
     pub families: Option<Arc<Families>>,
     content: Content,
+    reporter: Arc<Reporter>,
     pub metrics: EndpointMetrics,
 }
 
@@ -201,7 +196,11 @@ impl Consume<Samples> for Entrance {
         }
         let own = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
         let latest = own.unwrap_or(batch.timestamp);
-        let came = self.content.of(Tally::of(&batch));
+        let tally = Tally::of(&batch);
+        if tally.histograms > 0 && !self.content.native_histograms {
+            self.reporter.histograms_disabled(tally.histograms);
+        }
+        let came = self.content.of(tally);
         self.note_families(&batch);
         if self.endpoint.take(Queued(batch)) {
             self.metrics.count(came, |kind| &kind.came);

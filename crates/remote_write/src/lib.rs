@@ -19,7 +19,6 @@ mod negotiation;
 mod reports;
 mod send;
 mod sender;
-mod suspect;
 
 pub use backlog::{Backlog, MAX_FRAME_BYTES, NotTaken, Shipped, Successors};
 pub use backlog_receiver::{BacklogReceiver, TakeError, Taken};

@@ -13,6 +13,10 @@ use crate::encode::Message;
 /// requests that are sent again.
 const RETRY_AFTER: Duration = Duration::from_secs(3600);
 
+/// An encoding that the receiver has accepted is abandoned only if it is not understood for this long. A
+/// single such response usually comes from a proxy.
+const DOUBT: Duration = Duration::from_secs(30);
+
 /// How requests are compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
@@ -66,6 +70,8 @@ struct State {
     now: Encoding,
     /// Whether a request in this dialect was taken.
     confirmed: bool,
+    /// Since when the confirmed encoding has not been understood.
+    doubted_since: Option<Instant>,
     /// Whether the receiver is known not to decompress zstd, whatever the message.
     no_zstd: bool,
     /// When to try the wanted dialect again.
@@ -82,8 +88,8 @@ pub(crate) enum Next {
         /// The dialect that was given up, if this request made the difference and it was not known before.
         news: Option<Encoding>,
     },
-    /// There is nothing less to fall back to.
-    GiveUp,
+    /// Retry in the same encoding: there is none to fall back to, or the receiver accepted it recently.
+    Retry,
 }
 
 impl Negotiation {
@@ -93,6 +99,7 @@ impl Negotiation {
             state: Mutex::new(State {
                 now: wanted,
                 confirmed: false,
+                doubted_since: None,
                 no_zstd: false,
                 retry_at: None,
                 known: None,
@@ -107,6 +114,7 @@ impl Negotiation {
             *state = State {
                 now: self.wanted,
                 confirmed: false,
+                doubted_since: None,
                 no_zstd: false,
                 retry_at: None,
                 known: Some(state.now),
@@ -118,6 +126,7 @@ impl Negotiation {
     /// Notes that the receiver took a request in `dialect`; true if that is news.
     pub fn understood(&self, dialect: Encoding) -> bool {
         let mut state = self.state.lock();
+        state.doubted_since = None;
         if state.now != dialect || std::mem::replace(&mut state.confirmed, true) {
             return false;
         }
@@ -130,11 +139,14 @@ impl Negotiation {
         if state.now != dialect {
             return Next::SendAgain { news: None }; // another request has been through this already
         }
+        if state.confirmed && now - *state.doubted_since.get_or_insert(now) < DOUBT {
+            return Next::Retry;
+        }
         state.no_zstd |= what == Foreign::Compression;
-        let Some(less) = self.less(dialect, what, state.no_zstd) else { return Next::GiveUp };
+        let Some(less) = self.less(dialect, what, state.no_zstd) else { return Next::Retry };
         (state.now, state.confirmed) = (less, false);
         state.retry_at.get_or_insert(now + RETRY_AFTER);
-        Next::SendAgain { news: state.known.is_none().then_some(dialect) }
+        Next::SendAgain { news: state.known.is_none_or(|known| known == dialect).then_some(dialect) }
     }
 
     /// What to try after `dialect`: the message without compression of its own, then the older message in the
@@ -170,7 +182,7 @@ mod tests {
         let negotiation = Negotiation::new(wanted);
         let now = Instant::now();
         let mut tried = vec![wanted];
-        while negotiation.not_understood(negotiation.current(now).0, Foreign::Unknown, now) != Next::GiveUp {
+        while negotiation.not_understood(negotiation.current(now).0, Foreign::Unknown, now) != Next::Retry {
             tried.push(negotiation.current(now).0);
         }
         tried
@@ -197,7 +209,19 @@ mod tests {
         prometheus.not_understood(V2, Foreign::Message, now);
         assert_eq!(prometheus.current(now).0, V1, "zstd was not understood with 2.0 either");
         let other = Negotiation::new(V2);
-        assert_eq!(other.not_understood(V2, Foreign::Compression, now), Next::GiveUp);
+        assert_eq!(other.not_understood(V2, Foreign::Compression, now), Next::Retry);
+    }
+
+    #[test]
+    fn a_confirmed_encoding_is_abandoned_only_after_lasting_failures() {
+        let negotiation = Negotiation::new(V2);
+        let now = Instant::now();
+        negotiation.understood(V2);
+        assert_eq!(negotiation.not_understood(V2, Foreign::Unknown, now), Next::Retry);
+        negotiation.understood(V2);
+        assert_eq!(negotiation.not_understood(V2, Foreign::Unknown, now + DOUBT), Next::Retry);
+        assert_eq!(negotiation.not_understood(V2, Foreign::Unknown, now + DOUBT * 2), again(Some(V2)));
+        assert_eq!(negotiation.current(now).0, V1);
     }
 
     #[test]

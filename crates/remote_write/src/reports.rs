@@ -15,19 +15,26 @@ use crate::negotiation::Encoding;
 
 /// Failures that last are logged this often.
 const LOG_EVERY: Duration = Duration::from_secs(60);
+/// Dropped histograms are logged this often. They usually reflect a setting, not an incident.
+const LOG_HISTOGRAMS_EVERY: Duration = Duration::from_secs(3600);
 
 /// Says it of one endpoint.
 pub(crate) struct Reporter {
     name: Box<str>,
     url: Box<str>,
     pub metrics: EndpointMetrics,
+    /// The component's span, because samples arrive in the tasks of other components.
+    parent: Span,
     metadata_log: Mutex<Occasionally>,
+    disabled_log: Mutex<Occasionally>,
+    unsupported_log: Mutex<Occasionally>,
 }
 
 impl Reporter {
     pub fn new(endpoint: &Endpoint<Queued>, metrics: EndpointMetrics) -> Self {
         let (name, url) = (endpoint.name.clone(), endpoint.url.clone());
-        Self { name, url, metrics, metadata_log: Mutex::default() }
+        let [metadata_log, disabled_log, unsupported_log] = [(); 3].map(|()| Mutex::default());
+        Self { name, url, metrics, parent: Span::current(), metadata_log, disabled_log, unsupported_log }
     }
 
     /// The span of a request; Prometheus' name and attributes.
@@ -47,31 +54,43 @@ impl Reporter {
         )
     }
 
-    /// Notes that the receiver did not understand a request of `sent`, which is sent again in another way.
-    /// `news`: what it was sent in, if that was not known.
-    pub fn fell_back(&self, sent: Tally, news: Option<Encoding>, message: &str) {
+    /// Reports that the receiver did not understand a request. `news`: its encoding, the first time.
+    pub fn fell_back(&self, news: Option<Encoding>, message: &str) {
         self.metrics.fallbacks.inc();
-        self.metrics.count(sent, |kind| &kind.retried);
         if let Some(dialect) = news {
             warn!(
                 remote_name = &*self.name,
                 url = &*self.url,
                 answer = message,
-                "the receiver does not understand {dialect}, going on with less; it is tried again from time to time"
+                encoding = %dialect,
+                "the receiver does not support this encoding; falling back, and retrying it in an hour"
             );
         }
     }
 
-    /// Notes that a request of `sent` was too large for the receiver and is sent again in parts.
-    pub fn too_large(&self, sent: Tally, bytes: usize, is_news: bool, message: &str) {
-        self.metrics.count(sent, |kind| &kind.retried);
-        if is_news {
+    /// Reports native histograms that the endpoint is not configured to send.
+    pub fn histograms_disabled(&self, histograms: usize) {
+        self.metrics.disabled.inc_by(histograms as u64);
+        if self.disabled_log.lock().check(Instant::now(), LOG_HISTOGRAMS_EVERY).is_some() {
             warn!(
+                parent: &self.parent,
                 remote_name = &*self.name,
                 url = &*self.url,
-                answer = message,
-                bytes,
-                "the receiver takes no requests of this size, going on with smaller ones; larger ones are tried again from time to time"
+                dropped_total = self.metrics.disabled.get(),
+                "dropping native histograms; set send_native_histograms = true to send them"
+            );
+        }
+    }
+
+    /// Reports that histograms with custom buckets were left out of a request.
+    pub fn histograms_unsupported(&self) {
+        if self.unsupported_log.lock().check(Instant::now(), LOG_HISTOGRAMS_EVERY).is_some() {
+            warn!(
+                parent: &self.parent,
+                remote_name = &*self.name,
+                url = &*self.url,
+                dropped_total = self.metrics.unsupported.get(),
+                "dropping histograms with custom buckets; they require remote write 2.0 (protobuf_message)"
             );
         }
     }

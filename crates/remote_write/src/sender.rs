@@ -1,16 +1,18 @@
-//! Speaks remote write: makes requests of batches, sends them, and heeds what the receiver answers.
+//! The remote write protocol for the queue: builds requests from batches, sends them, and classifies the
+//! responses.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use delivery::{Built, Endpoint, Largest, Protocol};
+use delivery::{Built, Outcome, Protocol};
 use http::HeaderValue;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
-use crate::answer::{Asked, Verdict, describe, judge};
+use crate::answer::{Asked, Verdict, describe, judge, unwritten};
 use crate::batch::Queued;
 use crate::config::Config;
 use crate::encode::{Counted, Encoder, Message, Scratch, Tally, TemplateUsage};
@@ -19,19 +21,13 @@ use crate::metrics::EndpointMetrics;
 use crate::negotiation::{Compression, Encoding, Negotiation, Next};
 use crate::reports::Reporter;
 use crate::send::{self, PostError, Posting, Response};
-use crate::suspect::{Advice, Suspect};
-
-/// Nobody limits requests to less: an answer of 413 to so few bytes means something else.
-const ALWAYS_FITS: usize = 16 << 10;
 
 /// What all shards of an endpoint share.
 pub(crate) struct Sender {
     pub config: Config,
     pub encoders: Encoders,
     pub negotiation: Negotiation,
-    pub largest: Largest,
-    pub endpoint: Arc<Endpoint<Queued>>,
-    pub reporter: Reporter,
+    pub reporter: Arc<Reporter>,
     pub families: Arc<Families>,
     pub post: Posting,
     /// What templates had come to at the last look.
@@ -59,7 +55,6 @@ pub(crate) struct Own {
     scratch: Box<Scratch>,
     /// Bytes of the last request: the next one will take about as many.
     last_bytes: usize,
-    suspect: Suspect,
 }
 
 /// A request as it goes out.
@@ -67,11 +62,7 @@ pub(crate) struct Packed {
     body: Bytes,
     counted: Counted,
     dialect: Encoding,
-    /// Its bytes before compression.
-    plain_len: usize,
-    /// The size at which it would have been full.
-    limit: usize,
-    /// The series, if it is the only one and somebody looks for the bad one.
+    /// The series of a request with one sample, for messages.
     series: Option<Box<str>>,
 }
 
@@ -80,28 +71,30 @@ impl Protocol for Sender {
     type Request = Packed;
     type Shard = Own;
 
-    fn build(&self, lane: &mut dyn Iterator<Item = (Queued, usize)>, own: &mut Own) -> Built<Packed> {
+    fn build(
+        &self,
+        payloads: &mut dyn Iterator<Item = (Queued, usize)>,
+        max_bytes: usize,
+        own: &mut Own,
+    ) -> Built<Packed> {
         let (dialect, _) = self.negotiation.current(Instant::now());
         let encoder = self.encoders.of(dialect.message);
-        let (oldest, limit) = (self.oldest(), self.largest.now(Instant::now()).min(own.suspect.limit()));
+        let oldest = self.oldest();
         let mut request = encoder.request(own.last_bytes + own.last_bytes / 8, &mut own.scratch);
-        request.limit(limit);
-        let (mut whole, mut part, mut rows) = (0, 0, 0);
-        let mut series = None;
-        for (Queued(batch), from) in lane {
+        request.limit(max_bytes);
+        let (mut rows, mut first) = (0, None);
+        for (Queued(batch), from) in payloads {
             let to = encoder.add(&mut request, &batch, from, oldest, &mut own.scratch);
             rows += to - from;
-            if own.suspect.is_looking() {
-                let only =
-                    || batch.layout.iter().nth(from).map(|series| series.to_labels().to_string().into());
-                series = if rows == 1 { only() } else { None };
-            }
-            if to < batch.len() {
-                part = to;
+            let is_full = to < batch.len();
+            first.get_or_insert((batch.layout, from));
+            if is_full {
                 break;
             }
-            whole += 1;
         }
+        let series = first.filter(|_| rows == 1).and_then(|(layout, row)| {
+            layout.iter().nth(row).map(|series| series.to_labels().to_string().into())
+        });
         let (counted, plain_len) = (request.counted, request.plain_len());
         let body = request.finish(&mut own.scratch);
         own.last_bytes = body.len();
@@ -111,46 +104,43 @@ impl Protocol for Sender {
             Compression::Zstd => own.scratch.to_zstd(&body).unwrap_or(body),
         };
         Built {
-            request: Packed { body, counted, dialect, plain_len, limit, series },
-            is_empty: counted.sent.total() == 0,
-            whole,
-            part,
+            request: Packed { body, counted, dialect, series },
             rows,
             kept: rows.saturating_sub(counted.dropped.samples + counted.dropped.histograms),
+            is_empty: counted.sent.total() == 0,
+            bytes: plain_len,
         }
     }
 
-    async fn send(&self, packed: &Packed, own: &mut Own, attempt: u32) -> delivery::Verdict {
+    fn slice(&self, batch: &Queued, rows: Range<usize>) -> Queued {
+        batch.slice(rows)
+    }
+
+    async fn send(&self, packed: &Packed, attempt: u32) -> delivery::Response {
         let answer = self.attempt(packed, attempt).await;
-        match self.verdict(&answer, packed) {
-            Verdict::Delivered { lost } => self.delivered(packed, lost, &answer),
-            Verdict::Spoiled if own.suspect.spoiled(packed.plain_len, Instant::now()) => {
-                self.reporter.metrics.count(packed.counted.sent, |kind| &kind.retried);
-                return delivery::Verdict::Rebuild;
-            }
-            Verdict::Spoiled => self.rejected(packed.counted.sent, &describe(&answer)),
-            Verdict::Rejected { lost } => match &packed.series {
-                Some(series) => self.rejected(lost, &format!("{}, says it of {series}", describe(&answer))),
-                None => self.rejected(lost, &describe(&answer)),
-            },
-            Verdict::Foreign(_) | Verdict::TooLarge => return delivery::Verdict::Rebuild,
-            Verdict::Again(after) => {
-                self.reporter.metrics.count(packed.counted.sent, |kind| &kind.retried);
-                let advice = self.advice(&answer, packed, &mut own.suspect);
-                if advice != Advice::GiveUp {
-                    let rebuild = advice == Advice::Divide || !self.config.queue.sample_age_limit.is_zero();
-                    return delivery::Verdict::Again { after, message: describe(&answer), rebuild };
-                }
-                let message = format!("{}, while it takes other samples", describe(&answer));
-                self.rejected(packed.counted.sent, &message);
-            }
+        let mut response = self.classify(&answer, packed.counted.sent, packed.dialect);
+        if let (Ok(answer), Outcome::Accepted | Outcome::Partial(_)) = (&answer, response.outcome) {
+            self.count_stored(packed, answer, response.outcome);
         }
-        delivery::Verdict::Done
+        if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&packed.series, response.outcome) {
+            response.message = format!("{} (series {series})", response.message);
+        }
+        response
     }
 
-    fn done(&self, packed: &Packed, own: &mut Own) {
-        own.suspect.done(packed.plain_len);
+    fn count_retry(&self, packed: &Packed) {
+        self.reporter.metrics.count(packed.counted.sent, |kind| &kind.retried);
+    }
+
+    fn count_drop(&self, packed: &Packed, _: &delivery::Response) {
+        self.reporter.metrics.count(packed.counted.sent, |kind| &kind.failed);
+    }
+
+    fn done(&self, packed: &Packed) {
         self.reporter.metrics.left_out(&packed.counted);
+        if packed.counted.unsupported > 0 {
+            self.reporter.histograms_unsupported();
+        }
     }
 
     /// Lets go templates that are not needed and shows what the others come to.
@@ -185,65 +175,54 @@ impl Sender {
             - i64::try_from(limit.as_millis()).unwrap_or(i64::MAX)
     }
 
-    fn delivered(&self, packed: &Packed, lost: Tally, answer: &Result<Response, PostError>) {
+    /// Counts a request of which the receiver stored all or part.
+    fn count_stored(&self, packed: &Packed, response: &Response, outcome: Outcome) {
+        let (sent, metrics) = (packed.counted.sent, &self.reporter.metrics);
         if self.negotiation.understood(packed.dialect) {
             self.reporter.understood(packed.dialect);
         }
-        EndpointMetrics::raise(&self.reporter.metrics.highest_sent, packed.counted.latest);
-        self.endpoint.delivered();
-        // Who has taken all samples and leaves out exemplars does not keep them: that is counted, and no
-        // trouble.
-        if lost.samples + lost.histograms > 0 {
-            self.rejected(lost, &format!("{}, but not everything was written", describe(answer)));
-        } else {
-            self.reporter.metrics.count(lost, |kind| &kind.failed);
+        let rejected = match outcome {
+            Outcome::Partial(rejected) => rejected.of(sent.samples + sent.histograms).0,
+            _ => 0,
+        };
+        // Without 2.0 headers, the kinds of the rejected rows are unknown.
+        let samples = rejected.min(sent.samples);
+        let estimate = Tally { samples, histograms: rejected - samples, exemplars: 0 };
+        let asked = Asked { sent, dialect: packed.dialect, confirmed: true };
+        metrics.count(unwritten(response, asked).unwrap_or(estimate), |kind| &kind.failed);
+        if outcome == Outcome::Accepted || rejected < sent.samples + sent.histograms {
+            EndpointMetrics::raise(&metrics.highest_sent, packed.counted.latest);
         }
     }
 
-    /// The receiver will never take `lost`.
-    fn rejected(&self, lost: Tally, message: &str) {
-        self.reporter.metrics.count(lost, |kind| &kind.failed);
-        self.endpoint.rejected(lost, message);
-    }
-
-    /// What to do about a request that is to be sent again, apart from waiting. Only an answer about the
-    /// request itself can be due to what is in it.
-    fn advice(&self, answer: &Result<Response, PostError>, packed: &Packed, suspect: &mut Suspect) -> Advice {
-        let is_about_request =
-            |status: u16| (400..500).contains(&status) && ![408, 425, 429].contains(&status);
-        if !answer.as_ref().is_ok_and(|answer| is_about_request(answer.status)) {
-            return Advice::SendAgain;
-        }
-        let sent = packed.counted.sent;
-        let delivered = self.endpoint.delivered_at();
-        suspect.refused(packed.plain_len, sent.samples + sent.histograms, delivered, Instant::now())
-    }
-
-    /// What to do after an answer. What it says of the receiver is heeded from the next request on.
-    fn verdict(&self, answer: &Result<Response, PostError>, packed: &Packed) -> Verdict {
-        let Self { config, reporter, negotiation, largest, .. } = self;
-        let sent = packed.counted.sent;
-        let dialect = packed.dialect;
+    /// Classifies the result of a request that contained `sent`, and falls back to another encoding if the
+    /// receiver does not understand `dialect`.
+    pub fn classify(
+        &self,
+        answer: &Result<Response, PostError>,
+        sent: Tally,
+        dialect: Encoding,
+    ) -> delivery::Response {
+        let Ok(response) = answer else { return delivery::Response::missing(describe(answer)) };
         let now = Instant::now();
-        let (current, confirmed) = negotiation.current(now);
-        let confirmed = confirmed && current == dialect;
-        let asked = Asked { sent, dialect, confirmed, retry_on_429: config.queue.retry_on_http_429 };
-        match judge(answer, asked, SystemTime::now()) {
-            Verdict::Foreign(what) => match negotiation.not_understood(dialect, what, now) {
-                Next::SendAgain { news } => {
-                    reporter.fell_back(sent, news, &describe(answer));
-                    Verdict::Foreign(what)
-                }
-                Next::GiveUp => Verdict::Again(None),
-            },
-            Verdict::TooLarge if packed.plain_len < ALWAYS_FITS => Verdict::Again(None),
-            Verdict::TooLarge if sent.samples + sent.histograms > 1 => {
-                let is_news = largest.refused(packed.plain_len, packed.limit, now);
-                reporter.too_large(sent, packed.body.len(), is_news, &describe(answer));
-                Verdict::TooLarge
-            }
-            Verdict::TooLarge => Verdict::Rejected { lost: sent },
-            verdict => verdict,
+        let (current, confirmed) = self.negotiation.current(now);
+        let outcome =
+            match judge(response, Asked { sent, dialect, confirmed: confirmed && current == dialect }) {
+                Verdict::Data(outcome) => outcome,
+                Verdict::Foreign(what) => match self.negotiation.not_understood(dialect, what, now) {
+                    Next::SendAgain { news } => {
+                        self.reporter.fell_back(news, &describe(answer));
+                        Outcome::Renegotiated
+                    }
+                    Next::Retry => Outcome::Failed,
+                },
+            };
+        let retry_after = response.retry_after.as_deref();
+        delivery::Response {
+            outcome,
+            status: response.status,
+            retry_after: retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now())),
+            message: if outcome == Outcome::Accepted { String::new() } else { describe(answer) },
         }
     }
 

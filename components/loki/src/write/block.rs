@@ -102,6 +102,14 @@ impl Payload for Block {
         self.content.way
     }
 
+    fn partition(&self) -> &str {
+        &self.content.tenant
+    }
+
+    fn tenant(&self) -> Option<&str> {
+        Some(self.partition()).filter(|tenant| !tenant.is_empty())
+    }
+
     fn rows(&self) -> usize {
         self.content.entries as usize
     }

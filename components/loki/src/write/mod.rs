@@ -15,7 +15,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{BuildError, Setup, Unsettled};
-use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, WhenFull};
+use delivery::{
+    BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
+};
 use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Writer};
 use http::HeaderValue;
 use model::flow::{Consume, Passage, QueueControl};
@@ -128,7 +130,7 @@ impl Writer for Write {
         let poster = Poster::new(address, setup)?;
         let opened = Opened::new(&config(name, endpoint, folder), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
-        let loki = Arc::new(Loki::new(poster, queue.clone(), of_requests.clone(), options));
+        let loki = Arc::new(Loki { poster, metrics: of_requests.clone(), options });
         of_requests.tenant(loki.default_tenant()).show();
         let delivery = Queued::new(opened.start(loki, &Handle::current()), metrics);
         Ok(Started { delivery, consumer: Arc::new(IntoQueue(queue, of_requests)) })
@@ -170,8 +172,6 @@ fn options(target: &Target, header: Option<HeaderValue>) -> Options {
         batch_size: size(endpoint.batch_size),
         max_streams: target.max_streams,
         remote_timeout: endpoint.remote_timeout,
-        max_retries: endpoint.max_backoff_retries,
-        retry_on_429: endpoint.retry_on_http_429,
     }
 }
 
@@ -190,6 +190,7 @@ fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
             max_backoff: endpoint.max_backoff_period,
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
+            retry_limit: RetryLimit::of_retries(endpoint.max_backoff_retries),
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES.max(size(queue.capacity)),

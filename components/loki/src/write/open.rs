@@ -1,6 +1,7 @@
 //! Open blocks: lines become bytes of push requests as they come. They belong to the component, so replacing
 //! an endpoint loses nothing.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -220,7 +221,7 @@ impl Way {
 }
 
 /// Packed with snappy, without the length that stands before a whole text.
-fn fragment(plain: &[u8]) -> Bytes {
+pub(super) fn fragment(plain: &[u8]) -> Bytes {
     PACKER.with_borrow_mut(|(encoder, packed)| {
         let room = snap::raw::max_compress_len(plain.len());
         if packed.len() < room {
@@ -314,7 +315,7 @@ impl Open {
 fn put_entry(out: &mut Vec<u8>, entry: &Entry<'_>, metadata: Pairs<'_>) {
     let (seconds, nanos) = (entry.time.div_euclid(NANOS) as u64, entry.time.rem_euclid(NANOS) as u64);
     let time = 2 + encoded_len_varint(seconds) + encoded_len_varint(nanos);
-    let pair = |(name, value): &(&str, &str)| text_len(name) + text_len(value);
+    let pair = |(name, value): &(&str, &str)| text_len(&metadata_name(name)) + text_len(value);
     let mut length = 2 + time + text_len(entry.line);
     for one in metadata {
         length += 1 + encoded_len_varint(pair(one) as u64) + pair(one);
@@ -330,8 +331,19 @@ fn put_entry(out: &mut Vec<u8>, entry: &Entry<'_>, metadata: Pairs<'_>) {
     for one in metadata {
         out.push(TAG_3);
         encode_varint(pair(one) as u64, out);
-        put_text(out, TAG_1, one.0);
+        put_text(out, TAG_1, &metadata_name(one.0));
         put_text(out, TAG_2, one.1);
+    }
+}
+
+/// Loki fails a whole request with 500 if a structured metadata name has no ASCII letter or digit
+/// (`LabelNamer.Build` in Prometheus' `otlptranslator`). Such a name gets the prefix that Loki itself gives
+/// to names that start with a digit.
+fn metadata_name(name: &str) -> Cow<'_, str> {
+    if name.bytes().any(|byte| byte.is_ascii_alphanumeric()) {
+        name.into()
+    } else {
+        format!("key_{name}").into()
     }
 }
 

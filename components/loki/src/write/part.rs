@@ -1,48 +1,49 @@
-//! The body of a request, and its halves for a receiver that finds even one block too large: a line that it
-//! will never take must not cost its neighbours.
+//! Copies some lines of a block, so that a line that the receiver rejects does not cost its neighbors.
 
-use bytes::Bytes;
+use std::ops::Range;
+
+use prost::encoding::encode_varint;
 use proto::wire::{Malformed, Reader};
 use proto::write;
+
+use super::block::Content;
+use super::open::fragment;
 
 /// Fields of Loki's `PushRequest` and `StreamAdapter` (`pkg/push/push.proto`).
 const STREAMS: u32 = 1;
 const LABELS: u32 = 1;
 const ENTRIES: u32 = 2;
 
-/// A push request, packed with snappy.
-#[derive(Clone)]
-pub(super) struct Part {
-    pub body: Bytes,
-    pub entries: usize,
-}
-
-/// An entry as it is written, with the labels of its stream.
+/// The labels of a stream, and an encoded entry.
 type Line<'a> = (&'a [u8], &'a [u8]);
 
-impl Part {
-    /// The first lines and the others; none if there is only one.
-    pub fn halves(&self) -> Option<[Self; 2]> {
-        let plain = snap::raw::Decoder::new().decompress_vec(&self.body).ok()?;
-        let lines = lines(&plain).ok().filter(|lines| lines.len() > 1)?;
-        let (first, others) = lines.split_at(lines.len() / 2);
-        Some([Self::of(first)?, Self::of(others)?])
+/// Returns a block with the lines in `rows`.
+pub(super) fn slice(block: &Content, rows: Range<usize>) -> Content {
+    let mut body = Vec::with_capacity(10 + block.packed.len());
+    encode_varint(u64::from(block.plain), &mut body);
+    body.extend_from_slice(&block.packed);
+    // `open` encoded the block and a checksum protects it on disk, so it decodes.
+    let whole = snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default();
+    let lines = lines(&whole).unwrap_or_default();
+    let (mut plain, mut streams) = (Vec::new(), 0);
+    for stream in lines.get(rows.clone()).unwrap_or_default().chunk_by(|a, b| a.0 == b.0) {
+        streams += 1;
+        write::message(STREAMS, &mut plain, |out| {
+            write::bytes(LABELS, stream[0].0, out);
+            stream.iter().for_each(|(_, entry)| write::bytes(ENTRIES, entry, out));
+        });
     }
-
-    fn of(lines: &[Line<'_>]) -> Option<Self> {
-        let mut plain = Vec::new();
-        for stream in lines.chunk_by(|a, b| a.0 == b.0) {
-            write::message(STREAMS, &mut plain, |out| {
-                write::bytes(LABELS, stream[0].0, out);
-                stream.iter().for_each(|(_, entry)| write::bytes(ENTRIES, entry, out));
-            });
-        }
-        let body = snap::raw::Encoder::new().compress_vec(&plain).ok()?.into();
-        Some(Self { body, entries: lines.len() })
+    Content {
+        tenant: block.tenant.clone(),
+        entries: rows.len() as u32,
+        streams: block.streams.min(streams),
+        plain: plain.len() as u32,
+        packed: fragment(&plain),
+        ..*block
     }
 }
 
-/// The lines of a request that was written here: labels stand first in each stream.
+/// Decodes the lines of a block. Labels come first in each of its streams.
 fn lines(request: &[u8]) -> Result<Vec<Line<'_>>, Malformed> {
     let (mut streams, mut lines) = (Reader::new(request), Vec::new());
     while let Some((_, stream)) = streams.field()? {

@@ -32,9 +32,42 @@ fn is_of_one_line(error: &str) -> bool {
     ["' has timestamp too ", "' while adding an entry with length '"].iter().any(|says| error.contains(says))
 }
 
+/// Returns whether the text rejects a whole stream, not single lines of it.
+pub(super) fn is_about_stream(text: &str) -> bool {
+    let errors = [
+        "' has label ",
+        "' has duplicate label",
+        " label names; limit ",
+        "error parsing labels",
+        "active stream limit",
+    ];
+    errors.iter().any(|error| text.contains(error))
+}
+
+/// Returns whether a 429 is for a request above the tenant's rate per second. Such a request may exceed the
+/// burst size too, which the text does not include, and would then never be accepted.
+pub(super) fn may_exceed_burst(text: &str) -> bool {
+    let number = |before: &str| -> Option<u64> {
+        text.split_once(before)?.1.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+    };
+    number("(limit: ").zip(number("lines totaling '")).is_some_and(|(rate, bytes)| bytes > rate)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_request_above_the_rate_may_exceed_the_burst() {
+        let text = |bytes: u32| {
+            format!(
+                "rate limit exceeded (limit: 200 bytes/sec) while attempting to ingest '9' lines totaling '{bytes}' bytes"
+            )
+        };
+        assert!(may_exceed_burst(&text(201)));
+        assert!(!may_exceed_burst(&text(200)));
+        assert!(!may_exceed_burst("too many requests"));
+    }
 
     #[test]
     fn lines_are_counted_only_where_loki_tells_of_all() {

@@ -178,14 +178,14 @@ async fn a_line_that_is_too_large_costs_no_other_of_its_block() {
     let (_server, receiver, url) = receiver(&[413, 413, 204, 503, 413]);
     let folder = tempfile::tempdir().unwrap();
     let (component, to, setup) = write(folder.path(), &url, "");
-    send(&to, &[("app", "web")], &["a", &"b".repeat(9000), "c", "d"], &Receipt::default());
+    send(&to, &[("app", "web")], &["a", &"b".repeat(20_000), "c", "d"], &Receipt::default());
     component.flush();
     let counted = |name: &str, end: &str| {
         setup.metrics().text().lines().any(|line| line.starts_with(name) && line.ends_with(end))
     };
     testkit::until("three lines are sent", || counted("loki_write_sent_entries_total", "} 3")).await;
     assert!(counted("loki_write_dropped_entries_total", "} 1"));
-    let is_long: Vec<bool> = receiver.heads.lock().iter().map(|(_, length)| *length > 9000).collect();
+    let is_long: Vec<bool> = receiver.heads.lock().iter().map(|(_, length)| *length > 20_000).collect();
     assert_eq!(is_long, [true, true, false, true, true, false]);
 }
 
@@ -270,23 +270,64 @@ async fn a_burst_is_stopped_before_it_is_more_than_the_disk_takes() {
     assert_eq!((left[0].1.lost, left[0].1.on_disk), (0, sent));
 }
 
+/// Returns the value of the first series of a metric whose labels contain `label`.
+fn value(setup: &Setup, name: &str, label: &str) -> u64 {
+    let text = setup.metrics().text();
+    let line = text.lines().find(|line| line.starts_with(name) && line.contains(label));
+    line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).unwrap_or_default()
+}
+
 #[tokio::test]
-async fn a_tenant_that_is_refused_does_not_stop_the_others() {
-    // Ten attempts for the tenant's first lines, one for its next.
-    let (_server, receiver, url) = receiver(&[403; 11]);
-    let folder = tempfile::tempdir().unwrap();
-    let (component, to, setup) = write(folder.path(), &url, "max_backoff_period = \"10ms\"");
-    for text in ["first", "next"] {
-        send(&to, &[("app", "web"), ("__tenant_id__", "gone")], &[text], &Receipt::default());
+async fn the_lines_of_a_tenant_outlast_a_rate_limit_or_a_denial() {
+    for status in [403, 429] {
+        let (_server, _, url) = receiver(&[status; 25]);
+        let folder = tempfile::tempdir().unwrap();
+        let (component, to, setup) = write(folder.path(), &url, "max_backoff_period = \"10ms\"");
+        send(&to, &[("app", "web"), ("__tenant_id__", "a")], &["first", "next"], &Receipt::default());
         component.flush();
-        let dropped =
-            format!("reason=\"ingester_error\",tenant=\"gone\"}} {}", if text == "first" { 1 } else { 2 });
-        testkit::until("the lines are dropped", || setup.metrics().text().contains(&dropped)).await;
+        let sent = || value(&setup, "loki_write_sent_entries_total", "tenant=\"a\"");
+        testkit::until("the lines are sent", || sent() == 2).await;
     }
-    assert_eq!(receiver.answered.load(Ordering::SeqCst), 11);
-    send(&to, &[("app", "web")], &["others"], &Receipt::default());
+}
+
+#[tokio::test]
+async fn a_request_above_the_burst_size_is_split() {
+    let server = testkit::server::Server::start(|request| {
+        let bytes = snap::raw::decompress_len(request.body()).unwrap();
+        let text =
+            format!("(limit: 20000 bytes/sec) while attempting to ingest '9' lines totaling '{bytes}' bytes");
+        testkit::server::answer(if bytes > 40_000 { 429 } else { 204 }, text)
+    })
+    .await;
+    let folder = tempfile::tempdir().unwrap();
+    // With this backoff, only the response text can lead to a split in time.
+    let endpoint = format!("endpoint {{\nurl = {:?}\nmin_backoff_period = \"5m\"\n}}", server.url("/"));
+    let setup = setup("loki.write.x", folder.path());
+    let (component, exports) =
+        Writing::<Write>::build(syntax::decode_str(&endpoint, &Scope::new()).unwrap(), &setup).unwrap();
+    send(&exports.receiver, &[("app", "web")], &[&*"x".repeat(1000); 300], &Receipt::default());
+    component.flush();
+    testkit::until("all lines are sent", || value(&setup, "loki_write_sent_entries_total", "") == 300).await;
+}
+
+#[tokio::test]
+async fn a_metadata_name_without_ascii_letters_gets_a_prefix() {
+    let server = testkit::server::Server::start(|_| testkit::server::answer(204, "")).await;
+    let folder = tempfile::tempdir().unwrap();
+    let (component, to, _) = write(folder.path(), &server.url("/"), "");
+    let metadata: [Pairs<'_>; 1] = [&[("用户", "a"), ("größe", "b")]];
+    let entries = [Entry { time: 1, line: "x", stream: 0, metadata: 1 }];
+    let streams = [[("app", "web")].into_iter().collect()];
+    to.consume(Lines {
+        entries: &entries,
+        streams: &streams,
+        metadata: &metadata,
+        receipt: &Receipt::default(),
+    });
     assert_eq!(end(component).await, (0, 0));
-    assert_eq!(receiver.heads.lock().last().unwrap().0, None);
+    let body = snap::raw::Decoder::new().decompress_vec(server.take()[0].body()).unwrap();
+    let body = String::from_utf8_lossy(&body);
+    assert!(body.contains("key_用户") && body.contains("größe") && !body.contains("key_g"), "{body}");
 }
 
 #[tokio::test]

@@ -1,14 +1,16 @@
-//! What receivers answer, over HTTP and gRPC, and what has to be done then
-//! (<https://opentelemetry.io/docs/specs/otlp/#failures>).
+//! Classifies the responses of OTLP receivers, over HTTP and gRPC.
+//!
+//! More failures are retried than the specification lists (<https://opentelemetry.io/docs/specs/otlp/#failures>):
+//! a wrong token or address, or an internal error, does not show that the data is invalid.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::alphabet::STANDARD as ALPHABET;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use delivery::retry_after;
+use delivery::{Outcome, RejectedRows, Response};
 use endpoints::Answer;
-use http::{HeaderMap, header};
+use http::HeaderMap;
 use proto::wire::{Reader, Value};
 
 use crate::receiver;
@@ -22,40 +24,28 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 /// Longer pauses are a mistake of the receiver: its telemetry would seem to be lost.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// What became of a request.
-#[derive(Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// The receiver has it, but for so many items, of which it says why.
-    Delivered(u64, String),
-    /// To be sent in smaller requests.
-    TooLarge(String),
-    /// Never again.
-    Refused(String),
-    /// Later, after the pause that was asked for.
-    Later(Option<Duration>, String),
-}
-
-/// Over HTTP.
-pub fn http(answer: &Answer) -> Outcome {
-    let text = || {
+/// Classifies an HTTP response.
+pub fn http(answer: &Answer) -> Response {
+    let response = answer.classify(|| {
         let message = status_message(&answer.body).unwrap_or_else(|| answer.excerpt.trim().to_owned());
+        let message = if delivery::is_web_page(&message) { "a web page" } else { &message };
         let colon = if message.is_empty() { "" } else { ": " };
         format!("status {}{colon}{message}{}", answer.status, advice(answer.status))
-    };
-    match answer.status {
-        200..=299 => {
-            let (rejected, message) =
-                partial_success_in_json(&answer.body).unwrap_or_else(|| partial_success(&answer.body));
-            Outcome::Delivered(rejected, message)
+    });
+    match response.outcome {
+        Outcome::Accepted => {
+            success(partial_success_in_json(&answer.body).unwrap_or_else(|| partial_success(&answer.body)))
         }
-        413 => Outcome::TooLarge(text()),
-        // Beyond what the protocol asks for: where credentials or address are wrong and not the data, it
-        // waits until they are mended.
-        300..=399 | 401..=408 | 410 | 415 | 429 | 502..=504 => {
-            let asked = answer.headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
-            Outcome::Later(asked.and_then(|asked| retry_after(asked, SystemTime::now())), text())
-        }
-        _ => Outcome::Refused(text()),
+        _ => response,
+    }
+}
+
+/// A successful response, which may report rejected items or a warning.
+fn success((rejected, message): (u64, String)) -> Response {
+    let message = message[..message.floor_char_boundary(endpoints::EXCERPT)].to_owned();
+    match usize::try_from(rejected).unwrap_or(usize::MAX) {
+        0 => Response::new(Outcome::Accepted, 200, message),
+        rejected => Response::new(Outcome::Partial(RejectedRows::Exactly(rejected)), 200, message),
     }
 }
 
@@ -79,54 +69,48 @@ const CODES: [&str; 17] = [
     "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED", "INTERNAL", "UNAVAILABLE",
     "DATA_LOSS", "UNAUTHENTICATED",
 ];
-/// How gRPC's servers say that a request is too large, with the code of those that are overloaded (grpc-go,
-/// `rpc_util.go`).
-const TOO_LARGE: &str = "larger than ";
 
 /// The code that a call has ended with, if a server of gRPC has answered.
 pub fn code(answer: &Answer) -> Option<u16> {
     answer.headers.get("grpc-status")?.to_str().ok()?.parse().ok()
 }
 
-/// Over gRPC.
-pub fn grpc(answer: &Answer) -> Outcome {
-    let header = |name: &str| answer.headers.get(name).and_then(|value| value.to_str().ok());
+/// Classifies a gRPC response.
+pub fn grpc(answer: &Answer) -> Response {
     let Some(code) = code(answer).map(usize::from) else {
-        // Something on the way has answered
-        // (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>).
-        return match http(answer) {
-            Outcome::Delivered(..) => Outcome::Later(
-                None,
-                "the answer ended without gRPC's status; is this a gRPC server?".to_owned(),
-            ),
-            outcome => outcome,
-        };
+        // A proxy has responded (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>),
+        // which cannot judge the data but may limit its size.
+        let mut response = http(answer);
+        if (200..300).contains(&answer.status) {
+            return Response::missing("the response has no gRPC status; is this a gRPC server?".to_owned());
+        } else if response.outcome != Outcome::TooLarge {
+            response.outcome = Outcome::Failed;
+        }
+        return response;
     };
-    let message = unescaped(header("grpc-message").unwrap_or_default());
     let name = CODES.get(code).copied().unwrap_or("UNKNOWN");
+    let (status, advice) = match name {
+        "OK" => return success(partial_success(&unpacked(answer).unwrap_or_default())),
+        "INVALID_ARGUMENT" | "FAILED_PRECONDITION" => (400, ""),
+        "UNAUTHENTICATED" => (401, advice(401)),
+        "PERMISSION_DENIED" => (403, advice(403)),
+        "NOT_FOUND" | "UNIMPLEMENTED" => {
+            (404, " (the telemetry is kept: the receiver does not accept this signal; check the endpoint)")
+        }
+        "ALREADY_EXISTS" => (409, ""),
+        "RESOURCE_EXHAUSTED" | "OUT_OF_RANGE" => (429, ""),
+        "CANCELLED" | "ABORTED" | "UNAVAILABLE" => (503, ""),
+        "DEADLINE_EXCEEDED" => (504, ""),
+        _ => (500, ""),
+    };
+    let message = answer.headers.get("grpc-message").and_then(|value| value.to_str().ok());
+    let message = unescaped(message.unwrap_or_default());
     let colon = if message.is_empty() { "" } else { ": " };
-    let text = |advice: &str| format!("gRPC status {name}{colon}{message}{advice}");
-    match name {
-        "OK" => {
-            let (rejected, message) = partial_success(&unpacked(answer).unwrap_or_default());
-            Outcome::Delivered(rejected, message)
-        }
-        "RESOURCE_EXHAUSTED" if message.contains(TOO_LARGE) => Outcome::TooLarge(text("")),
-        "RESOURCE_EXHAUSTED" => match retry_info(&answer.headers) {
-            Some(delay) => Outcome::Later(Some(delay), text("")),
-            None => Outcome::Refused(text("")),
-        },
-        "UNAUTHENTICATED" | "PERMISSION_DENIED" => Outcome::Later(None, text(advice(401))),
-        "CANCELLED" | "DEADLINE_EXCEEDED" | "ABORTED" | "OUT_OF_RANGE" | "UNAVAILABLE" | "DATA_LOSS" => {
-            Outcome::Later(retry_info(&answer.headers), text(""))
-        }
-        "UNIMPLEMENTED" => Outcome::Later(
-            None,
-            text(
-                " (the telemetry is kept: the receiver does not take this kind; check the endpoint, or leave it out)",
-            ),
-        ),
-        _ => Outcome::Refused(text("")),
+    Response {
+        outcome: delivery::classify(status, &message),
+        status,
+        retry_after: retry_info(&answer.headers),
+        message: format!("gRPC status {name}{colon}{message}{advice}"),
     }
 }
 
@@ -247,28 +231,20 @@ mod tests {
     }
 
     #[test]
-    fn http_says_what_comes_again() {
-        for (status, again) in [
-            (400, false),
-            (404, true),
-            (422, false),
-            (500, false),
-            (429, true),
-            (502, true),
-            (503, true),
-            (504, true),
-            (401, true),
-        ] {
-            let outcome = http(&answered(status, &[], b""));
-            assert_eq!(matches!(outcome, Outcome::Later(..)), again, "{status} {outcome:?}");
+    fn only_a_rejection_of_the_data_is_final_over_http() {
+        for status in [400, 422] {
+            assert_eq!(http(&answered(status, &[], b"")).outcome, Outcome::Rejected, "{status}");
+        }
+        for status in [401, 404, 429, 500, 502, 503, 504] {
+            assert_eq!(http(&answered(status, &[], b"")).outcome, Outcome::Failed, "{status}");
         }
         let later = http(&answered(503, &[("retry-after", "7")], b"busy"));
-        assert_eq!(later, Outcome::Later(Some(Duration::from_secs(7)), "status 503: busy".to_owned()));
-        assert!(matches!(http(&answered(413, &[], b"")), Outcome::TooLarge(_)));
+        assert_eq!((later.retry_after, &*later.message), (Some(Duration::from_secs(7)), "status 503: busy"));
+        assert_eq!(http(&answered(413, &[], b"")).outcome, Outcome::TooLarge);
     }
 
     #[test]
-    fn grpc_says_it_in_its_own_words() {
+    fn grpc_codes_are_classified_like_their_http_statuses() {
         let mut status = Vec::new();
         write::message(3, &mut status, |out| {
             write::bytes(1, b"type.googleapis.com/google.rpc.RetryInfo", out);
@@ -276,14 +252,24 @@ mod tests {
         });
         let details = BASE64.encode(status);
         let exhausted = answered(200, &[("grpc-status", "8"), ("grpc-status-details-bin", &details)], b"");
-        let text = "gRPC status RESOURCE_EXHAUSTED".to_owned();
-        assert_eq!(grpc(&exhausted), Outcome::Later(Some(Duration::from_secs(3)), text.clone()));
-        assert_eq!(grpc(&answered(200, &[("grpc-status", "8")], b"")), Outcome::Refused(text));
-        let large = [("grpc-status", "8"), ("grpc-message", "received message larger than max (9 vs. 4)")];
-        assert!(matches!(grpc(&answered(200, &large, b"")), Outcome::TooLarge(_)));
+        let response = grpc(&exhausted);
+        assert_eq!((response.outcome, response.retry_after), (Outcome::Failed, Some(Duration::from_secs(3))));
+        for (code, message, outcome) in [
+            ("8", "", Outcome::Failed),
+            ("8", "grpc: received message larger than max (9 vs. 4)", Outcome::TooLarge),
+            ("8", "gRPC message exceeds maximum size 4: 9", Outcome::TooLarge),
+            ("11", "Error, decoded message length too large: found 9 bytes", Outcome::TooLarge),
+            ("13", "", Outcome::Failed),
+            ("3", "", Outcome::Rejected),
+        ] {
+            let answer = answered(200, &[("grpc-status", code), ("grpc-message", message)], b"");
+            assert_eq!(grpc(&answer).outcome, outcome, "{code} {message}");
+        }
         let invalid = answered(200, &[("grpc-status", "3"), ("grpc-message", "caf%C3%A9")], b"");
-        assert_eq!(grpc(&invalid), Outcome::Refused("gRPC status INVALID_ARGUMENT: café".to_owned()));
-        assert!(matches!(grpc(&answered(503, &[], b"")), Outcome::Later(..)), "a proxy has answered");
+        assert_eq!(grpc(&invalid).message, "gRPC status INVALID_ARGUMENT: café");
+        for status in [200, 400, 503] {
+            assert_eq!(grpc(&answered(status, &[], b"")).outcome, Outcome::Failed, "a proxy has responded");
+        }
     }
 
     #[test]
@@ -293,9 +279,10 @@ mod tests {
             write::number(1, 2, out);
             write::bytes(2, b"too old", out);
         });
+        let expected = Response::new(Outcome::Partial(RejectedRows::Exactly(2)), 200, "too old".to_owned());
         let json = br#"{"partialSuccess": {"rejectedSpans": "2", "errorMessage": "too old"}}"#;
         for body in [&body[..], json] {
-            assert_eq!(http(&answered(200, &[], body)), Outcome::Delivered(2, "too old".to_owned()));
+            assert_eq!(http(&answered(200, &[], body)), expected);
         }
         for (name, encoding) in [
             ("identity", BodyEncoding::Http(Encoding::Identity)),
@@ -309,7 +296,7 @@ mod tests {
             frame.extend(u32::try_from(packed.len()).unwrap().to_be_bytes());
             frame.extend(packed);
             let answer = answered(200, &[("grpc-status", "0"), ("grpc-encoding", name)], &frame);
-            assert_eq!(grpc(&answer), Outcome::Delivered(2, "too old".to_owned()), "{name}");
+            assert_eq!(grpc(&answer), expected, "{name}");
         }
     }
 }

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use ::otlp::{Kind, Otlp, Telemetry};
 use component::{BuildError, Setup};
-use delivery::{Delivery, Drained, Largest, Opened, Payload as _, Status};
+use delivery::{Delivery, Drained, Opened, Payload as _, Status, Undelivered};
 use endpoints::{Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Writer};
 use http::HeaderValue;
 use model::flow::{Consume, QueueControl, Room, Signal as _};
@@ -38,7 +38,7 @@ use metrics::{Backend, Metrics};
 use protocol::{Form, Options, Sender};
 pub use queue::{Retry, SendingQueue};
 use route::{Router, RoutingKey};
-use waiting::Waiting;
+use waiting::{ORDERED, Waiting};
 
 /// An exporter that sends OTLP.
 pub trait Exporting: Send + Sync + 'static {
@@ -169,14 +169,13 @@ impl<E: Exporting> Writer for Export<E> {
         let queue = opened.endpoint().clone();
         let options = target.options(memory, host);
         counted.show(&queue.status(), options.capacity);
-        let largest = Largest::default();
-        let sender = Sender { poster, endpoint: queue.clone(), metrics: counted, backend, options, largest };
+        let sender = Sender { poster, endpoint: queue.clone(), metrics: counted, backend, options };
         let delivery = Running {
             delivery: opened.start(Arc::new(sender), &Handle::current()),
             back: self.router.clone().map(|router| (router, target.clone())),
             _metrics: metrics,
         };
-        let entrance = IntoQueue { queue, target: target.clone(), turn: AtomicU64::new(0) };
+        let entrance = IntoQueue { queue, target: target.clone(), turn: AtomicU64::new(ORDERED + 1) };
         Ok(Started { delivery, consumer: Arc::new(entrance) })
     }
 
@@ -206,8 +205,6 @@ impl Target {
             timeout: self.timeout,
             host,
             largest: self.queue.largest(),
-            retries: self.retry.enabled,
-            max_elapsed: self.retry.max_elapsed_time,
             capacity: memory + if disk == 0 { delivery::DEFAULT_DISK_BYTES } else { disk },
         }
     }
@@ -253,14 +250,14 @@ impl Consume<Otlp> for IntoQueue {
         if telemetry.kind() != self.target.kind {
             return Otlp::settle(telemetry);
         }
-        let waits = self.target.queue.makes_wait();
+        let acknowledge = self.target.queue.acknowledge(&self.target.retry);
         let (max_items, max_bytes) = self.target.queue.largest();
         for (headers, telemetry) in self.by_headers(telemetry) {
             for piece in telemetry.split(max_items, max_bytes) {
                 let is_ordered = self.target.kind == Kind::Metrics;
-                let source = if is_ordered { 0 } else { self.turn.fetch_add(1, Ordering::Relaxed) };
+                let source = if is_ordered { ORDERED } else { self.turn.fetch_add(1, Ordering::Relaxed) };
                 // The queue counts what it refuses.
-                let _is_taken = self.queue.take(Waiting::new(piece, source, headers.clone(), waits));
+                let _is_taken = self.queue.take(Waiting::new(piece, source, headers.clone(), acknowledge));
             }
         }
     }
@@ -343,12 +340,15 @@ impl Sending for Running {
     async fn shutdown(self, deadline: Duration) -> Drained {
         let gone = self.back.filter(|(router, target)| !router.has(&target.address));
         let Some((router, target)) = gone else { return self.delivery.shutdown(deadline).await };
-        let (drained, mut log) = self.delivery.shutdown_for_others(deadline.min(GONE_PATIENCE)).await;
-        let returned = delivery::lend(&mut log, move |log| sharing::give_back(log, &router, &target)).await;
-        Drained {
-            on_disk: drained.on_disk.saturating_sub(returned.and_then(Result::ok).unwrap_or(0)),
-            ..drained
+        let Undelivered { mut drained, log, partitions } =
+            self.delivery.shutdown_for_others(deadline.min(GONE_PATIENCE)).await;
+        for log in partitions.into_iter().chain(log) {
+            let (router, target) = (router.clone(), target.clone());
+            let give_back = move |log: &mut _| sharing::give_back(log, &router, &target);
+            let returned = delivery::lend(&mut Some(log), give_back).await.and_then(Result::ok);
+            drained.on_disk = drained.on_disk.saturating_sub(returned.unwrap_or(0));
         }
+        drained
     }
 }
 

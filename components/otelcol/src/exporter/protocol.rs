@@ -1,17 +1,18 @@
 //! OTLP as a protocol of the queue: requests made of what waits, over HTTP or gRPC.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
-use delivery::{Built, Endpoint, Largest, Payload as _, Protocol, Verdict};
+use delivery::{Built, Endpoint, Outcome, Payload as _, Protocol, Response};
 use endpoints::Poster;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use net::{BodyEncoding, Encoding};
 use otlp::Kind;
 use tokio::time::{Instant, timeout};
 
-use super::answer::{self, Outcome};
+use super::answer;
 use super::metrics::{Backend, Metrics};
 use super::waiting::Waiting;
 use crate::rpc::Call;
@@ -31,7 +32,7 @@ pub enum Form {
     Json,
 }
 
-/// How requests are made, and what is done about failed ones.
+/// The configured properties of requests.
 #[derive(Clone, Debug)]
 pub(super) struct Options {
     pub kind: Kind,
@@ -43,9 +44,6 @@ pub(super) struct Options {
     pub host: Option<HeaderValue>,
     /// Most items and bytes of a request.
     pub largest: (usize, usize),
-    pub retries: bool,
-    /// 0 for no end.
-    pub max_elapsed: Duration,
     /// Bytes that may wait.
     pub capacity: u64,
 }
@@ -58,7 +56,6 @@ pub(super) struct Sender {
     /// If the receiver is one of several.
     pub backend: Option<Backend>,
     pub options: Options,
-    pub largest: Largest,
 }
 
 /// A request as it goes out.
@@ -66,10 +63,8 @@ pub(super) struct Request {
     headers: Box<str>,
     body: Result<Bytes, String>,
     items: usize,
-    /// Its bytes before packing, and how many it was made with.
+    /// Its size before compression.
     plain: usize,
-    limit: usize,
-    since: Instant,
 }
 
 impl Protocol for Sender {
@@ -77,72 +72,68 @@ impl Protocol for Sender {
     type Request = Request;
     type Shard = ();
 
-    fn build(&self, lane: &mut dyn Iterator<Item = (Waiting, usize)>, (): &mut ()) -> Built<Request> {
-        let (max_items, max_bytes) = self.options.largest;
-        let limit = max_bytes.min(self.largest.now(Instant::now()));
-        let (mut parts, mut len) = (Vec::new(), 0);
-        let (mut whole, mut part, mut items) = (0, 0, 0);
+    fn build(
+        &self,
+        payloads: &mut dyn Iterator<Item = (Waiting, usize)>,
+        max_bytes: usize,
+        (): &mut (),
+    ) -> Built<Request> {
+        let (max_items, limit) = (self.options.largest.0, self.options.largest.1.min(max_bytes));
+        let (mut parts, mut len, mut items) = (Vec::new(), 0, 0);
         let mut headers: Option<Box<str>> = None;
-        for (waiting, first) in lane {
-            let rows = waiting.rows() - first;
-            let fits = len + waiting.len() <= limit && items + rows <= max_items;
-            if headers.as_ref().is_some_and(|headers| !fits || *headers != waiting.content.headers) {
+        for (waiting, from) in payloads {
+            let waiting = if from > 0 { self.slice(&waiting, from..waiting.rows()) } else { waiting };
+            let fits = len + waiting.len() <= limit && items + waiting.rows() <= max_items;
+            if !fits && headers.is_some() {
                 break;
             }
-            headers = Some(waiting.content.headers.clone());
-            if first == 0 && fits {
-                parts.extend_from_slice(&waiting.content.parts);
-                (whole, items, len) = (whole + 1, items + rows, len + waiting.len());
-                continue;
+            headers.get_or_insert_with(|| waiting.content.headers.clone());
+            if !fits {
+                // The first payload alone exceeds a limit.
+                let pieces = waiting.telemetry(self.options.kind).split(max_items, limit);
+                if let Some(piece) = pieces.first() {
+                    parts.extend(piece.parts().iter().map(|part| part.bytes.clone()));
+                    items = piece.items();
+                }
+                break;
             }
-            // The first piece is too large for the receiver, or was sent in part.
-            let pieces = waiting.telemetry_from(self.options.kind, first).split(max_items, limit);
-            if let Some(piece) = pieces.first() {
-                parts.extend(piece.parts().iter().map(|part| part.bytes.clone()));
-                items = piece.items();
-            }
-            (whole, part) = if pieces.len() > 1 { (0, first + items) } else { (1, 0) };
-            break;
+            parts.extend_from_slice(&waiting.content.parts);
+            (items, len) = (items + waiting.rows(), len + waiting.len());
         }
         let plain = if let [only] = &*parts { only.clone() } else { parts.concat().into() };
-        let (len, is_empty) = (plain.len(), items == 0);
-        let body = self.pack(plain);
-        let headers = headers.unwrap_or_default();
-        let request = Request { headers, body, items, plain: len, limit, since: Instant::now() };
-        Built { request, is_empty, whole, part, rows: items, kept: items }
+        let bytes = plain.len();
+        let request =
+            Request { headers: headers.unwrap_or_default(), body: self.pack(plain), items, plain: bytes };
+        Built { request, rows: items, kept: items, is_empty: items == 0, bytes }
     }
 
-    async fn send(&self, request: &Request, (): &mut (), _: u32) -> Verdict {
-        let begun = Instant::now();
-        let outcome = self.post(request).await;
+    fn slice(&self, waiting: &Waiting, rows: Range<usize>) -> Waiting {
+        waiting.slice(self.options.kind, rows)
+    }
+
+    async fn send(&self, request: &Request, _: u32) -> Response {
+        let started = Instant::now();
+        let response = self.post(request).await;
+        let stored = match response.outcome {
+            Outcome::Accepted => Some((0, 0)),
+            Outcome::Partial(rejected) => Some(rejected.of(request.items)),
+            _ => None,
+        };
+        if let Some((lost, unconfirmed)) = stored {
+            self.metrics.sent.inc_by((request.items - lost - unconfirmed) as u64);
+            self.metrics.failed.inc_by(lost as u64);
+        }
         if let Some(backend) = &self.backend {
-            backend.observe(begun.elapsed(), matches!(outcome, Outcome::Delivered(..)));
+            backend.observe(started.elapsed(), stored.is_some());
         }
-        let gives_up = !self.options.retries
-            || !self.options.max_elapsed.is_zero() && request.since.elapsed() >= self.options.max_elapsed;
-        match outcome {
-            Outcome::Delivered(rejected, message) => {
-                let rejected = rejected.min(request.items as u64);
-                self.metrics.sent.inc_by(request.items as u64 - rejected);
-                self.metrics.failed.inc_by(rejected);
-                if rejected > 0 {
-                    self.rejected(rejected, &message);
-                } else {
-                    self.endpoint.delivered();
-                }
-                Verdict::Done
-            }
-            Outcome::TooLarge(_) if request.items > 1 => {
-                self.largest.refused(request.plain, request.limit, Instant::now());
-                Verdict::Rebuild
-            }
-            Outcome::Later(after, message) if !gives_up => Verdict::Again { after, message, rebuild: false },
-            Outcome::TooLarge(message) | Outcome::Refused(message) | Outcome::Later(_, message) => {
-                self.metrics.failed.inc_by(request.items as u64);
-                self.rejected(request.items as u64, &message);
-                Verdict::Done
-            }
-        }
+        response
+    }
+
+    /// The OpenTelemetry Collector has no metric for retries.
+    fn count_retry(&self, _: &Request) {}
+
+    fn count_drop(&self, request: &Request, _: &Response) {
+        self.metrics.failed.inc_by(request.items as u64);
     }
 
     fn tick(&self) {
@@ -151,11 +142,6 @@ impl Protocol for Sender {
 }
 
 impl Sender {
-    fn rejected(&self, items: u64, message: &str) {
-        let what = self.options.kind.items().replace('_', " ");
-        self.endpoint.rejected(format_args!("{items} {what}"), message);
-    }
-
     /// The body of a request.
     fn pack(&self, plain: Bytes) -> Result<Bytes, String> {
         let Options { form, encoding, level, kind, .. } = &self.options;
@@ -167,7 +153,7 @@ impl Sender {
         let frame = if *form == Form::Grpc { 5 } else { 0 };
         let mut body = Vec::with_capacity(frame + plain.len());
         body.resize(frame, 0);
-        encoding.pack(&plain, *level, &mut body).map_err(|error| format!("it can't be packed: {error}"))?;
+        encoding.pack(&plain, *level, &mut body).map_err(|error| format!("compression failed: {error}"))?;
         if *form == Form::Grpc {
             let len = (body.len() - frame) as u32;
             let mut head = &mut body[..frame];
@@ -177,14 +163,14 @@ impl Sender {
         Ok(body.into())
     }
 
-    async fn post(&self, request: &Request) -> Outcome {
-        let body = match &request.body {
-            Ok(body) => body.clone(),
-            Err(error) => return Outcome::Refused(error.clone()),
+    async fn post(&self, request: &Request) -> Response {
+        let (headers, body) = match (self.headers(&request.headers), request.body.clone()) {
+            (Ok(headers), Ok(body)) => (headers, body),
+            (Err(error), _) | (_, Err(error)) => return Response::unsendable(error),
         };
         let within = self.options.timeout;
         let begun = Instant::now();
-        let sent = timeout(within, self.poster.post(self.headers(&request.headers), body)).await;
+        let sent = timeout(within, self.poster.post(headers, body)).await;
         if self.options.form == Form::Grpc {
             let (code, response) = match &sent {
                 // Less the frame of the message.
@@ -200,8 +186,8 @@ impl Sender {
         match sent {
             Ok(Ok(answer)) if self.options.form == Form::Grpc => answer::grpc(&answer),
             Ok(Ok(answer)) => answer::http(&answer),
-            Ok(Err(error)) => Outcome::Later(None, format!("{error}{}", self.other_protocol(&error))),
-            Err(_) => Outcome::Later(None, format!("no answer within {} s", within.as_secs_f64())),
+            Ok(Err(error)) => Response::missing(format!("{error}{}", self.other_protocol(&error))),
+            Err(_) => Response::missing(format!("no answer within {} s", within.as_secs_f64())),
         }
     }
 
@@ -215,7 +201,7 @@ impl Sender {
         }
     }
 
-    fn headers(&self, own: &str) -> HeaderMap {
+    fn headers(&self, own: &str) -> Result<HeaderMap, String> {
         let mut headers = HeaderMap::new();
         let (media, encoding) = match self.options.form {
             Form::Grpc => ("application/grpc", HeaderName::from_static("grpc-encoding")),
@@ -235,10 +221,12 @@ impl Sender {
             );
         }
         for (name, value) in own.lines().filter_map(|line| line.split_once(": ")) {
-            if let (Ok(name), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_str(value)) {
-                headers.insert(name, value);
-            }
+            // Without the header, the data could be stored under another tenant.
+            let (Ok(parsed), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_str(value)) else {
+                return Err(format!("the forwarded header {name:?} is not a valid HTTP header"));
+            };
+            headers.insert(parsed, value);
         }
-        headers
+        Ok(headers)
     }
 }

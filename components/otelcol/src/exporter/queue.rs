@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, QueueConfig, WhenFull};
+use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, QueueConfig, RetryLimit, WhenFull};
 use endpoints::DiskQueue;
 use otlp::Kind;
 use syntax::Block;
 
+use super::waiting::Acknowledge;
 use crate::storage::Storage;
 
 /// What waits to be sent.
@@ -107,6 +108,17 @@ impl SendingQueue {
         !self.enabled || self.wait_for_result || self.storage.is_some()
     }
 
+    /// Returns when senders are acknowledged.
+    pub(super) fn acknowledge(&self, retry: &Retry) -> Acknowledge {
+        if !retry.enabled && (!self.enabled || self.wait_for_result) {
+            Acknowledge::Sent
+        } else if self.makes_wait() {
+            Acknowledge::Stored
+        } else {
+            Acknowledge::Queued
+        }
+    }
+
     /// Most items and bytes of a request.
     pub fn largest(&self) -> (usize, usize) {
         match &self.batch {
@@ -147,6 +159,10 @@ impl SendingQueue {
                 max_backoff: retry.max_interval.max(retry.initial_interval).max(Duration::from_millis(1)),
                 retry_on_http_429: true,
                 sample_age_limit: Duration::ZERO,
+                retry_limit: RetryLimit {
+                    retries: (!retry.enabled).then_some(0),
+                    elapsed: Some(retry.max_elapsed_time).filter(|limit| !limit.is_zero()),
+                },
             },
             buffer: BufferConfig { memory_bytes: DEFAULT_MEMORY_BYTES.max(memory), disk: Some(disk) },
             when_full: if self.block_on_overflow { WhenFull::StopAll } else { WhenFull::Refuse },

@@ -59,12 +59,14 @@ fn finds_room(router: &Router, kind: Kind) -> bool {
 /// Whether the others have all of it.
 fn hand_over(router: &Router, kind: Kind, from: &[FromOrigin], pieces: &[Waiting]) -> bool {
     let (tell, told) = mpsc::channel();
-    let receipt = Receipt::new(move |is_safe| {
-        let _is_awaited = tell.send(is_safe).is_ok();
+    let receipt = Receipt::reporting(move |is_safe, rejection| {
+        // A queue that was full has not taken the data over.
+        let is_taken = rejection.is_none_or(|rejection| rejection.status != 503);
+        let _is_awaited = tell.send(is_safe && is_taken).is_ok();
     });
     for waiting in pieces {
         let origin = origin_of(from, &waiting.content.headers);
-        router.consume(waiting.telemetry_from(kind, 0).with(Some(Arc::new(origin)), &receipt));
+        router.consume(waiting.telemetry(kind).with(Some(Arc::new(origin)), &receipt));
     }
     receipt.settle();
     router.queues(kind, &mut |queue| queue.flush());
@@ -78,6 +80,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::super::route::{RoutingKey, endpoint_name};
+    use super::super::waiting::Acknowledge;
     use super::*;
     use crate::auth::headers::Headers;
     use crate::auth::{Authenticate as _, of_origin};
@@ -108,7 +111,7 @@ mod tests {
             br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"s"}]}]}]}"#,
         );
         let telemetry = Telemetry::received(Kind::Traces, bytes.unwrap().into()).unwrap();
-        let pieces = [Waiting::new(telemetry, 0, "a: 1\nb: 2\n".into(), false)];
+        let pieces = [Waiting::new(telemetry, 0, "a: 1\nb: 2\n".into(), Acknowledge::Queued)];
         for is_safe in [true, false] {
             let other = Arc::new(Other { is_safe, from: from.clone(), headers: Mutex::default() });
             let (router, name) = (Router::default(), endpoint_name(Kind::Traces, "other"));

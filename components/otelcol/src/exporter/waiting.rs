@@ -4,13 +4,14 @@
 //! kind u8 = 6 │ record u64 │ source u64 │ time i64 │ items u32 │ length of the headers u32 │ headers,
 //! each as `name: value` with a line end │ an export request
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use delivery::{Codec, Head, Malformed, Payload, Records};
-use model::Receipt;
-use otlp::{Kind, Telemetry};
+use delivery::{Codec, Head, Malformed, Order, Payload, Records};
+use model::{Receipt, Rejection};
+use otlp::{Kind, Level, Telemetry};
 use parking_lot::Mutex;
 
 use super::queue::ITEM;
@@ -22,12 +23,27 @@ const HEAD: usize = 1 + 3 * 8 + 2 * 4;
 /// Counted for every piece beside its bytes.
 const OVERHEAD: usize = 256;
 
+/// The source of all data points, which must arrive in order.
+pub(super) const ORDERED: u64 = 0;
+
+/// When senders are acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Acknowledge {
+    /// When their data is in the queue.
+    Queued,
+    /// When it is delivered or on disk.
+    Stored,
+    /// When the receiver has responded. Without retries, a copy on disk is no guarantee.
+    Sent,
+}
+
 /// A piece of telemetry, at most as large as a request.
 #[derive(Clone, Debug)]
 pub struct Waiting {
     pub(super) content: Arc<Content>,
     /// Clones share them: they are settled once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
+    acknowledge: Acknowledge,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -44,21 +60,25 @@ pub(super) struct Content {
 }
 
 impl Waiting {
-    /// Takes telemetry in. Receipts are settled now unless the sender `waits` for more.
-    pub fn new(telemetry: Telemetry, source: u64, headers: Box<str>, waits: bool) -> Self {
+    /// Wraps telemetry for the queue. With [`Acknowledge::Queued`], its receipts are settled now.
+    pub fn new(telemetry: Telemetry, source: u64, headers: Box<str>, acknowledge: Acknowledge) -> Self {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
         let items = telemetry.items() as u32;
         let (mut parts, mut receipts) = (Vec::new(), Vec::new());
         for part in telemetry.into_parts() {
             parts.push(part.bytes);
-            if waits && part.receipt.is_wanted() {
+            if acknowledge != Acknowledge::Queued && part.receipt.is_wanted() {
                 receipts.push(part.receipt);
             } else {
                 part.receipt.settle();
             }
         }
         let content = Content { source, time, items, headers, parts };
-        Self { content: Arc::new(content), receipts: Arc::new(Mutex::new(receipts)) }
+        Self { content: Arc::new(content), receipts: Arc::new(Mutex::new(receipts)), acknowledge }
+    }
+
+    fn without_receipts(content: Content) -> Self {
+        Self { content: Arc::new(content), receipts: Arc::default(), acknowledge: Acknowledge::Queued }
     }
 
     /// Bytes of the request that it makes.
@@ -66,19 +86,25 @@ impl Waiting {
         self.content.parts.iter().map(Bytes::len).sum()
     }
 
-    /// The telemetry again, without receipts, from an item on.
-    pub fn telemetry_from(&self, kind: Kind, first: usize) -> Telemetry {
+    /// Returns the telemetry, without receipts.
+    pub fn telemetry(&self, kind: Kind) -> Telemetry {
         let mut all = Telemetry::empty(kind);
         for bytes in &self.content.parts {
             // It was checked when it came.
             all.append(Telemetry::received(kind, bytes.clone()).unwrap_or_else(|_| Telemetry::empty(kind)));
         }
-        if first == 0 {
-            return all;
-        }
-        let mut rest = Telemetry::empty(kind);
-        all.split(first, usize::MAX).into_iter().skip(1).for_each(|piece| rest.append(piece));
-        rest
+        all
+    }
+
+    /// Returns the items in `rows`, without receipts.
+    pub fn slice(&self, kind: Kind, rows: Range<usize>) -> Self {
+        let mut numbers = 0..;
+        let kept = self
+            .telemetry(kind)
+            .rewrite(Level::Item, &mut |_| numbers.next().is_some_and(|row| rows.contains(&row)));
+        let parts = kept.into_parts().into_iter().map(|part| part.bytes).collect();
+        let headers = self.content.headers.clone();
+        Self::without_receipts(Content { items: rows.len() as u32, headers, parts, ..*self.content })
     }
 }
 
@@ -91,6 +117,19 @@ impl Payload for Waiting {
 
     fn source(&self) -> u64 {
         self.content.source
+    }
+
+    fn partition(&self) -> &str {
+        &self.content.headers
+    }
+
+    /// Other forwarded headers may be credentials.
+    fn tenant(&self) -> Option<&str> {
+        self.content.headers.lines().find_map(|line| line.strip_prefix("x-scope-orgid: "))
+    }
+
+    fn order(&self) -> Order {
+        if self.content.source == ORDERED { Order::ByRow } else { Order::Preferred }
     }
 
     fn rows(&self) -> usize {
@@ -115,6 +154,14 @@ impl Payload for Waiting {
 
     fn settle(&self) {
         std::mem::take(&mut *self.receipts.lock()).into_iter().for_each(Receipt::settle);
+    }
+
+    fn awaits_response(&self) -> bool {
+        self.acknowledge == Acknowledge::Sent
+    }
+
+    fn reject(&self, rejection: &Rejection) {
+        self.receipts.lock().iter().for_each(|receipt| receipt.reject(rejection));
     }
 }
 
@@ -147,7 +194,7 @@ impl Codec for WaitingCodec {
     fn unpack(&self, content: &[u8]) -> Result<Waiting, Malformed> {
         let (_, head, request) = split(content)?;
         let content = Content { parts: vec![Bytes::copy_from_slice(request)], ..head };
-        Ok(Waiting { content: Arc::new(content), receipts: Arc::default() })
+        Ok(Waiting::without_receipts(content))
     }
 }
 

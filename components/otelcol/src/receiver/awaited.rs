@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
-use model::Receipt;
+use model::{Receipt, Rejection};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -17,14 +17,17 @@ const MAX_KNOWN: usize = 10_000;
 #[derive(Default)]
 pub(super) struct Awaited(Mutex<HashMap<u64, Known>>);
 
-/// Since when, and whether all is safe.
-type Known = (Instant, watch::Receiver<Option<bool>>);
+/// When a request arrived, and its result.
+type Known = (Instant, watch::Receiver<Option<Delivered>>);
+
+/// The result of a request. An error without a rejection means that the data was lost inside the pipeline.
+pub(super) type Delivered = Result<(), Option<Rejection>>;
 
 /// The outcome of a request.
 pub(super) struct Outcome<'a> {
     all: &'a Awaited,
     request: u64,
-    told: watch::Receiver<Option<bool>>,
+    told: watch::Receiver<Option<Delivered>>,
 }
 
 impl Awaited {
@@ -32,7 +35,7 @@ impl Awaited {
     pub fn request(&self, request: u64) -> (Outcome<'_>, Option<Receipt>) {
         let mut known = self.0.lock();
         if let Some((_, told)) = known.get(&request)
-            && *told.borrow() != Some(false)
+            && !matches!(*told.borrow(), Some(Err(_)))
         {
             return (Outcome { all: self, request, told: told.clone() }, None);
         }
@@ -43,20 +46,20 @@ impl Awaited {
         if known.len() < MAX_KNOWN {
             known.insert(request, (Instant::now(), told.clone()));
         }
-        let receipt = Receipt::new(move |safe| {
-            tell.send_replace(Some(safe));
+        let receipt = Receipt::reporting(move |safe, rejection| {
+            tell.send_replace(Some(if safe && rejection.is_none() { Ok(()) } else { Err(rejection) }));
         });
         (Outcome { all: self, request, told }, Some(receipt))
     }
 }
 
 impl Outcome<'_> {
-    /// Whether everything is safe; `None` if that is not known in time.
-    pub async fn wait(mut self, within: Duration) -> Option<bool> {
+    /// Waits for the result. Returns `None` on timeout.
+    pub async fn wait(mut self, within: Duration) -> Option<Delivered> {
         let told = tokio::time::timeout(within, self.told.wait_for(Option::is_some)).await;
         let safe = match told {
             Err(_) => return None,
-            Ok(told) => told.ok().and_then(|told| *told).unwrap_or(false),
+            Ok(told) => told.ok().and_then(|told| told.clone()).unwrap_or(Err(None)),
         };
         self.all.0.lock().remove(&self.request);
         Some(safe)
@@ -75,10 +78,10 @@ mod tests {
         let (second, none) = awaited.request(1);
         assert!(none.is_none());
         receipt.unwrap().settle();
-        assert_eq!(second.wait(Duration::from_secs(1)).await, Some(true));
+        assert_eq!(second.wait(Duration::from_secs(1)).await, Some(Ok(())));
         let (third, receipt) = awaited.request(1);
         drop(receipt.unwrap());
-        assert_eq!(third.wait(Duration::from_secs(1)).await, Some(false), "lost");
+        assert_eq!(third.wait(Duration::from_secs(1)).await, Some(Err(None)), "lost");
         assert!(awaited.request(1).1.is_some(), "so it is handed on again");
     }
 }

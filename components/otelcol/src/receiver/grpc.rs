@@ -14,10 +14,27 @@ use proto::write;
 pub(super) enum Code {
     Ok = 0,
     InvalidArgument = 3,
+    PermissionDenied = 7,
     ResourceExhausted = 8,
     Unimplemented = 12,
+    Internal = 13,
     Unavailable = 14,
     Unauthenticated = 16,
+}
+
+impl Code {
+    /// Returns the code for the HTTP status of a failure. A sender retries both or neither.
+    pub const fn of_status(status: http::StatusCode) -> Self {
+        match status.as_u16() {
+            401 => Self::Unauthenticated,
+            403 => Self::PermissionDenied,
+            404 => Self::Unimplemented,
+            413 => Self::ResourceExhausted,
+            429 | 502..=504 => Self::Unavailable,
+            400..=499 => Self::InvalidArgument,
+            _ => Self::Internal,
+        }
+    }
 }
 
 /// What senders are told to wait, in seconds.

@@ -88,6 +88,8 @@ pub(super) enum Fault {
     Repetitive,
     Late,
     Lost,
+    /// An exporter dropped the data.
+    Rejected(model::Rejection),
 }
 
 impl From<Refusal> for Fault {
@@ -105,6 +107,7 @@ impl Fault {
                 "with resource and scope for each item the request is larger than {MAX_REPEATED} bytes; send fewer \
                  items at a time"
             ),
+            Self::Rejected(rejection) => format!("exporting failed: {}", rejection.message),
             Self::Late => "the telemetry is on its way, but not yet safe; send it again".to_owned(),
             Self::Lost => "the telemetry got lost on its way; send it again".to_owned(),
         }
@@ -119,6 +122,12 @@ impl Fault {
             }
             Self::Refused(Refusal::Downstream(_) | Refusal::Unread(_)) | Self::Late | Self::Lost => {
                 (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE)
+            }
+            Self::Rejected(rejection) => {
+                let status =
+                    StatusCode::from_u16(rejection.status).ok().filter(|status| status.as_u16() >= 400);
+                let status = status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
+                (Code::of_status(status), status)
             }
             Self::Refused(Refusal::Method) => (Code::InvalidArgument, StatusCode::METHOD_NOT_ALLOWED),
             Self::Refused(Refusal::Unsupported(_)) => {
@@ -214,8 +223,11 @@ impl<'a> Way<'a> {
                 receipt.settle();
             }
             match outcome.wait(within).await {
-                Some(true) => {}
-                Some(false) => return Err(Fault::Lost),
+                Some(Ok(())) => {}
+                Some(Err(rejection)) => {
+                    door.refused[kind as usize].with_label_values(&[self.transport]).inc_by(items);
+                    return Err(rejection.map_or(Fault::Lost, Fault::Rejected));
+                }
                 None => return Err(Fault::Late),
             }
         } else {

@@ -6,4 +6,5 @@ mod balancing;
 mod connectors;
 mod edits;
 mod gateway;
+mod results;
 mod stage;

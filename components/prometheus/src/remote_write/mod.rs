@@ -201,6 +201,7 @@ fn config(
             max_backoff: queue.max_backoff,
             retry_on_http_429: queue.retry_on_http_429,
             sample_age_limit: queue.sample_age_limit,
+            ..QueueConfig::default()
         },
         buffer: BufferConfig { disk: Some(endpoint.disk_queue.config(folder)), ..BufferConfig::default() },
     })

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
-use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, WhenFull};
+use delivery::{
+    BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
+};
 use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Writer};
 use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
-use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use crate::ProfilesReceiver;
@@ -116,15 +117,8 @@ impl Writer for Write {
         let poster = Poster::new(address, setup)?;
         let opened = Opened::new(&config(name, endpoint, folder), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
-        let pyroscope = Pyroscope {
-            poster,
-            queue: queue.clone(),
-            metrics: metrics.clone(),
-            remote_timeout: endpoint.remote_timeout,
-            max_retries: endpoint.max_backoff_retries,
-            retry_on_429: endpoint.retry_on_http_429,
-            delivered: Mutex::default(),
-        };
+        let pyroscope =
+            Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout };
         let delivery = Queued::new(opened.start(Arc::new(pyroscope), &Handle::current()), of_queue);
         Ok(Started { delivery, consumer: Arc::new(IntoQueue(queue, metrics)) })
     }
@@ -153,6 +147,7 @@ fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
             max_backoff: endpoint.max_backoff_period,
             retry_on_http_429: endpoint.retry_on_http_429,
             sample_age_limit: Duration::ZERO,
+            retry_limit: RetryLimit::of_retries(endpoint.max_backoff_retries),
         },
         buffer: BufferConfig {
             memory_bytes: DEFAULT_MEMORY_BYTES,

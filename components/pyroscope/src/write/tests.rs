@@ -114,6 +114,6 @@ async fn a_profile_at_which_the_server_fails_holds_up_no_others() {
         }
     }
     testkit::until("the good ones arrive", || count("sent") == 60).await;
-    testkit::until("the bad ones are dropped", || count("dropped") == 20).await;
-    component.shutdown(Duration::from_secs(10)).await;
+    let left = component.shutdown(Duration::ZERO).await;
+    assert_eq!((left[0].1.lost, left[0].1.on_disk, count("dropped")), (0, 20, 0));
 }

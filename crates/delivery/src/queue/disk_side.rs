@@ -81,6 +81,7 @@ impl<P: Payload> Queue<P> {
                 spill_at: now,
                 due: now,
                 sent_rows: 0,
+                gaps: <_>::default(),
                 bytes,
                 tally,
                 record: Some(record),

@@ -26,7 +26,7 @@ impl<P: Payload> Queue<P> {
     /// Whether nothing is to be waited for: nothing is left, or the queue is halted and no request is under
     /// way.
     pub fn is_at_rest(&self) -> bool {
-        self.is_empty() || self.halted && self.lanes.iter().all(|lane| lane.under_way == 0)
+        self.is_empty() || self.halted && self.lanes.iter().all(|lane| !lane.is_sending)
     }
 
     /// Whether nothing waits, in memory or on disk; in a closed queue, beside what is held back.

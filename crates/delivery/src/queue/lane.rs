@@ -10,15 +10,15 @@ pub(super) struct Lane<P: Payload> {
     pub items: VecDeque<Item<P>>,
     /// What is not acknowledged, in rows or what else requests are filled by ([`Payload::weight`]).
     pub rows: usize,
-    /// How many of the first items belong to the request that is under way.
-    pub under_way: usize,
+    /// Whether its shard is working on a request.
+    pub is_sending: bool,
     /// At least so many of the first items have records.
     written: usize,
 }
 
 impl<P: Payload> Default for Lane<P> {
     fn default() -> Self {
-        Self { items: VecDeque::new(), rows: 0, under_way: 0, written: 0 }
+        Self { items: VecDeque::new(), rows: 0, is_sending: false, written: 0 }
     }
 }
 
@@ -32,11 +32,11 @@ impl<P: Payload> Lane<P> {
         was_empty || before < ready_rows && self.rows >= ready_rows
     }
 
-    /// Takes out the first item.
-    pub fn pop(&mut self) -> Option<Item<P>> {
-        let item = self.items.pop_front()?;
+    /// Removes the item at `index`, which is usually the first.
+    pub fn remove(&mut self, index: usize) -> Option<Item<P>> {
+        let item = self.items.remove(index)?;
         self.rows -= item.payload.weight() - item.sent_rows;
-        self.written = self.written.saturating_sub(1);
+        self.written -= usize::from(index < self.written);
         Some(item)
     }
 

@@ -16,6 +16,7 @@ mod ending;
 mod lane;
 mod paused;
 mod pausing;
+mod sending;
 #[cfg(test)]
 mod tests;
 
@@ -29,6 +30,8 @@ pub(crate) use disk_side::Write;
 use lane::Lane;
 pub(crate) use paused::MAX_PAUSE;
 use paused::Paused;
+use sending::Gaps;
+pub(crate) use sending::{Position, Resolution, Slice};
 
 use crate::payload::Payload;
 
@@ -80,6 +83,8 @@ struct Item<P: Payload> {
     due: Instant,
     /// Rows that were acknowledged already: a large batch takes several requests.
     sent_rows: usize,
+    /// Later rows that were resolved out of order.
+    gaps: Gaps,
     /// What it counts against the limits.
     bytes: usize,
     /// What it holds.
@@ -163,6 +168,8 @@ pub(crate) struct Queue<P: Payload> {
     kept: f64,
     /// Rows that make a lane worth sending.
     ready_rows: usize,
+    /// Whether any payload has named a partition.
+    has_tenants: bool,
     closed: bool,
     /// No more requests are begun.
     halted: bool,
@@ -205,6 +212,7 @@ impl<P: Payload> Queue<P> {
             max_samples,
             kept: 1.0,
             ready_rows: max_samples,
+            has_tenants: false,
             closed: false,
             halted: false,
             failing: false,
@@ -229,7 +237,6 @@ impl<P: Payload> Queue<P> {
         let bytes = payload.bytes();
         let used = self.usage().bytes;
         if used > 0 && used + bytes > self.limits.total {
-            self.note_safe(&payload); // dropped, and counted by the caller
             return Err(Refused::Full);
         }
         let item = self.item(payload, bytes, now);
@@ -241,6 +248,11 @@ impl<P: Payload> Queue<P> {
         self.limits.disk
     }
 
+    /// Returns whether any payload has named a partition.
+    pub const fn has_tenants(&self) -> bool {
+        self.has_tenants
+    }
+
     /// Whether sources that can wait may send: a fifth of the memory is left for those that can't, and for
     /// what several send at the same time.
     pub fn takes_more(&self) -> bool {
@@ -249,13 +261,25 @@ impl<P: Payload> Queue<P> {
 
     /// A batch that has come; it counts from now on.
     fn item(&mut self, payload: P, bytes: usize, now: Instant) -> Item<P> {
+        self.has_tenants |= !payload.partition().is_empty();
         let tally = payload.tally();
         self.pending += tally;
         self.pending_rows += payload.rows();
         let (latest, due) = (now + self.limits.spill_after, now + self.limits.deadline);
         self.spill_at.take_if(|at| *at + self.limits.spill_after / SPILL_TOGETHER <= latest);
         let spill_at = *self.spill_at.get_or_insert(latest);
-        Item { order: 0, payload, spill_at, due, sent_rows: 0, bytes, tally, record: None, adopted: false }
+        Item {
+            order: 0,
+            payload,
+            spill_at,
+            due,
+            sent_rows: 0,
+            gaps: Gaps::default(),
+            bytes,
+            tally,
+            record: None,
+            adopted: false,
+        }
     }
 
     /// Puts an item to the front, or to the back if anything older than it is, or must be, outside the front.
@@ -291,6 +315,7 @@ impl<P: Payload> Queue<P> {
     /// Puts an item into its lane, unless its source is held back; the lane if its shard has a reason to
     /// look.
     fn place(&mut self, mut item: Item<P>) -> Option<usize> {
+        self.has_tenants |= !item.payload.partition().is_empty();
         item.order = self.next_order;
         self.next_order += 1;
         if !item.payload.is_kept_by_sources() {
@@ -330,42 +355,6 @@ impl<P: Payload> Queue<P> {
         if due || lane.rows >= self.ready_rows { Step::Send } else { Step::Wait(Some(first.due)) }
     }
 
-    /// The `nth` batch of a lane and its first row that is to be sent. It counts as under way until
-    /// [`Queue::complete`].
-    pub fn peek(&mut self, lane: usize, nth: usize) -> Option<(P, usize)> {
-        let lane = self.lanes.get_mut(lane)?;
-        let item = lane.items.get(nth)?;
-        lane.under_way = lane.under_way.max(nth + 1);
-        Some((item.payload.clone(), item.sent_rows))
-    }
-
-    /// Ends what was under way in a lane: its first `whole` batches are done with (acknowledged, or given
-    /// up), and the one behind them up to row `part`. With zeros nothing is done with and all of it will be
-    /// sent again.
-    pub fn complete(&mut self, lane: usize, whole: usize, part: usize, now: Instant) -> Wake {
-        let Some(lane) = self.lanes.get_mut(lane) else { return Wake::default() };
-        lane.under_way = 0;
-        self.failing &= whole == 0 && part == 0;
-        for _ in 0..whole {
-            let Some(item) = lane.pop() else { break };
-            self.front_bytes -= item.bytes;
-            self.pending -= item.tally;
-            self.pending_rows -= item.payload.rows();
-            self.acknowledged.extend(item.record);
-            if P::SETTLES {
-                self.safe.push(item.payload);
-            }
-        }
-        if let Some(item) = lane.items.front_mut() {
-            lane.rows -= part.saturating_sub(item.sent_rows);
-            item.sent_rows = item.sent_rows.max(part);
-        }
-        let all_lanes = self.pull_up(now) | self.move_lanes();
-        let feed = self.room() > 0;
-        let spool = (feed || self.spool_sleeps && !self.acknowledged.is_empty()) && self.wake_spool().spool;
-        Wake { lane: None, all_lanes, spool, idle: self.is_at_rest() }
-    }
-
     /// Notes that `samples` of `rows` rows were kept by write relabelling, so that lanes wait for as many
     /// rows as fill a request.
     pub fn note_kept(&mut self, samples: usize, rows: usize) {
@@ -395,7 +384,7 @@ impl<P: Payload> Queue<P> {
     }
 
     fn move_lanes(&mut self) -> bool {
-        let Some(lanes) = self.moving.filter(|_| self.lanes.iter().all(|lane| lane.under_way == 0)) else {
+        let Some(lanes) = self.moving.filter(|_| self.lanes.iter().all(|lane| !lane.is_sending)) else {
             return false;
         };
         let mut items: Vec<Item<P>> = self.lanes.iter_mut().flat_map(|lane| lane.items.drain(..)).collect();
@@ -421,8 +410,9 @@ impl<P: Payload> Queue<P> {
         Usage { bytes, pending: self.pending, rows: self.pending_rows, held_rows: self.paused.rows() }
     }
 
+    /// Notes that a payload is on disk.
     fn note_safe(&mut self, payload: &P) {
-        if P::SETTLES {
+        if P::SETTLES && !payload.awaits_response() {
             self.safe.push(payload.clone());
         }
     }

@@ -48,7 +48,7 @@ fn with_disk(front_batches: usize, now: Instant) -> Queue<Rows> {
 /// What a lane holds, in order.
 fn lane(queue: &mut Queue<Rows>, lane: usize) -> Vec<i64> {
     let all = (0..).map_while(|nth| queue.peek(lane, nth)).map(|(batch, _)| batch.time).collect();
-    queue.lanes[lane].under_way = 0;
+    queue.lanes[lane].is_sending = false;
     all
 }
 

@@ -1,131 +1,256 @@
-//! Shards: each sends the payloads of its lane, one request at a time, so that those of a source arrive in
-//! order. How many there are is decided in [`sizing`].
+//! Shards, and the delivery policy for all signals.
+//!
+//! A shard sends the payloads of its lane one request at a time, so that the payloads of a source arrive in
+//! order. [`sizing`] chooses the number of shards. The protocol classifies each response, and the policy
+//! decides what follows:
+//!
+//! | Outcome | Action | Module |
+//! |---|---|---|
+//! | accepted, or stored in part | The rows leave the queue. | this one |
+//! | rejected as a whole | Split between payloads, then between rows. Only rejected rows are dropped. | `splits` |
+//! | too large | Split, and build smaller requests for a while. | `splits`, `largest` |
+//! | failed, with a tenant | Move the tenant to a partition with its own backoff. | `partitions` |
+//! | failed | Retry with backoff, and probe with single rows. | `failure`, `attempts`, `probe` |
+//! | failed while probes succeed | Split, and move the failing rows to the isolation queue. | `failure` |
 
+mod attempts;
+mod failure;
+mod probe;
+mod request;
 pub(crate) mod sizing;
+mod splits;
+#[cfg(test)]
+mod tests;
 
-use std::future::Future;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use model::Rejection;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::config::QueueConfig;
 use crate::endpoint::Endpoint;
+use crate::largest::{Largest, MIN_LIMIT};
+use crate::partitions::{Partitions, Role};
 use crate::payload::Payload;
-use crate::protocol::{Built, Protocol, Verdict};
-use crate::queue::Step;
-use crate::retry::Backoff;
+use crate::protocol::Protocol;
+use crate::queue::{Position, Resolution, Slice, Step};
+use crate::response::{Outcome, Response};
+use attempts::Attempts;
+use request::Request;
+use splits::{Cost, Splits};
 
-/// A receiver that has not answered for so long is taken for one that fails, as far as memory is concerned.
+/// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// A shard. Runs until it is aborted; those beyond the present number of lanes just wait.
+/// What the shards of one queue share.
+pub(crate) struct Context<R: Protocol> {
+    pub protocol: Arc<R>,
+    /// The queue that the shards drain.
+    pub queue: Arc<Endpoint<R::Payload>>,
+    /// The endpoint's main queue, which reports for all of its partitions. It may be the same as `queue`.
+    pub main: Arc<Endpoint<R::Payload>>,
+    pub partitions: Weak<Partitions<R::Payload>>,
+    pub role: Role,
+    pub config: QueueConfig,
+    pub largest: Largest,
+    /// In a partition that a failure has created, the end of the backoff from that failure.
+    pub resume_at: Option<Instant>,
+    pub started_at: Instant,
+}
+
+/// A shard. It runs until it is aborted; shards beyond the current number of lanes only wait.
 pub(crate) struct Shard<R: Protocol> {
     lane: usize,
-    endpoint: Arc<Endpoint<R::Payload>>,
-    protocol: Arc<R>,
-    config: QueueConfig,
-    own: R::Shard,
+    context: Arc<Context<R>>,
+    state: R::Shard,
+    splits: Splits,
+    /// Retry state that the next request inherits.
+    inherited: Option<Attempts>,
+    /// When this shard last isolated rows.
+    isolated_at: Option<Instant>,
 }
 
-/// What waits in a lane, from its beginning. What is taken counts as under way.
-struct Lane<'a, P: Payload> {
-    endpoint: &'a Endpoint<P>,
-    lane: usize,
-    next: usize,
-}
-
-impl<P: Payload> Iterator for Lane<'_, P> {
-    type Item = (P, usize);
-
-    fn next(&mut self) -> Option<(P, usize)> {
-        let found = self.endpoint.with(|queue| queue.peek(self.lane, self.next));
-        self.next += 1;
-        found
-    }
-}
-
-/// The attempts at one request.
-struct Attempts {
-    count: u32,
-    backoff: Backoff,
+/// The result of an attempt, once the policy has handled every final outcome.
+enum Attempt {
+    /// The receiver stored rows, and the request is resolved.
+    Stored,
+    /// The request is resolved, or other requests replace it.
+    Finished,
+    /// The request is still in the lane.
+    Failed(Response),
 }
 
 impl<R: Protocol> Shard<R> {
-    pub fn new(
-        lane: usize,
-        endpoint: Arc<Endpoint<R::Payload>>,
-        protocol: Arc<R>,
-        config: QueueConfig,
-    ) -> Self {
-        Self { lane, endpoint, protocol, config, own: R::Shard::default() }
+    pub fn new(lane: usize, context: Arc<Context<R>>) -> Self {
+        let now = Instant::now();
+        let inherited = context.resume_at.map(|_| Attempts::new(&context.config, 1, false, now));
+        Self {
+            lane,
+            context,
+            state: R::Shard::default(),
+            splits: Splits::new(now),
+            inherited,
+            isolated_at: None,
+        }
     }
 
     pub async fn run(mut self) {
-        let endpoint = self.endpoint.clone();
+        let queue = self.context.queue.clone();
+        if let Some(at) = self.context.resume_at {
+            sleep_until(at).await;
+        }
         loop {
-            match endpoint.with(|queue| queue.step(self.lane, Instant::now())) {
-                Step::Send => self.send().await,
-                Step::Wait(None) => endpoint.woken(self.lane).await,
+            // The parts of a split request are due, because the request was.
+            let head_start =
+                self.splits.current().map_or(Duration::ZERO, |_| self.context.config.batch_send_deadline);
+            match queue.with(|queue| queue.step(self.lane, Instant::now() + head_start)) {
+                Step::Send => {
+                    self.send().await;
+                    queue.change(|queue| queue.release(self.lane));
+                }
+                Step::Wait(None) => queue.woken(self.lane).await,
                 Step::Wait(Some(until)) => tokio::select! {
                     () = sleep_until(until) => {}
-                    () = endpoint.woken(self.lane) => {}
+                    () = queue.woken(self.lane) => {}
                 },
             }
         }
     }
 
-    /// Sends one request, however long it takes.
+    /// Works on the head of the lane until a request is resolved, split or moved.
     async fn send(&mut self) {
-        let backoff = Backoff::new(self.config.min_backoff, self.config.max_backoff);
-        let mut attempts = Attempts { count: 0, backoff };
-        loop {
-            let mut lane = Lane { endpoint: &self.endpoint, lane: self.lane, next: 0 };
-            let built = self.protocol.build(&mut lane, &mut self.own);
-            let Built { request, is_empty, whole, part, rows, kept } = built;
-            self.endpoint.with(|queue| queue.note_kept(kept, rows));
-            let began = Instant::now();
-            let done = is_empty || self.deliver(&request, &mut attempts).await;
-            let (whole, part) = if done { (whole, part) } else { (0, 0) };
-            self.endpoint.change(|queue| queue.complete(self.lane, whole, part, Instant::now()));
-            if done {
-                self.protocol.done(&request, &mut self.own);
-                self.endpoint.went(rows, began.elapsed());
-                return;
+        let part = self.splits.current();
+        let end = part.map_or(Position::END, |part| part.end);
+        let Some(first) = self.next_slice(Position::START, end) else { return self.splits.finish_part() };
+        if self.follow_partition(&first).await {
+            return;
+        }
+        let request = self.build(first, end);
+        self.context.queue.with(|queue| queue.note_kept(request.built.kept, request.built.rows));
+        let is_suspect = part.is_some_and(|part| part.is_suspect) || self.has_isolated_recently();
+        let attempts = self.inherited.take();
+        let attempts =
+            attempts.unwrap_or_else(|| Attempts::new(&self.context.config, 0, is_suspect, Instant::now()));
+        self.deliver(request, attempts).await;
+    }
+
+    fn next_slice(&self, from: Position, end: Position) -> Option<Slice<R::Payload>> {
+        self.context.queue.with(|queue| queue.next_slice(self.lane, from, end))
+    }
+
+    /// Returns every unresolved slice of the lane.
+    fn slices(&self) -> impl Iterator<Item = Slice<R::Payload>> {
+        let next = |from| self.next_slice(from, Position::END);
+        std::iter::successors(next(Position::START), move |slice| next(slice.end()))
+    }
+
+    /// Builds a request from `first` and the rows after it, up to `end`.
+    fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
+        let Context { protocol, queue, largest, role, .. } = &*self.context;
+        // Isolated payloads fail for reasons of their own, so they do not share requests.
+        let end = if *role == Role::Isolation { first.end() } else { end };
+        let more = |from| queue.with(|queue| queue.next_slice(self.lane, from, end));
+        Request::build(&**protocol, first, more, largest.limit(Instant::now()), &mut self.state)
+    }
+
+    /// Sends a request once, and handles every outcome except a failure.
+    async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> Attempt {
+        let context = self.context.clone();
+        let Request { built, slices, .. } = request;
+        let started = Instant::now();
+        if built.is_empty {
+            self.finish(request, started);
+            return Attempt::Finished;
+        }
+        let mut sending = pin!(context.protocol.send(&built.request, attempt));
+        let response = match timeout(SLOW, &mut sending).await {
+            Ok(response) => response,
+            Err(_) => {
+                context.queue.with(|queue| queue.note_failing());
+                sending.await
             }
+        };
+        let now = Instant::now();
+        let is_replaced = match response.outcome {
+            Outcome::Accepted | Outcome::Partial(_) => {
+                self.note_stored(request, &response);
+                self.finish(request, started);
+                return Attempt::Stored;
+            }
+            Outcome::Failed => return Attempt::Failed(response),
+            Outcome::Renegotiated => true,
+            Outcome::Rejected => self.splits.split(slices, Cost::Budgeted, false, now),
+            Outcome::TooLarge if self.splits.split(slices, Cost::Free, false, now) => {
+                if context.largest.lower(built.bytes, request.max_bytes, now) {
+                    context.main.too_large(built.bytes, &response.message);
+                }
+                true
+            }
+            // No receiver has such a low limit, so the response is probably about something else.
+            Outcome::TooLarge if built.bytes < MIN_LIMIT => return Attempt::Failed(response),
+            Outcome::TooLarge => {
+                context.largest.blame_row(built.bytes);
+                false
+            }
+            Outcome::Unsendable => false,
+        };
+        if is_replaced {
+            context.protocol.count_retry(&built.request);
+        } else {
+            self.discard(request, &response);
+        }
+        Attempt::Finished
+    }
+
+    fn note_stored(&mut self, request: &Request<R>, response: &Response) {
+        let Context { queue, main, role, .. } = &*self.context;
+        queue.recovered();
+        queue.note_accepted();
+        if *role == Role::Main {
+            main.family.set_serving(true);
+        } else {
+            main.note_accepted();
+        }
+        self.splits.note_accepted();
+        match response.outcome {
+            Outcome::Partial(rejected) => {
+                let (lost, unconfirmed) = rejected.of(request.built.kept);
+                main.partially_rejected(lost, unconfirmed, &describe(request.first(), response));
+            }
+            _ if response.message.is_empty() => {}
+            _ => main.accepted_with_warning(&describe(request.first(), response)),
         }
     }
 
-    /// Sends the same request until it is done with; false if it is to be made again.
-    async fn deliver(&mut self, request: &R::Request, attempts: &mut Attempts) -> bool {
-        loop {
-            let sending = self.protocol.send(request, &mut self.own, attempts.count);
-            match noted(&self.endpoint, sending).await {
-                Verdict::Done => return true,
-                Verdict::Rebuild => return false,
-                Verdict::Again { after, message, rebuild } => {
-                    attempts.count = attempts.count.saturating_add(1);
-                    self.endpoint.with(|queue| queue.note_failing());
-                    self.endpoint.retrying(attempts.count, &message);
-                    sleep(attempts.backoff.pause(after, rand::random())).await;
-                    if rebuild {
-                        return false;
-                    }
-                }
-            }
-        }
+    /// Drops the rows of a request, reports the loss, and passes the status to senders that wait for it.
+    fn discard(&mut self, request: &Request<R>, response: &Response) {
+        let message = describe(request.first(), response);
+        self.context.queue.stopped_retrying();
+        self.context.protocol.count_drop(&request.built.request, response);
+        self.context.main.dropped(request.built.kept, response.outcome, &message);
+        let rejection = Rejection { status: response.status, message: message.into() };
+        request.slices.iter().for_each(|slice| slice.payload.reject(&rejection));
+        self.finish(request, Instant::now());
+    }
+
+    /// Removes the rows of a request from the queue.
+    fn finish(&self, request: &Request<R>, started: Instant) {
+        self.context.protocol.done(&request.built.request);
+        self.resolve(&request.slices, Resolution::Settled);
+        self.context.queue.went(request.built.rows, started.elapsed());
+    }
+
+    fn resolve(&self, slices: &[Slice<R::Payload>], resolution: Resolution) {
+        self.context.queue.change(|queue| queue.resolve(self.lane, slices, resolution, Instant::now()));
     }
 }
 
-/// Waits for an attempt, and notes if that takes long.
-async fn noted<P: Payload>(endpoint: &Endpoint<P>, attempt: impl Future<Output = Verdict>) -> Verdict {
-    let mut attempt = pin!(attempt);
-    match timeout(SLOW, &mut attempt).await {
-        Ok(verdict) => verdict,
-        Err(_) => {
-            endpoint.with(|queue| queue.note_failing());
-            attempt.await
-        }
+/// Returns the message of a response, with the tenant that it concerns.
+fn describe<P: Payload>(payload: &P, response: &Response) -> String {
+    match payload.tenant() {
+        Some(tenant) => format!("tenant {tenant:?}: {}", response.message),
+        None => response.message.clone(),
     }
 }

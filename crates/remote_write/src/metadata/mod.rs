@@ -6,20 +6,18 @@
 mod families;
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use bytes::Bytes;
-use delivery::Backoff;
+use delivery::{Backoff, Outcome};
 use http::HeaderMap;
 use model::Metadata;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 pub(crate) use families::Families;
 
-use crate::answer::{Asked, Verdict, describe, judge};
 use crate::config::MetadataConfig;
 use crate::encode::{Message, Scratch, Tally, metadata_request};
-use crate::negotiation::{Compression, Next};
+use crate::negotiation::Compression;
 use crate::send;
 use crate::sender::Sender;
 
@@ -49,7 +47,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
     let mut backoff = Backoff::new(config.queue.min_backoff, config.queue.max_backoff);
     let mut attempts = 0_u32;
     loop {
-        let (dialect, confirmed) = negotiation.current(Instant::now());
+        let (dialect, _) = negotiation.current(Instant::now());
         if dialect.message != Message::V1 {
             return true; // it goes with the series now
         }
@@ -59,32 +57,22 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
             headers.insert(send::RETRY_ATTEMPT, attempts.into());
         }
         let answer = attempt(sender, headers, &body).await;
-        let asked = Asked {
-            sent: Tally::default(),
-            dialect,
-            confirmed,
-            retry_on_429: config.queue.retry_on_http_429,
-        };
-        match judge(&answer, asked, SystemTime::now()) {
-            Verdict::Delivered { .. } => {
+        let response = sender.classify(&answer, Tally::default(), dialect);
+        match response.outcome {
+            Outcome::Accepted => {
                 metrics.metadata.inc_by(families.len() as u64);
                 metrics.metadata_bytes.inc_by(body.len() as u64);
                 return true;
             }
-            Verdict::Again(asked) => {
+            Outcome::Failed if response.status != 429 || config.queue.retry_on_http_429 => {
                 attempts = attempts.saturating_add(1);
                 metrics.metadata_retried.inc_by(families.len() as u64);
-                reporter.metadata_failed(&describe(&answer), true);
-                sleep(backoff.pause(asked, rand::random())).await;
+                reporter.metadata_failed(&response.message, true);
+                sleep(backoff.pause(response.retry_after, rand::random())).await;
             }
-            Verdict::Foreign(what) => match negotiation.not_understood(dialect, what, Instant::now()) {
-                Next::SendAgain { news } => reporter.fell_back(Tally::default(), news, &describe(&answer)),
-                Next::GiveUp => return failed(sender, families, &describe(&answer)),
-            },
-            Verdict::TooLarge if families.len() > 1 => return false,
-            Verdict::TooLarge | Verdict::Spoiled | Verdict::Rejected { .. } => {
-                return failed(sender, families, &describe(&answer));
-            }
+            Outcome::Renegotiated => {}
+            Outcome::TooLarge if families.len() > 1 => return false,
+            _ => return failed(sender, families, &response.message),
         }
     }
 }

@@ -7,7 +7,7 @@ mod kind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::Counters;
+use delivery::{Counters, Pending};
 use parking_lot::Mutex;
 use prometheus::core::Collector;
 use prometheus::{
@@ -64,7 +64,7 @@ const TIMES: [(&str, &str); 2] = [
 ];
 
 /// Gauges with whole numbers; the order is that of the fields of [`EndpointMetrics`].
-const GAUGES: [(&str, &str); 13] = [
+const GAUGES: [(&str, &str); 14] = [
     ("prometheus_remote_storage_shard_capacity", "Samples that the queue holds per shard at least."),
     ("prometheus_remote_storage_shards", "Shards that send in parallel."),
     ("prometheus_remote_storage_shards_max", "Most shards."),
@@ -90,10 +90,11 @@ const GAUGES: [(&str, &str); 13] = [
         "collector_remote_write_held_samples",
         "Samples held back until a series' earlier samples are acknowledged elsewhere.",
     ),
+    ("collector_remote_write_partitions", "Number of separate queues; 1 while samples are isolated."),
 ];
 
 /// Counters; the order is that of the fields of [`EndpointMetrics`].
-const COUNTERS: [(&str, &str); 19] = [
+const COUNTERS: [(&str, &str); 22] = [
     ("prometheus_remote_storage_bytes_total", "Bytes sent after compression, without those of metadata."),
     (
         "prometheus_remote_storage_enqueue_retries_total",
@@ -146,6 +147,15 @@ const COUNTERS: [(&str, &str); 19] = [
         "collector_remote_write_backlog_malformed_total",
         "Messages of nodes that left which could not be read.",
     ),
+    (
+        "collector_remote_write_unconfirmed_samples_total",
+        "Samples in partially rejected requests that the response did not account for.",
+    ),
+    ("collector_remote_write_isolated_samples_total", "Samples moved to the isolation queue."),
+    (
+        "collector_remote_write_unsent_histograms_total",
+        "Native histograms dropped because send_native_histograms is false.",
+    ),
 ];
 
 /// The values of one endpoint. Dropping the last clone does not unregister them; [`EndpointMetrics::remove`]
@@ -159,6 +169,7 @@ pub(crate) struct EndpointMetrics {
     pub histograms: KindMetrics,
     pub exemplars: KindMetrics,
     pub unsupported: IntCounter,
+    pub disabled: IntCounter,
     pub disk_full: IntCounter,
     pub corrupt: IntCounter,
     pub duration: Histogram,
@@ -178,6 +189,7 @@ pub(crate) struct EndpointMetrics {
     pub template_bytes: IntGauge,
     pub message_version: IntGauge,
     pub paused: IntGauge,
+    pub partitions: IntGauge,
     pub bytes: IntCounter,
     pub enqueue_retries: IntCounter,
     pub metadata: IntCounter,
@@ -197,6 +209,8 @@ pub(crate) struct EndpointMetrics {
     pub backlog_shipped: IntCounter,
     pub backlog_taken: IntCounter,
     pub backlog_malformed: IntCounter,
+    pub unconfirmed: IntCounter,
+    pub isolated: IntCounter,
 }
 
 impl Metrics {
@@ -254,8 +268,8 @@ impl Metrics {
             max_samples_per_send,
             gauges @ ..,
         ] = self.gauges.each_ref().map(|family| family.with_label_values(&with));
-        let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, message_version, paused] =
-            gauges;
+        let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
+        let [message_version, paused, partitions] = gauges;
         let [
             bytes,
             enqueue_retries,
@@ -268,7 +282,7 @@ impl Metrics {
         ] = self.counters.each_ref().map(|family| family.with_label_values(&with));
         let [refused, fallbacks, templates_built, templates_widened, counters @ ..] = counters;
         let [spilled, replayed, corrupt_records, disk_errors, holds_expired, counters @ ..] = counters;
-        let [backlog_shipped, backlog_taken, backlog_malformed] = counters;
+        let [backlog_shipped, backlog_taken, backlog_malformed, unconfirmed, isolated, disabled] = counters;
         let [highest_sent, highest_in] = self.times.each_ref().map(|family| family.with_label_values(&with));
         EndpointMetrics {
             families: self.clone(),
@@ -296,6 +310,7 @@ impl Metrics {
             template_bytes,
             message_version,
             paused,
+            partitions,
             bytes,
             enqueue_retries,
             metadata,
@@ -315,6 +330,9 @@ impl Metrics {
             backlog_shipped,
             backlog_taken,
             backlog_malformed,
+            unconfirmed,
+            isolated,
+            disabled,
         }
     }
 }
@@ -324,7 +342,7 @@ impl EndpointMetrics {
     pub fn counters(&self, content: Content) -> Counters<Tally> {
         let all = self.clone();
         Counters {
-            pending: Box::new(move |tally| all.pending(content.of(tally))),
+            pending: Pending::new(move |tally| all.pending(content.of(tally))),
             refused_payloads: self.enqueue_retries.clone(),
             refused: self.refused.clone(),
             spilled: self.spilled.clone(),
@@ -335,13 +353,16 @@ impl EndpointMetrics {
             disk_errors: self.disk_errors.clone(),
             pauses_expired: self.holds_expired.clone(),
             adopted: self.backlog_taken.clone(),
-            queue_bytes: self.queue_bytes.clone(),
-            paused: self.paused.clone(),
-            disk_bytes: self.disk_bytes.clone(),
-            disk_max_bytes: self.disk_max_bytes.clone(),
-            disk_rows: self.disk_samples.clone(),
-            shards: self.shards.clone(),
-            shards_desired: self.shards_desired.clone(),
+            unconfirmed: self.unconfirmed.clone(),
+            isolated: self.isolated.clone(),
+            partitions: self.partitions.clone().into(),
+            queue_bytes: self.queue_bytes.clone().into(),
+            paused: self.paused.clone().into(),
+            disk_bytes: self.disk_bytes.clone().into(),
+            disk_max_bytes: self.disk_max_bytes.clone().into(),
+            disk_rows: self.disk_samples.clone().into(),
+            shards: self.shards.clone().into(),
+            shards_desired: self.shards_desired.clone().into(),
         }
     }
 

@@ -116,7 +116,8 @@ async fn pauses_end_at_the_maximum_so_that_recovery_is_seen_soon() {
     receiver.otherwise(Answer::Status(503));
     let (delivery, _) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(Target::new(1, 2000).batch(0));
-    let got = receiver.requests(20).await;
+    let mut got = receiver.requests(25).await;
+    got.retain(|got| decode(&got.body).len() > 1); // without the probes
     assert!(got.windows(2).all(|pair| pair[1].at - pair[0].at <= Duration::from_millis(5001)));
     assert!(got[19].at - got[18].at >= Duration::from_millis(2500));
     assert!(delivery.status().retrying.is_some_and(|failure| failure.message.starts_with("status 503")));
@@ -164,7 +165,9 @@ async fn a_rejected_request_is_dropped_alone() {
     let mut all: Vec<_> = expected.into_iter().chain(target.samples(1)).collect();
     all.sort_by(|a, b| (a.1, &a.0).cmp(&(b.1, &b.0)));
     assert_eq!(taken, all, "all but the rejected ones were taken, and nothing twice");
-    assert_eq!(metric(&registry, FAILED, ""), rejected.len() as f64);
+    // The response names one sample, and this receiver stores the valid ones.
+    let unconfirmed = metric(&registry, "collector_remote_write_unconfirmed_samples_total", "");
+    assert_eq!((metric(&registry, FAILED, ""), unconfirmed), (1.0, rejected.len() as f64 - 1.0));
     assert!(delivery.status().rejected.is_none(), "the receiver takes requests again");
 }
 

@@ -49,9 +49,11 @@ fn taken(receiver: &Receiver) -> [usize; 3] {
 
 #[tokio::test(start_paused = true)]
 async fn samples_histograms_and_exemplars_are_counted_apart() {
-    let receiver = Receiver::answering([Answer::Status(503), Answer::Text(400, "no")]);
+    let receiver = Receiver::answering([Answer::Status(503), Answer::Status(429)]);
     let target = Target::new(1, 10);
-    let (delivery, registry) = start(config(everything), &receiver);
+    let mut config = config(everything);
+    config.queue.retry_on_http_429 = false;
+    let (delivery, registry) = start(config, &receiver);
     delivery.consumer().consume(batch(&target, 0));
     assert_eq!(by_kind(&registry, "in_total"), [8.0, 2.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [8.0, 2.0, 3.0]);

@@ -215,7 +215,7 @@ async fn a_receiver_without_zstd_gets_snappy() {
 
 #[tokio::test(start_paused = true)]
 async fn a_bad_request_is_a_rejection_once_zstd_was_taken() {
-    let receiver = Receiver::answering([Answer::Status(200), Answer::Text(400, "no"), Answer::Status(200)]);
+    let receiver = Receiver::answering([Answer::Status(200), Answer::Status(400), Answer::Status(200)]);
     let target = Target::new(1, 100);
     let (delivery, registry) = start(config(speaking(Message::V1, Compression::Zstd)), &receiver);
     for scrape in 0..3 {
@@ -224,7 +224,29 @@ async fn a_bad_request_is_a_rejection_once_zstd_was_taken() {
         sleep(SECOND).await;
     }
     assert_eq!(dialects(&receiver.got()), ["1.0 zstd"; 3]);
-    assert_eq!(sent_by(&registry, "failed_total")[0], 100.0);
+    let unconfirmed = metric(&registry, "collector_remote_write_unconfirmed_samples_total", "");
+    assert_eq!((sent_by(&registry, "failed_total")[0], unconfirmed), (1.0, 99.0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_400_does_not_end_the_use_of_2_0() {
+    for text in ["<html>Bad Request</html>", "bad request", ""] {
+        let receiver = Receiver::answering([Answer::Taken, Answer::Text(400, text)]);
+        receiver.otherwise(Answer::Taken);
+        let (delivery, registry) = start(v2(), &receiver);
+        send(&delivery, &receiver, &Target::new(1, 100), 0..3).await;
+        assert_eq!(dialects(&receiver.got()), ["2.0"; 4], "{text}");
+        assert_eq!(sent_by(&registry, "failed_total"), [0.0; 3]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_receiver_that_was_downgraded_gets_1_0() {
+    let receiver = Receiver::answering([Answer::Taken]);
+    receiver.otherwise(Answer::Malformed2);
+    let (delivery, _) = start(v2(), &receiver);
+    send(&delivery, &receiver, &Target::new(1, 100), 0..3).await;
+    assert_eq!(dialects(&receiver.got()).last(), Some(&"1.0"));
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,49 @@
+//! What an exporter reports to senders and operators about the receiver's response.
+
+use http::Request;
+use http_body_util::Full;
+use net::Http2Use;
+use otelcol_components::exporter::otlphttp::Http;
+use otlp::Kind;
+use testkit::CollectedTelemetry;
+use testkit::server::{Server, answer};
+
+use crate::stage::{Sending, Taking, client, request};
+
+/// Returns the status that a sender gets if the exporter has no retries and its receiver responds with
+/// `status` after `delay_ms`.
+async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
+    let backend = Server::start(move |_| {
+        tokio::task::block_in_place(|| std::thread::sleep(std::time::Duration::from_millis(delay_ms)));
+        answer(status, "")
+    })
+    .await;
+    let exporter = Sending::<Http>::new(&format!(
+        "client {{ endpoint = {:?} }}\nsending_queue {{ {queue} }}\nretry_on_failure {{ enabled = false }}",
+        backend.url("")
+    ));
+    let receiver = Taking::sending(
+        "http { endpoint = \"127.0.0.1:0\" }",
+        exporter.input.clone(),
+        CollectedTelemetry::default(),
+    );
+    let push = Request::post(format!("http://{}/v1/logs", receiver.addresses()[0]))
+        .header("content-type", "application/x-protobuf")
+        .header("grpc-timeout", "1M");
+    let response = client(Http2Use::Never).send(push.body(Full::new(request(Kind::Logs, 2))).unwrap()).await;
+    response.unwrap().status().as_u16()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_sender_gets_the_status_of_the_receiver() {
+    for queue in ["enabled = false", "wait_for_result = true"] {
+        for status in [200, 400, 401, 429, 503] {
+            assert_eq!(status_for_sender(queue, status, 0).await, status, "{queue}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_retries_a_copy_on_disk_does_not_acknowledge_the_sender() {
+    assert_eq!(status_for_sender("enabled = false", 503, 1000).await, 503);
+}

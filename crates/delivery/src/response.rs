@@ -1,0 +1,221 @@
+//! The classification of a receiver's response. Protocols classify; `shards` decides what follows.
+//!
+//! [`classify`] covers what all HTTP receivers have in common. Its texts come from the sources of the
+//! receivers, because a status alone does not show whether any data was stored.
+
+use std::time::Duration;
+
+/// The result of one attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Response {
+    /// What happened to the data.
+    pub outcome: Outcome,
+    /// The HTTP status, or the closest one for a gRPC code. Zero if no response arrived.
+    pub status: u16,
+    /// The delay that the receiver requested.
+    pub retry_after: Option<Duration>,
+    /// The cause for logs and health, without secrets. With [`Outcome::Accepted`], a warning or empty.
+    pub message: String,
+}
+
+/// What happened to the data of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The receiver stored all of it.
+    Accepted,
+    /// The receiver stored the valid rows and rejected the others.
+    Partial(RejectedRows),
+    /// The receiver rejected the whole request because of something in it.
+    Rejected,
+    /// The request exceeds a size limit.
+    TooLarge,
+    /// The attempt failed, and the response does not show that the data is invalid.
+    Failed,
+    /// The protocol has switched to another encoding, so the request must be built again.
+    Renegotiated,
+    /// The request could not be built, so nothing was sent.
+    Unsendable,
+}
+
+/// The number of rows that a receiver rejected while it stored the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RejectedRows {
+    /// The response accounts for every row.
+    Exactly(usize),
+    /// The response lists only the first errors.
+    AtLeast(usize),
+}
+
+impl RejectedRows {
+    /// Divides a request of `rows` into the rows that are known to be rejected, and those that the response
+    /// does not account for.
+    #[must_use]
+    pub fn of(self, rows: usize) -> (usize, usize) {
+        match self {
+            Self::Exactly(rejected) => (rejected.min(rows), 0),
+            Self::AtLeast(rejected) => (rejected.min(rows), rows.saturating_sub(rejected)),
+        }
+    }
+}
+
+impl Response {
+    /// A response without a requested delay.
+    #[must_use]
+    pub const fn new(outcome: Outcome, status: u16, message: String) -> Self {
+        Self { outcome, status, retry_after: None, message }
+    }
+
+    /// The connection failed, or the request timed out.
+    #[must_use]
+    pub const fn missing(message: String) -> Self {
+        Self::new(Outcome::Failed, 0, message)
+    }
+
+    /// The request could not be built.
+    #[must_use]
+    pub const fn unsendable(message: String) -> Self {
+        Self::new(Outcome::Unsendable, 500, message)
+    }
+
+    /// Whether the receiver is limiting the sender's rate.
+    pub(crate) const fn is_throttled(&self) -> bool {
+        self.status == 429
+    }
+
+    /// Whether the receiver rejected the credentials or the tenant.
+    pub(crate) const fn is_denied(&self) -> bool {
+        matches!(self.status, 401 | 403)
+    }
+
+    /// Whether this kind of failure usually affects every request, whatever its content.
+    pub(crate) const fn suggests_outage(&self) -> bool {
+        matches!(self.status, 0 | 200..=399 | 401 | 404 | 405 | 407 | 408 | 429 | 502..=504 | 529)
+    }
+}
+
+/// Texts with which a 400 means 404: VictoriaMetrics and VictoriaLogs (`lib/httpserver`), vmauth
+/// (`app/vmauth`), and Go's `net/http` when a TLS port receives plain text.
+const WRONG_URL: [&str; 3] =
+    ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
+
+/// Texts with which another status means 413.
+const SIZE_LIMITS: [&str; 7] = [
+    // grpc-go (`rpc_util.go`); Loki, Tempo and Cortex pass it on with 400, 429 or 500.
+    "message larger than max",
+    "after decompression larger than max",
+    // VictoriaMetrics (`lib/protoparser/promremotewrite/stream`).
+    "too big packed request",
+    "too big unpacked request",
+    // Mimir (`pkg/distributor/push.go` and `errors.go`).
+    "err-mimir-distributor-max-write-message-size",
+    "exceeded the ingestion burst size limit",
+    // Tempo (`modules/distributor/distributor.go`), for a request above the burst size.
+    "exceeds ingestion limit",
+];
+
+/// Less specific texts with the same meaning, such as those of grpc-java and Go's `http.MaxBytesReader`.
+const GENERIC_SIZE_LIMITS: [&str; 2] = ["too large", "exceeds maximum size"];
+
+/// Texts of receivers that store the valid rows of a request and respond with 400, 409 or 422.
+const PARTIAL_WRITES: [&str; 10] = [
+    // Mimir and Cortex.
+    "err-mimir-",
+    "user=",
+    // Loki (`pkg/validation/validate.go`, `pkg/ingester/stream.go`).
+    "stream '",
+    "error parsing labels",
+    "at least one label pair is required",
+    "total ignored: ",
+    // Thanos (`pkg/receive/handler.go`).
+    "store locally for endpoint",
+    "forwarding request to endpoint",
+    // Tempo (`modules/overrides`).
+    "TRACE_TOO_LARGE",
+    "LIVE_TRACES_EXCEEDED",
+];
+
+/// Texts of cardinality limits, which come with 429. Waiting does not help, and the rows of existing streams
+/// and series were stored: Loki (`StreamLimitErrorMsg`) and Mimir (`activeSeriesLimitedMsgFormat`).
+const CARDINALITY_LIMITS: [&str; 2] = ["active stream limit exceeded", "exceeded the active series limit"];
+
+/// Classifies a response by its HTTP status and the beginning of its text.
+#[must_use]
+pub fn classify(status: u16, text: &str) -> Outcome {
+    let has = |markers: &[&str]| markers.iter().any(|marker| text.contains(marker));
+    match status {
+        413 => Outcome::TooLarge,
+        _ if is_web_page(text) || is_wrong_url(status, text) => Outcome::Failed,
+        200..=299 => Outcome::Accepted,
+        400 | 429 | 500 if has(&SIZE_LIMITS) => Outcome::TooLarge,
+        400 | 409 | 422 if has(&PARTIAL_WRITES) => Outcome::Partial(RejectedRows::AtLeast(1)),
+        429 if has(&CARDINALITY_LIMITS) => Outcome::Partial(RejectedRows::AtLeast(1)),
+        400 | 429 if has(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
+        400 | 409 | 422 => Outcome::Rejected,
+        _ => Outcome::Failed,
+    }
+}
+
+/// Whether a response comes from a proxy, a firewall or a login page. Receivers do not respond with markup.
+#[must_use]
+pub fn is_web_page(text: &str) -> bool {
+    text.trim_start().starts_with('<')
+}
+
+/// Whether a 400 is about the URL. Errors about the data quote label sets, which may contain any text.
+#[must_use]
+pub fn is_wrong_url(status: u16, text: &str) -> bool {
+    status == 400 && !text.contains('{') && WRONG_URL.iter().any(|marker| text.contains(marker))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_rejection_of_the_data_is_final() {
+        for status in [301, 307, 401, 403, 404, 405, 408, 415, 429, 451, 500, 502, 503, 504, 529] {
+            assert_eq!(classify(status, ""), Outcome::Failed, "{status}");
+        }
+        for status in [400, 409, 422] {
+            assert_eq!(classify(status, ""), Outcome::Rejected, "{status}");
+        }
+    }
+
+    #[test]
+    fn a_response_from_a_proxy_or_another_path_is_a_failure() {
+        for status in [200, 400, 409] {
+            assert_eq!(classify(status, "\n<!DOCTYPE html>"), Outcome::Failed, "{status}");
+        }
+        assert_eq!(classify(400, "unsupported path requested: \"/push\""), Outcome::Failed);
+        assert!(!is_wrong_url(400, "stream '{a=\"missing route for\"}' is too old"));
+    }
+
+    #[test]
+    fn size_limits_are_recognized_with_any_status() {
+        for (status, text) in [
+            (413, "<html>413 Request Entity Too Large</html>"),
+            (429, "grpc: received message larger than max (9 vs. 4)"),
+            (500, "trying to send message larger than max (9 vs. 4)"),
+            (429, "gRPC message exceeds maximum size 4: 9"),
+            (429, "RATE_LIMITED: batch size (9 bytes) exceeds ingestion limit (local: 4 bytes/s)"),
+            (400, "(err-mimir-distributor-max-write-message-size)"),
+        ] {
+            assert_eq!(classify(status, text), Outcome::TooLarge, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_limit_on_one_row_is_not_a_limit_on_the_request() {
+        for text in ["stream '{}' has structured metadata too large: '9' bytes", "TRACE_TOO_LARGE: too large"]
+        {
+            assert_eq!(classify(400, text), Outcome::Partial(RejectedRows::AtLeast(1)), "{text}");
+        }
+    }
+
+    #[test]
+    fn rows_that_a_response_does_not_mention_are_unconfirmed() {
+        assert_eq!(RejectedRows::Exactly(2).of(10), (2, 0));
+        assert_eq!(RejectedRows::AtLeast(2).of(10), (2, 8));
+        assert_eq!(RejectedRows::AtLeast(20).of(10), (10, 0));
+    }
+}

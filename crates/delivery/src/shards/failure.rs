@@ -1,0 +1,320 @@
+//! The policy for failed requests: retries, probes, and moving data to partitions so that it does not block
+//! the rest of the lane.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::attempts::Attempts;
+use super::request::Request;
+use super::splits::Cost;
+use super::{Attempt, Context, SLOW, Shard, describe, probe};
+use crate::partitions::{Key, Role, requeue};
+use crate::payload::Payload;
+use crate::protocol::Protocol;
+use crate::queue::{Position, Slice};
+use crate::response::{Outcome, Response};
+
+/// For this long after an isolation, a failed request is split without delay. An invalid series usually
+/// returns with every scrape.
+const SUSPICION: Duration = Duration::from_secs(150);
+/// Isolated rows are dropped if they still fail after this long.
+const ISOLATION_RETENTION: Duration = Duration::from_secs(3600);
+/// The rows of a tenant are dropped once its credentials have been rejected for this long. A forwarded token
+/// is stored with its request, so an expired one can never be corrected.
+const DENIED_RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// Both retentions apply only if the receiver has accepted other data within this time.
+const RECENTLY: Duration = Duration::from_secs(300);
+/// The longest backoff of the isolation queue, whose payloads take turns.
+const MAX_ISOLATION_BACKOFF: Duration = Duration::from_secs(30);
+/// During a backoff, a shard checks this often for data that should not wait behind the failing request.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Write relabeling may filter a probe out. This many rows are tried to find one that is sent.
+const MAX_EMPTY_PROBES: usize = 256;
+/// At most this many bytes move to partitions at a time.
+const MOVE_BYTES: usize = 4 << 20;
+
+/// The result of a probe.
+enum Probe {
+    Accepted,
+    Failed(Response),
+    /// No row is suitable, or the receiver rejected the row itself.
+    Inconclusive,
+}
+
+impl<R: Protocol> Shard<R> {
+    /// Sends a request until it is resolved, split or moved.
+    pub(super) async fn deliver(&mut self, mut request: Request<R>, mut attempts: Attempts) {
+        let context = self.context.clone();
+        loop {
+            let started = Instant::now();
+            let Attempt::Failed(response) = self.attempt(&request, attempts.failures()).await else { return };
+            let is_prompt = started.elapsed() < SLOW && response.retry_after.is_none();
+            attempts.note_failure();
+            if self.must_drop(&request, &attempts, &response) {
+                return self.discard(&request, &response);
+            }
+            context.protocol.count_retry(&request.built.request);
+            context.queue.with(|queue| queue.note_failing());
+            if context.role == Role::Isolation {
+                return self.rotate(&request, &response, attempts).await;
+            }
+            if self.partition_tenant(&request, &response, &mut attempts).await
+                || self.narrow_down(&request, &response, &attempts).await
+            {
+                return;
+            }
+            context.queue.retrying(attempts.failures(), &describe(request.first(), &response));
+            let is_probe_due = attempts.is_probe_due(&response, Instant::now());
+            if is_probe_due {
+                self.probe_and_back_off(&request, &response, &mut attempts, is_prompt).await;
+            } else {
+                self.back_off(&request, attempts.delay(&response), |_| false).await;
+            }
+            // A probe may have resolved some of the rows, and samples may have exceeded their age limit.
+            if is_probe_due || !context.config.sample_age_limit.is_zero() {
+                let Some(first) = self.next_slice(Position::START, request.end()) else { return };
+                request = self.build(first, request.end());
+            }
+        }
+    }
+
+    pub(super) fn has_isolated_recently(&self) -> bool {
+        self.isolated_at.is_some_and(|at| at.elapsed() < SUSPICION)
+    }
+
+    /// Returns whether a failed request has no further attempts.
+    fn must_drop(&self, request: &Request<R>, attempts: &Attempts, response: &Response) -> bool {
+        let Context { config, queue, main, partitions, role, started_at, .. } = &*self.context;
+        let accepts_others = || main.accepted_at().is_some_and(|at| at.elapsed() < RECENTLY);
+        let is_exhausted = || attempts.is_exhausted(config, response, Instant::now());
+        match role {
+            Role::Isolation => {
+                let retention = config.retry_limit.elapsed.unwrap_or(Duration::MAX).min(ISOLATION_RETENTION);
+                let age = partitions.upgrade().map(|partitions| partitions.isolation_age(request.first()));
+                age.is_some_and(|age| age >= retention) && accepts_others()
+            }
+            Role::Tenant if response.is_denied() => {
+                let denied_for = queue.accepted_at().unwrap_or(*started_at).elapsed();
+                is_exhausted() || denied_for >= DENIED_RETENTION && accepts_others()
+            }
+            // The receiver accepts other requests of about this size, and will never accept this row.
+            _ if response.outcome == Outcome::TooLarge && attempts.is_proven() => true,
+            Role::Main | Role::Tenant => is_exhausted(),
+        }
+    }
+
+    /// Returns whether the payload's tenant should get a partition when its request fails. Data without a
+    /// tenant needs one only if there are tenants that it could block.
+    fn needs_partition(&self, payload: &R::Payload) -> bool {
+        self.context.role == Role::Main
+            && (!payload.partition().is_empty() || self.context.main.with(|queue| queue.has_tenants()))
+    }
+
+    /// Moves the tenant of a failed request out of the main queue. Returns whether it did.
+    async fn partition_tenant(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+        attempts: &mut Attempts,
+    ) -> bool {
+        let Context { main, partitions, role, .. } = &*self.context;
+        // The most recent evidence decides whether a full partition applies backpressure to all tenants.
+        if response.is_denied() && *role == Role::Tenant && !request.first().partition().is_empty() {
+            main.family.set_serving(true);
+        } else if *role == Role::Main {
+            main.family.set_serving(false);
+        }
+        if !self.needs_partition(request.first()) {
+            return false;
+        }
+        let Some(partitions) = partitions.upgrade() else { return false };
+        let resume_at = Instant::now() + attempts.delay(response);
+        let Some(partition) = partitions.open(Key::of(request.first()), Some(resume_at)).await else {
+            // All partitions are in use. A failure that is specific to the tenant still must not block others.
+            return (response.is_denied() || response.is_throttled())
+                && self.isolate(request, response).await;
+        };
+        main.stopped_retrying();
+        partition.retrying(attempts.failures(), &describe(request.first(), response));
+        self.move_to_partitions().await
+    }
+
+    /// If the tenant of `first` has a partition with a backlog, moves its payloads behind that backlog and
+    /// returns true.
+    pub(super) async fn follow_partition(&mut self, first: &Slice<R::Payload>) -> bool {
+        if self.context.role != Role::Main || self.context.main.family.is_empty() {
+            return false;
+        }
+        let Some(partitions) = self.context.partitions.upgrade() else { return false };
+        if !partitions.has_backlog(Key::of(&first.payload)).await {
+            return false;
+        }
+        if !self.move_to_partitions().await {
+            // The partition can neither write to disk nor use more memory.
+            sleep(CHECK_INTERVAL).await;
+        }
+        true
+    }
+
+    /// Moves the payloads of all partitioned tenants out of the lane. Returns whether any were moved.
+    async fn move_to_partitions(&mut self) -> bool {
+        let Some(partitions) = self.context.partitions.upgrade() else { return false };
+        let mut bytes = 0;
+        let keyed = self.slices().map(|slice| (Key::of(&slice.payload), slice));
+        let moving =
+            keyed.filter(|(key, _)| self.context.main.family.contains(*key)).take_while(|(_, slice)| {
+                let has_capacity = bytes < MOVE_BYTES;
+                bytes += slice.payload.bytes();
+                has_capacity
+            });
+        let (keys, slices): (Vec<Key>, Vec<_>) = moving.unzip();
+        let payloads = keys.into_iter().zip(slices.iter().map(|slice| self.payload_of(slice))).collect();
+        let (moved, resolution) = partitions.store(payloads).await;
+        self.resolve(&slices[..moved], resolution);
+        moved > 0
+    }
+
+    fn payload_of(&self, slice: &Slice<R::Payload>) -> R::Payload {
+        if slice.is_whole() {
+            slice.payload.clone()
+        } else {
+            self.context.protocol.slice(&slice.payload, slice.rows.clone())
+        }
+    }
+
+    /// Splits or isolates a request that seems to fail because of its content. Returns whether it did.
+    async fn narrow_down(&mut self, request: &Request<R>, response: &Response, attempts: &Attempts) -> bool {
+        // Under a rate limit, small requests succeed where large ones fail. The halves are then ordinary
+        // requests with their own backoff.
+        let is_split = match (response.is_throttled(), attempts.is_proven()) {
+            (true, true) => self.splits.split(&request.slices, Cost::Free, false, Instant::now()),
+            (true, false) => false,
+            (false, is_proven) => {
+                (is_proven || attempts.is_suspect)
+                    && self.splits.split(&request.slices, Cost::Budgeted, true, Instant::now())
+            }
+        };
+        let is_handled = is_split || attempts.is_proven() && self.isolate(request, response).await;
+        if let Some(delay) = response.retry_after.filter(|_| is_handled) {
+            sleep(delay).await;
+        }
+        is_handled
+    }
+
+    /// Moves the rows of a request to the isolation queue. Returns whether any were moved.
+    async fn isolate(&mut self, request: &Request<R>, response: &Response) -> bool {
+        let Some(partitions) = self.context.partitions.upgrade() else { return false };
+        let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
+        let Some(isolation) = partitions.open(Key::Isolation, Some(resume_at)).await else { return false };
+        let payloads = request.slices.iter().map(|slice| (Key::Isolation, self.payload_of(slice))).collect();
+        let (moved, resolution) = partitions.store(payloads).await;
+        if moved > 0 {
+            let message = describe(request.first(), response);
+            let rows = request.slices[..moved].iter().map(|slice| slice.rows.len()).sum();
+            self.context.main.isolated(rows, &message);
+            isolation.note_failure(&isolated(&message));
+            self.context.queue.stopped_retrying();
+            self.resolve(&request.slices[..moved], resolution);
+            self.isolated_at = Some(Instant::now());
+        }
+        moved > 0
+    }
+
+    /// Moves a failed request of the isolation queue to the back of that queue, in halves if it has several
+    /// rows, and backs off. Every isolated row thus gets its turn.
+    async fn rotate(&mut self, request: &Request<R>, response: &Response, mut attempts: Attempts) {
+        let Context { protocol, queue, .. } = &*self.context;
+        queue.retrying(attempts.failures(), &isolated(&describe(request.first(), response)));
+        let slice = &request.slices[0];
+        let middle = slice.rows.start + slice.rows.len() / 2;
+        let payloads = if slice.rows.len() > 1 && !response.is_denied() && !response.is_throttled() {
+            let halves = [slice.rows.start..middle, middle..slice.rows.end];
+            halves.map(|rows| protocol.slice(&slice.payload, rows)).to_vec()
+        } else if queue.backlog_rows() > slice.payload.rows() as u64 {
+            vec![self.payload_of(slice)]
+        } else {
+            Vec::new()
+        };
+        if !payloads.is_empty()
+            && let Some(resolution) = requeue(queue, payloads).await
+        {
+            self.resolve(&request.slices, resolution);
+        }
+        let backoff = attempts.delay(response);
+        sleep(if response.retry_after.is_some() { backoff } else { backoff.min(MAX_ISOLATION_BACKOFF) })
+            .await;
+        self.inherited = Some(attempts);
+    }
+
+    /// Probes, and backs off unless the receiver accepts the probe.
+    async fn probe_and_back_off(
+        &mut self,
+        request: &Request<R>,
+        response: &Response,
+        attempts: &mut Attempts,
+        is_prompt: bool,
+    ) {
+        let turn = attempts.probe_turn();
+        if self.select_probe(request, turn, is_prompt).is_none() {
+            let has_probe = |shard: &Self| shard.select_probe(request, turn, is_prompt).is_some();
+            let may_wake = response.retry_after.is_none();
+            return self
+                .back_off(request, attempts.delay(response), |shard| may_wake && has_probe(shard))
+                .await;
+        }
+        if let Some(delay) = response.retry_after {
+            sleep(delay).await;
+        }
+        let delay = match self.probe(request, turn, is_prompt).await {
+            Probe::Accepted => return attempts.note_probe(true),
+            Probe::Failed(response) => attempts.delay(&response),
+            Probe::Inconclusive => attempts.delay(response),
+        };
+        attempts.note_probe(false);
+        self.back_off(request, delay, |_| false).await;
+    }
+
+    /// `is_prompt`: the probe follows the failure at once, so the receiver has hardly had time to recover.
+    fn select_probe(&self, failing: &Request<R>, turn: u32, is_prompt: bool) -> Option<Slice<R::Payload>> {
+        let partition = failing.first().partition();
+        let lane: Vec<_> = self.slices().filter(|slice| slice.payload.partition() == partition).collect();
+        probe::select(&lane, &failing.slices, turn, is_prompt)
+    }
+
+    async fn probe(&mut self, failing: &Request<R>, turn: u32, is_prompt: bool) -> Probe {
+        for _ in 0..MAX_EMPTY_PROBES {
+            let Some(row) = self.select_probe(failing, turn, is_prompt) else { break };
+            let end = row.end();
+            let request = self.build(row, end);
+            match self.attempt(&request, 0).await {
+                Attempt::Stored => return Probe::Accepted,
+                Attempt::Failed(response) => {
+                    self.context.protocol.count_retry(&request.built.request);
+                    return Probe::Failed(response);
+                }
+                Attempt::Finished if request.built.is_empty => {}
+                Attempt::Finished => break,
+            }
+        }
+        Probe::Inconclusive
+    }
+
+    /// Waits for `delay`, or until `should_wake` or the first tenant arrives behind the failing request.
+    async fn back_off(&mut self, request: &Request<R>, delay: Duration, should_wake: impl Fn(&Self) -> bool) {
+        let until = Instant::now() + delay;
+        let needed_partition = self.needs_partition(request.first());
+        while Instant::now() + CHECK_INTERVAL < until {
+            sleep(CHECK_INTERVAL).await;
+            if should_wake(self) || self.needs_partition(request.first()) != needed_partition {
+                return;
+            }
+        }
+        sleep_until(until).await;
+    }
+}
+
+/// Marks a failure as one of the isolation queue.
+fn isolated(message: &str) -> String {
+    format!("isolated data keeps failing while other data is delivered: {message}")
+}

@@ -1,0 +1,55 @@
+//! The choice of a probe: one row that is sent while the head of the lane keeps failing. If the receiver
+//! accepts probes, the cause is in the failing request; otherwise the receiver is down.
+
+use hashbrown::HashMap;
+
+use crate::payload::{Order, Payload};
+use crate::queue::{Position, Slice};
+
+/// How many payloads of its source a probe of [`Order::ByRow`] may overtake. If the receiver recovers exactly
+/// between the failure and the probe, it may reject the overtaken samples of that one series.
+const MAX_OVERTAKEN: usize = 8;
+
+/// Selects a row from `lane`, the unresolved slices in order.
+///
+/// Each `turn` selects another row, because the previous one may have been invalid too. `failing` is the
+/// failing request, which is never selected as a whole. `may_overtake` permits a row of [`Order::ByRow`] to
+/// overtake earlier rows of its source.
+pub(super) fn select<P: Payload>(
+    lane: &[Slice<P>],
+    failing: &[Slice<P>],
+    turn: u32,
+    may_overtake: bool,
+) -> Option<Slice<P>> {
+    let is_single_row = matches!(failing, [only] if only.rows.len() == 1);
+    // By source: the last payload seen, and how many payloads precede it.
+    let mut sources = HashMap::<u64, (Position, usize)>::new();
+    let mut candidates = Vec::new();
+    for (index, slice) in lane.iter().enumerate() {
+        let is_first_slice = !sources.contains_key(&slice.payload.source());
+        let (last, overtaken) = sources.entry(slice.payload.source()).or_insert((slice.position(0), 0));
+        *overtaken += usize::from(std::mem::replace(last, slice.position(0)) != slice.position(0));
+        let mut rows = slice.rows.clone();
+        match slice.payload.order() {
+            Order::Preferred => {}
+            Order::ByPayload if *overtaken == 0 => {}
+            Order::ByRow if may_overtake && *overtaken <= MAX_OVERTAKEN => {}
+            Order::ByRow if is_first_slice => rows.end = rows.end.min(rows.start + 1),
+            Order::ByPayload | Order::ByRow => continue,
+        }
+        rows.start += usize::from(index == 0 && is_single_row);
+        if !rows.is_empty() {
+            candidates.push((slice, rows));
+        }
+    }
+    // The newest row is the least likely to share the cause, and the oldest one overtakes nothing. After
+    // those, multiples of the golden ratio spread the probes evenly.
+    let fraction = match turn {
+        0 => 1.0 - f64::EPSILON,
+        _ => (f64::from(turn - 1) * 0.618_033_988_749_895).fract(),
+    };
+    let scaled = fraction * candidates.len() as f64;
+    let (slice, rows) = candidates.get(scaled as usize).or(candidates.last())?;
+    let offset = if turn == 0 { rows.len() - 1 } else { (scaled.fract() * rows.len() as f64) as usize };
+    Some(slice.row(rows.start + offset.min(rows.len() - 1)))
+}

@@ -1,0 +1,66 @@
+//! A request together with the rows of the lane that it covers.
+
+use crate::payload::Payload;
+use crate::protocol::{Built, Protocol};
+use crate::queue::{Position, Slice};
+
+/// See the module.
+pub(super) struct Request<R: Protocol> {
+    pub built: Built<R::Request>,
+    /// In order, and never empty.
+    pub slices: Vec<Slice<R::Payload>>,
+    /// The size limit that it was built with.
+    pub max_bytes: usize,
+}
+
+impl<R: Protocol> Request<R> {
+    /// Builds a request that starts with `first` and may continue with `more`. Only payloads of one partition
+    /// share a request.
+    pub fn build(
+        protocol: &R,
+        first: Slice<R::Payload>,
+        mut more: impl FnMut(Position) -> Option<Slice<R::Payload>>,
+        max_bytes: usize,
+        state: &mut R::Shard,
+    ) -> Self {
+        let mut slices = vec![first];
+        let mut offered = 0;
+        let mut payloads = std::iter::from_fn(|| {
+            if offered == slices.len() {
+                let next = more(slices[offered - 1].end())?;
+                if next.payload.partition() != slices[0].payload.partition() {
+                    return None;
+                }
+                slices.push(next);
+            }
+            let Slice { payload, rows, .. } = &slices[offered];
+            offered += 1;
+            let is_suffix = rows.end >= payload.rows();
+            Some(if is_suffix {
+                (payload.clone(), rows.start)
+            } else {
+                (protocol.slice(payload, rows.clone()), 0)
+            })
+        });
+        let built = protocol.build(&mut payloads, max_bytes, state);
+        // At least one row is covered, so that a lane always makes progress.
+        let mut rows = built.rows.max(1);
+        slices.retain_mut(|slice| {
+            let is_covered = rows > 0;
+            slice.rows.end = slice.rows.end.min(slice.rows.start + rows);
+            rows -= slice.rows.len();
+            is_covered
+        });
+        Self { built, slices, max_bytes }
+    }
+
+    /// Returns its first payload, which stands for the partition of all of them.
+    pub fn first(&self) -> &R::Payload {
+        &self.slices[0].payload
+    }
+
+    /// Returns the position after its last row.
+    pub fn end(&self) -> Position {
+        self.slices.last().map_or(Position::START, Slice::end)
+    }
+}

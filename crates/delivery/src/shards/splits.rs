@@ -1,0 +1,95 @@
+//! Bisection of requests that the receiver does not accept as a whole. This module does no I/O.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::payload::Payload;
+use crate::queue::{Position, Slice};
+
+/// How many splits inside payloads a shard may make in a burst. If most rows are invalid, finding each one
+/// would delay all other data.
+const BUDGET: u32 = 64;
+/// The budget regains one split in this time.
+const REFILL: Duration = Duration::from_millis(250);
+
+/// A part of a split request: all unresolved rows before `end`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Part {
+    pub end: Position,
+    /// Whether the request failed while others succeeded, so that this part may hold the cause.
+    pub is_suspect: bool,
+}
+
+/// Whether a split inside a payload needs budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cost {
+    /// The split searches for invalid rows.
+    Budgeted,
+    /// The split adapts to a limit on size or rate.
+    Free,
+}
+
+/// The parts that a shard has yet to send. Parts are sent in order, so splitting never reorders data.
+pub(super) struct Splits {
+    /// The next part is last. The depth is logarithmic in the rows of a request.
+    parts: Vec<Part>,
+    budget: u32,
+    refilled_at: Instant,
+}
+
+impl Splits {
+    pub const fn new(now: Instant) -> Self {
+        Self { parts: Vec::new(), budget: BUDGET, refilled_at: now }
+    }
+
+    /// Returns the part to send next, if a split is in progress.
+    pub fn current(&self) -> Option<Part> {
+        self.parts.last().copied()
+    }
+
+    /// Discards the current part, which has no unresolved rows.
+    pub fn finish_part(&mut self) {
+        self.parts.pop();
+    }
+
+    /// Refunds a split because a part was accepted. A search therefore costs about one split per invalid row.
+    pub fn note_accepted(&mut self) {
+        if !self.parts.is_empty() {
+            self.budget = BUDGET.min(self.budget + 1);
+        }
+    }
+
+    /// Halves a request: between its payloads if it has several, otherwise between its rows. Returns false if
+    /// it has one row, or if the budget is exhausted.
+    pub fn split<P: Payload>(
+        &mut self,
+        request: &[Slice<P>],
+        cost: Cost,
+        is_suspect: bool,
+        now: Instant,
+    ) -> bool {
+        let (middle, last) = match request {
+            [] => return false,
+            [only] => {
+                if only.rows.len() < 2 || cost == Cost::Budgeted && !self.spend(now) {
+                    return false;
+                }
+                (only.position(only.rows.start + only.rows.len() / 2), only)
+            }
+            [.., last] => (request[request.len() / 2 - 1].end(), last),
+        };
+        self.parts.pop_if(|part| part.end == last.end());
+        self.parts.extend([last.end(), middle].map(|end| Part { end, is_suspect }));
+        true
+    }
+
+    fn spend(&mut self, now: Instant) -> bool {
+        let refills = now.saturating_duration_since(self.refilled_at).as_millis() / REFILL.as_millis();
+        if refills > 0 {
+            self.budget = u128::from(BUDGET).min(u128::from(self.budget) + refills) as u32;
+            self.refilled_at = now;
+        }
+        self.budget.checked_sub(1).map(|left| self.budget = left).is_some()
+    }
+}

@@ -1,0 +1,249 @@
+//! A payload of numbered rows, a protocol whose responses a test scripts, and an endpoint made of both.
+
+use std::ops::Range;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tempfile::TempDir;
+use tokio::runtime::Handle;
+
+use crate::{
+    BufferConfig, Built, Codec, Config, Counters, Delivery, DiskConfig, Drained, Endpoint, Head, Malformed,
+    Opened, Order, Payload, Protocol, QueueConfig, Records, Response, Status, WhenFull, classify,
+};
+
+/// Rows of one tenant. It serves as payload and as request.
+#[derive(Clone, Debug)]
+pub struct Items {
+    pub tenant: String,
+    pub ids: Vec<u32>,
+    pub order: Order,
+}
+
+impl Items {
+    pub fn new(tenant: &str, ids: Range<u32>) -> Self {
+        Self { tenant: tenant.to_owned(), ids: ids.collect(), order: Order::Preferred }
+    }
+}
+
+impl Payload for Items {
+    const ROWS: &'static str = "items";
+    type Tally = usize;
+    type Codec = ItemCodec;
+
+    fn source(&self) -> u64 {
+        0
+    }
+
+    fn partition(&self) -> &str {
+        &self.tenant
+    }
+
+    fn tenant(&self) -> Option<&str> {
+        Some(self.partition()).filter(|tenant| !tenant.is_empty())
+    }
+
+    fn order(&self) -> Order {
+        self.order
+    }
+
+    fn rows(&self) -> usize {
+        self.ids.len()
+    }
+
+    fn time(&self) -> i64 {
+        self.ids[0].into()
+    }
+
+    fn bytes(&self) -> usize {
+        64 + 4 * self.ids.len()
+    }
+
+    fn tally(&self) -> usize {
+        self.rows()
+    }
+}
+
+/// Writes the record number, the order, the tenant with its length, and the IDs.
+#[derive(Default)]
+pub struct ItemCodec;
+
+impl Codec for ItemCodec {
+    type Payload = Items;
+
+    fn write(&mut self, record: u64, items: &Items, out: &mut Records) {
+        out.put(|out| {
+            out.extend(record.to_le_bytes());
+            out.extend([u8::from(items.order == Order::ByPayload), items.tenant.len() as u8]);
+            out.extend(items.tenant.bytes().chain(items.ids.iter().flat_map(|id| id.to_le_bytes())));
+        });
+    }
+
+    fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
+        let (record, items) = (u64::from_le_bytes(content[..8].try_into().unwrap()), self.unpack(content)?);
+        Ok(Some(Head { record, source: 0, time: items.time(), rows: items.rows() as u32 }))
+    }
+
+    fn unpack(&self, content: &[u8]) -> Result<Items, Malformed> {
+        let (tenant, ids) = content[10..].split_at(content[9].into());
+        Ok(Items {
+            tenant: String::from_utf8_lossy(tenant).into_owned(),
+            ids: ids.as_chunks().0.iter().copied().map(u32::from_le_bytes).collect(),
+            order: if content[8] == 1 { Order::ByPayload } else { Order::Preferred },
+        })
+    }
+}
+
+/// Returns an empty response with `status`. Zero stands for a connection error.
+pub fn respond(status: u16) -> Response {
+    let message = if status == 200 { String::new() } else { format!("status {status}") };
+    Response::new(classify(status, ""), status, message)
+}
+
+type Script = Box<dyn FnMut(&Items) -> Response + Send>;
+
+struct Mock {
+    max_rows: usize,
+    script: Mutex<Script>,
+    seen: Mutex<Seen>,
+}
+
+#[derive(Default)]
+struct Seen {
+    requests: usize,
+    stored: Vec<u32>,
+    dropped: Vec<u32>,
+}
+
+impl Protocol for Mock {
+    type Payload = Items;
+    type Request = Items;
+    type Shard = ();
+
+    fn build(
+        &self,
+        payloads: &mut dyn Iterator<Item = (Items, usize)>,
+        _: usize,
+        (): &mut (),
+    ) -> Built<Items> {
+        let mut request = Items::new("", 0..0);
+        while request.ids.len() < self.max_rows
+            && let Some((items, from)) = payloads.next()
+        {
+            assert!(request.ids.is_empty() || request.tenant == items.tenant, "tenants share a request");
+            request.ids.extend(items.ids[from..].iter().take(self.max_rows - request.ids.len()));
+            request.tenant = items.tenant;
+        }
+        let rows = request.ids.len();
+        Built { request, rows, kept: rows, is_empty: false, bytes: 4 * rows }
+    }
+
+    fn slice(&self, items: &Items, rows: Range<usize>) -> Items {
+        Items { tenant: items.tenant.clone(), ids: items.ids[rows].to_vec(), order: items.order }
+    }
+
+    async fn send(&self, request: &Items, _: u32) -> Response {
+        let response = self.script.lock()(request);
+        let mut seen = self.seen.lock();
+        seen.requests += 1;
+        if response.status == 200 {
+            seen.stored.extend(&request.ids);
+        }
+        response
+    }
+
+    fn count_retry(&self, _: &Items) {}
+
+    fn count_drop(&self, request: &Items, _: &Response) {
+        self.seen.lock().dropped.extend(&request.ids);
+    }
+}
+
+/// A running endpoint with a disk queue.
+pub struct Rig {
+    delivery: Delivery<Items>,
+    mock: Arc<Mock>,
+    config: Config,
+    directory: TempDir,
+}
+
+impl Rig {
+    pub fn start(
+        change: impl FnOnce(&mut Config),
+        script: impl FnMut(&Items) -> Response + Send + 'static,
+    ) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = DiskConfig { directory: directory.path().to_owned(), max_bytes: None, fsync: false };
+        let mut config = Config {
+            name: "test".into(),
+            url: "http://receiver".into(),
+            queue: QueueConfig {
+                max_shards: 2,
+                batch_send_deadline: Duration::from_millis(10),
+                ..<_>::default()
+            },
+            buffer: BufferConfig { disk: Some(disk), ..BufferConfig::default() },
+            when_full: WhenFull::DropOldest,
+        };
+        change(&mut config);
+        Self::open(config, directory, Box::new(script))
+    }
+
+    fn open(config: Config, directory: TempDir, script: Script) -> Self {
+        let max_rows = config.queue.max_samples_per_send;
+        let mock = Arc::new(Mock { max_rows, script: Mutex::new(script), seen: Mutex::default() });
+        let opened = Opened::new(&config, |_| Counters::unregistered()).unwrap();
+        Self { delivery: opened.start(mock.clone(), &Handle::current()), mock, config, directory }
+    }
+
+    /// Stops the endpoint at once, and starts another on its directory.
+    pub async fn restart(self, script: impl FnMut(&Items) -> Response + Send + 'static) -> (Drained, Self) {
+        let drained = self.delivery.shutdown(Duration::ZERO).await;
+        (drained, Self::open(self.config, self.directory, Box::new(script)))
+    }
+
+    pub fn receive_with(&self, script: impl FnMut(&Items) -> Response + Send + 'static) {
+        *self.mock.script.lock() = Box::new(script);
+    }
+
+    pub fn send(&self, items: Items) {
+        assert!(self.endpoint().take(items));
+    }
+
+    pub fn endpoint(&self) -> &Endpoint<Items> {
+        self.delivery.endpoint()
+    }
+
+    pub fn counters(&self) -> &Counters<usize> {
+        &self.endpoint().counters
+    }
+
+    pub fn status(&self) -> Status {
+        self.endpoint().status()
+    }
+
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
+    pub fn requests(&self) -> usize {
+        self.mock.seen.lock().requests
+    }
+
+    /// Returns the stored rows in order of arrival.
+    pub fn stored(&self) -> Vec<u32> {
+        self.mock.seen.lock().stored.clone()
+    }
+
+    pub fn sorted(&self) -> Vec<u32> {
+        let mut stored = self.stored();
+        stored.sort_unstable();
+        stored
+    }
+
+    pub fn dropped(&self) -> Vec<u32> {
+        self.mock.seen.lock().dropped.clone()
+    }
+}

@@ -1,0 +1,222 @@
+//! One running queue, either the main queue of an endpoint or a partition: its tasks, and how they stop.
+
+use std::ops::AddAssign;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
+use tracing::{info, warn};
+
+use crate::config::QueueConfig;
+use crate::endpoint::Endpoint;
+use crate::partitions::Role;
+use crate::payload::Payload;
+use crate::protocol::Protocol;
+use crate::queue::{MAX_PAUSE, Queue, Wake};
+use crate::shards::sizing::{self, Sizing};
+use crate::shards::{Context, Shard};
+use crate::spool::{Log, Spool};
+
+/// A change of the number of shards waits this long for requests under way; otherwise one slow request would
+/// stop all shards.
+const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+/// As an endpoint ends for good, a receiver that works may take so long for its last answers. One that takes
+/// longer is taken for one that fails elsewhere as well.
+pub const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
+/// A receiver that has taken nothing for so long is down. Less may be a restart behind a load balancer, or a
+/// limit of a moment.
+const KNOWN_DOWN: Duration = Duration::from_secs(2);
+/// How often that is looked at as an endpoint ends.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// A queue that is open and does not send yet.
+pub(crate) struct Unstarted<P: Payload> {
+    pub endpoint: Arc<Endpoint<P>>,
+    pub config: QueueConfig,
+    pub log: Option<Log<P>>,
+}
+
+/// A queue with its shards. Dropping it without [`Worker::end`] loses what is only in memory.
+pub(crate) struct Worker<P: Payload> {
+    endpoint: Arc<Endpoint<P>>,
+    tasks: JoinSet<()>,
+    spool: Option<Spooling<P>>,
+}
+
+/// The task that writes to disk; told to finish by the sender, it gives the log.
+type Spooling<P> = (oneshot::Sender<()>, JoinHandle<Option<Log<P>>>);
+
+/// How a shutdown ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Drained {
+    /// Samples that were only in memory and are lost.
+    pub lost: u64,
+    /// Samples that stay on disk and are sent after the next start.
+    pub on_disk: u64,
+}
+
+impl AddAssign for Drained {
+    fn add_assign(&mut self, other: Self) {
+        self.lost += other.lost;
+        self.on_disk += other.on_disk;
+    }
+}
+
+impl<P: Payload> Worker<P> {
+    /// Starts the tasks of a queue on `handle`.
+    pub fn start<R: Protocol<Payload = P>>(
+        context: Context<R>,
+        log: Option<Log<P>>,
+        handle: &Handle,
+    ) -> Self {
+        let (endpoint, context) = (context.queue.clone(), Arc::new(context));
+        let mut tasks = JoinSet::new();
+        for lane in 0..context.config.max_shards {
+            tasks.spawn_on(supervised(endpoint.clone(), Shard::new(lane, context.clone()).run()), handle);
+        }
+        tasks.spawn_on(supervised(endpoint.clone(), maintain(context)), handle);
+        let spool = log.map(|log| {
+            let (finish, finished) = oneshot::channel();
+            let spool = Spool::new(log, endpoint.clone()).run(finished);
+            (finish, handle.spawn(supervised(endpoint.clone(), spool)))
+        });
+        Self { endpoint, tasks, spool }
+    }
+
+    pub const fn endpoint(&self) -> &Arc<Endpoint<P>> {
+        &self.endpoint
+    }
+
+    /// Closes the queue, sends until the `deadline`, and waits a little longer for answers of a receiver that
+    /// works.
+    pub async fn end(
+        &mut self,
+        deadline: Duration,
+        close: fn(&mut Queue<P>) -> Wake,
+    ) -> (Drained, Option<Log<P>>) {
+        self.endpoint.change(close);
+        let in_time = tokio::select! {
+            biased;
+            () = self.endpoint.idle() => true,
+            () = sleep(deadline) => false,
+            () = self.waits_for_nobody(), if self.spool.is_some() => false,
+        };
+        if !in_time && self.endpoint.own_status().retrying.is_none() {
+            self.endpoint.with(Queue::halt);
+            // What is not sent by then is counted below.
+            let _answered = timeout(ANSWER_PATIENCE, self.endpoint.idle()).await;
+        }
+        self.tasks.shutdown().await;
+        let log = match self.spool.take() {
+            Some((finish, spool)) => {
+                let _ = finish.send(()); // if it ended before, it has nothing to finish
+                spool.await.ok().flatten()
+            }
+            None => None,
+        };
+        let unread = log.as_ref().map_or(0, Log::unread_samples);
+        let first = log.as_ref().map_or(u64::MAX, Log::first_record);
+        let (rows, missing) = self.endpoint.with(|queue| (queue.usage().rows, queue.missing_rows(first)));
+        (Drained { lost: missing as u64, on_disk: unread + (rows - missing) as u64 }, log)
+    }
+
+    /// Returns when the receiver is known to be down while the disk works.
+    async fn waits_for_nobody(&self) {
+        while self
+            .endpoint
+            .condition
+            .lock()
+            .fails_safely_since()
+            .is_none_or(|since| since.elapsed() < KNOWN_DOWN)
+        {
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+impl<P: Payload> Drop for Worker<P> {
+    fn drop(&mut self) {
+        if let Some((_, spool)) = &self.spool {
+            spool.abort();
+        }
+        self.endpoint.change(Queue::close);
+    }
+}
+
+/// Runs a task of `endpoint`, and records a panic in its status. The queue cannot work without the task.
+async fn supervised<P: Payload, T>(endpoint: Arc<Endpoint<P>>, task: impl Future<Output = T>) -> T {
+    struct Guard<P: Payload>(Arc<Endpoint<P>>);
+
+    impl<P: Payload> Drop for Guard<P> {
+        fn drop(&mut self) {
+            if std::thread::panicking() {
+                self.0.crashed();
+            }
+        }
+    }
+
+    let _guard = Guard(endpoint);
+    task.await
+}
+
+/// Adjusts the number of shards, and runs the periodic work of the protocol and the partitions.
+async fn maintain<R: Protocol>(context: Arc<Context<R>>) {
+    let Context { queue: endpoint, protocol, config, role, partitions, .. } = &*context;
+    let mut sizing = Sizing::new(config.min_shards, config.max_shards);
+    let mut ticks = interval_at(Instant::now() + sizing::INTERVAL, sizing::INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        expire_pauses(endpoint);
+        if let Some(partitions) = partitions.upgrade().filter(|_| *role == Role::Main) {
+            protocol.tick();
+            endpoint.log_suppressed_losses();
+            partitions.remove_drained().await;
+        }
+        let lanes = endpoint.with(|queue| queue.lanes());
+        let advice = sizing.look(lanes, endpoint.observe(config.max_samples_per_send));
+        endpoint.counters.shards_desired.set(advice.desired as i64);
+        if let Some(wanted) = advice.change {
+            endpoint.change(|queue| queue.set_lanes(wanted));
+            sleep(MOVE_PATIENCE).await;
+            let given_up = endpoint.with(Queue::cancel_move);
+            let now = endpoint.with(|queue| queue.lanes());
+            endpoint.counters.shards.set(now as i64);
+            endpoint.change(|_| Wake { all_lanes: given_up, ..Default::default() });
+            info!(
+                parent: &endpoint.span,
+                remote_name = &*endpoint.name,
+                url = &*endpoint.url,
+                from = lanes,
+                to = now,
+                wanted,
+                "changed the number of shards"
+            );
+        }
+    }
+}
+
+/// Sends what was kept back for too long.
+fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
+    let mut expired = 0;
+    endpoint.change(|queue| {
+        let (count, wake) = queue.age_holds(sizing::INTERVAL);
+        expired = count;
+        wake
+    });
+    if expired > 0 {
+        endpoint.counters.pauses_expired.inc_by(expired as u64);
+        warn!(
+            parent: &endpoint.span,
+            remote_name = &*endpoint.name,
+            url = &*endpoint.url,
+            sources = expired,
+            within = ?MAX_PAUSE,
+            "another node has not sent in time what it had of these sources; their {} may be refused as out of order",
+            P::ROWS
+        );
+    }
+}

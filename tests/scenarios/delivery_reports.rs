@@ -1,0 +1,110 @@
+//! The log of a real process states the cause and the amount of every loss on the way to a receiver.
+
+use bytes::Bytes;
+use loadtest::process::Process;
+use testkit::server::{Server, answer};
+
+use crate::logs::{source, start};
+use crate::support::{PATIENCE, free_port, until};
+
+/// Waits for a log line that contains all `parts`, and returns it.
+async fn logged(process: &Process, parts: &[&str]) -> String {
+    let find = || {
+        let log = std::fs::read_to_string(process.log()).unwrap();
+        log.lines().find(|line| parts.iter().all(|part| line.contains(part))).map(str::to_owned)
+    };
+    until(&format!("a line with {parts:?} is logged"), PATIENCE, async || find().is_some()).await;
+    find().unwrap()
+}
+
+/// Posts JSON until the listener accepts it.
+async fn post(port: u16, path: &str, json: &'static str) {
+    let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+    until("the request is accepted", PATIENCE, async || {
+        let request = http::Request::post(format!("http://127.0.0.1:{port}{path}"));
+        let request = request.header("content-type", "application/json").body(Bytes::from(json).into());
+        client.send(request.unwrap()).await.is_ok_and(|response| response.status().is_success())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_warning_of_a_partial_success_is_logged() {
+    let warning = r#"{"partialSuccess": {"errorMessage": "attribute is deprecated"}}"#;
+    let backend = Server::start(move |_| answer(200, warning)).await;
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
+    let config = format!(
+        r#"otelcol.receiver.otlp "in" {{
+            http {{ endpoint = "127.0.0.1:{port}" }}
+            output {{ logs = [otelcol.exporter.otlphttp.out.input] }}
+        }}
+        otelcol.exporter.otlphttp "out" {{
+            client {{ endpoint = "{}" }}
+        }}"#,
+        backend.url("")
+    );
+    let (process, _) = start(directory.path(), "collector", &config);
+    post(port, "/v1/logs", r#"{"resourceLogs": [{"scopeLogs": [{"logRecords": [{}]}]}]}"#).await;
+    logged(&process, &["level=warn", "attribute is deprecated"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_invalid_tenant_name_is_not_attributed_to_the_receiver() {
+    let loki = Server::start(|_| answer(204, "")).await;
+    let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
+    let pipeline = format!(
+        r#"loki.process "tenant" {{
+            stage.tenant {{ value = "a\nb" }}
+            forward_to = [loki.write.out.receiver]
+        }}
+        loki.write "out" {{
+            endpoint {{ url = "{}" }}
+        }}"#,
+        loki.url("/")
+    );
+    let (process, _) =
+        start(directory.path(), "collector", &(source(port, "loki.process.tenant.receiver") + &pipeline));
+    post(port, "/loki/api/v1/push", r#"{"streams": [{"stream": {"a": "b"}, "values": [["1", "x"]]}]}"#).await;
+    let line = logged(&process, &["level=error", "not a valid HTTP header value", "lost=1"]).await;
+    assert!(!line.contains("rejected") && loki.take().is_empty(), "{line}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dropped_histograms_and_partial_rejections_are_logged() {
+    let text = "# TYPE h histogram\nh_bucket{le=\"1\"} 1\nh_bucket{le=\"+Inf\"} 3\nh_sum 9\nh_count 3\n";
+    let target = Server::start(move |_| {
+        let mut response = answer(200, text);
+        response.headers_mut().insert("content-type", http::HeaderValue::from_static("text/plain"));
+        response
+    })
+    .await;
+    let receiver = Server::start(|_| answer(409, "add 2 samples: out of order sample")).await;
+    let endpoint = |name: &str, histograms: bool| {
+        format!(
+            "endpoint {{\nname = \"{name}\"\nurl = \"{}\"\nsend_native_histograms = {histograms}\n\
+             queue_config {{ batch_send_deadline = \"100ms\" }}\n}}",
+            receiver.url("/")
+        )
+    };
+    let config = format!(
+        r#"prometheus.scrape "in" {{
+            targets = [{{"__address__" = "{}"}}]
+            scrape_interval = "1s"
+            scrape_timeout = "1s"
+            convert_classic_histograms_to_nhcb = true
+            forward_to = [prometheus.remote_write.out.receiver]
+        }}
+        prometheus.remote_write "out" {{
+            {}
+            {}
+        }}"#,
+        target.address(),
+        endpoint("with", true),
+        endpoint("without", false),
+    );
+    let directory = tempfile::tempdir().unwrap();
+    let (process, _) = start(directory.path(), "collector", &config);
+    logged(&process, &["level=warn", "remote_name=with ", "custom buckets"]).await;
+    logged(&process, &["level=warn", "remote_name=without ", "send_native_histograms"]).await;
+    logged(&process, &["rejected part of a request", "lost=2 ", "unconfirmed="]).await;
+}
