@@ -58,7 +58,7 @@ mod tests {
     use bytes::Bytes;
     use component::Services;
     use component::exporter::SelfMetrics;
-    use contract::Suite;
+    use contract::{Suite, Writer};
 
     use super::*;
 
@@ -95,6 +95,42 @@ mod tests {
             checks.into_iter().flat_map(|check| check.join().unwrap()).collect()
         });
         assert!(found.is_empty(), "{}", found.join("\n"));
+    }
+
+    fn check_delivery(writer: Writer) {
+        let failures =
+            Suite { families: families(), services, patience: testkit::PATIENCE }.check_delivery(writer);
+        assert!(failures.is_empty(), "{} cases failed:\n{}", failures.len(), failures.join("\n"));
+    }
+
+    #[test]
+    fn receiver_matrix_remote_write() {
+        check_delivery(Writer::RemoteWrite);
+    }
+
+    #[test]
+    fn receiver_matrix_loki() {
+        check_delivery(Writer::Loki);
+    }
+
+    #[test]
+    fn receiver_matrix_otlp_http_logs() {
+        check_delivery(Writer::OtlpHttpLogs);
+    }
+
+    #[test]
+    fn receiver_matrix_otlp_http_metrics() {
+        check_delivery(Writer::OtlpHttpMetrics);
+    }
+
+    #[test]
+    fn receiver_matrix_otlp_grpc_traces() {
+        check_delivery(Writer::OtlpGrpcTraces);
+    }
+
+    #[test]
+    fn receiver_matrix_pyroscope() {
+        check_delivery(Writer::Pyroscope);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 
 mod edit;
 mod log;
+mod matrix;
 mod running;
 mod secrets;
 mod sink;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use component::{Registration, Services};
 use edit::Example;
+pub use matrix::Writer;
 use model::flow::Room;
 pub use running::Running;
 use runtime::Families;

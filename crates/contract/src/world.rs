@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::{HealthState, Registration};
+use parking_lot::Mutex;
+use prometheus::proto::MetricFamily;
 use prometheus::{Encoder as _, TextEncoder};
 use runtime::{Controller, Families, Options, Source};
 use syntax::{Stability, Value};
@@ -24,6 +26,8 @@ pub(crate) struct World {
     pub collected: Collected,
     _storage: TempDir,
     patience: Duration,
+    /// The latest metrics, and when gathering them began.
+    snapshot: Mutex<Option<(Instant, Vec<MetricFamily>)>>,
 }
 
 /// What the product says of a configuration before it runs.
@@ -51,7 +55,14 @@ impl World {
             on_logging: Arc::new(|_| {}),
         };
         let controller = Controller::start(options).unwrap_or_else(|error| panic!("no controller: {error}"));
-        Self { runtime, controller, collected, _storage: storage, patience: suite.patience }
+        Self {
+            runtime,
+            controller,
+            collected,
+            _storage: storage,
+            patience: suite.patience,
+            snapshot: Mutex::default(),
+        }
     }
 
     /// Loads a configuration.
@@ -107,6 +118,27 @@ impl World {
 
     pub fn exports(&self, id: &str) -> Option<Value> {
         self.controller.exports(id)
+    }
+
+    /// Returns the runtime of the components.
+    pub fn handle(&self) -> &tokio::runtime::Handle {
+        self.runtime.handle()
+    }
+
+    /// Returns the sum over all series of a component's counter or gauge. Many threads may poll this, so a
+    /// snapshot is shared by the calls that were waiting while it was taken.
+    pub fn metric(&self, id: &str, name: &str) -> u64 {
+        let called = Instant::now();
+        let mut snapshot = self.snapshot.lock();
+        if snapshot.as_ref().is_none_or(|(taken, _)| *taken < called) {
+            *snapshot = Some((Instant::now(), self.controller.gather()));
+        }
+        let families =
+            snapshot.iter().flat_map(|(_, families)| families).filter(|family| family.name() == name);
+        let series = families.flat_map(MetricFamily::get_metric);
+        let own = series.filter(|series| series.get_label().iter().any(|label| label.value() == id));
+        own.map(|series| series.get_counter().get_value() + series.get_gauge().get_value()).sum::<f64>()
+            as u64
     }
 
     /// Everything that can be read over HTTP.

@@ -1,0 +1,109 @@
+//! The behaviors of the matrix. The response texts follow the sources of the receivers:
+//!
+//! | Receiver | Source |
+//! |---|---|
+//! | Prometheus | `storage/remote/write_handler.go` |
+//! | Mimir | `pkg/distributor/errors.go`, `pkg/distributor/push.go` |
+//! | Thanos | `pkg/receive/handler.go` |
+//! | Loki | `pkg/validation/validate.go`, `pkg/distributor/http.go` |
+//! | Tempo | `modules/distributor/distributor.go` |
+
+use super::Writer;
+
+/// What the receiver does with a request that contains affected data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// It responds with this HTTP status, or with the corresponding gRPC code.
+    Status(u16),
+    /// It never responds.
+    Timeout,
+    /// It resets the connection or the stream.
+    Reset,
+}
+
+/// A fault with the details of its response.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Behavior {
+    pub fault: Fault,
+    pub text: &'static str,
+    /// Whether the receiver stores the unaffected items of the request nevertheless.
+    pub stores_valid_items: bool,
+}
+
+impl Behavior {
+    /// Returns every behavior for the receivers of `writer`: each status with and without a text.
+    pub fn all(writer: Writer) -> Vec<Self> {
+        let of = |fault, text, stores_valid_items| Self { fault, text, stores_valid_items };
+        let mut all = vec![of(Fault::Timeout, "", false), of(Fault::Reset, "", false)];
+        for status in [400, 401, 404, 409, 413, 429, 500, 503] {
+            // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
+            // storing the valid samples.
+            let is_partial = |text: &str| {
+                writer == Writer::RemoteWrite && (status == 409 || status == 400 && text.is_empty())
+            };
+            all.extend(
+                ["", text(writer, status)].map(|text| of(Fault::Status(status), text, is_partial(text))),
+            );
+        }
+        let partial_write = match writer {
+            Writer::RemoteWrite | Writer::OtlpHttpMetrics => {
+                "user=a: the sample has been rejected because its timestamp is too old (err-mimir-sample-timestamp-too-old)"
+            }
+            Writer::Loki | Writer::OtlpHttpLogs => {
+                "stream '{app=\"a\"}' has too many structured metadata labels: '130', limit: '128'"
+            }
+            Writer::OtlpGrpcTraces => {
+                "TRACE_TOO_LARGE: max size of trace (5000000) exceeded while adding 387 bytes"
+            }
+            Writer::Pyroscope => return all,
+        };
+        all.push(of(Fault::Status(400), partial_write, true));
+        all
+    }
+
+    /// Returns whether the receiver rejects the data itself, so that it must not be sent again.
+    pub const fn is_final(self) -> bool {
+        matches!(self.fault, Fault::Status(400 | 409))
+    }
+}
+
+fn text(writer: Writer, status: u16) -> &'static str {
+    match (status, writer) {
+        (400, Writer::RemoteWrite | Writer::OtlpHttpMetrics) => "out of bounds\n",
+        (400, _) => "proto: illegal wireType 7",
+        (401, _) => "no org id",
+        (404, _) => "404 page not found",
+        (409, Writer::RemoteWrite) => {
+            "store locally for endpoint receive-0:10901: add 1 samples: out of order sample"
+        }
+        (409, _) => "conflict",
+        (413, Writer::OtlpGrpcTraces) => "grpc: received message larger than max (4194305 vs. 4194304)",
+        (413, _) => "request body too large: 4194305 bytes, limit: 4194304 bytes",
+        (429, Writer::OtlpGrpcTraces) => {
+            "RATE_LIMITED: ingestion rate limit (local: 15000000 bytes/s) exceeded while adding 10 bytes for user a"
+        }
+        (429, Writer::Loki | Writer::OtlpHttpLogs) => {
+            "ingestion rate limit exceeded for user a (limit: 4194304 bytes/sec) while attempting to ingest '3' lines totaling '30' bytes"
+        }
+        (429, _) => "the tenant exceeded the ingestion rate limit (err-mimir-tenant-max-ingestion-rate)",
+        (500, Writer::Loki | Writer::OtlpHttpLogs) => {
+            "normalization for label name \"_\" resulted in invalid name \"_\""
+        }
+        (500, _) => "failed pushing to ingester ingester-0: context deadline exceeded",
+        _ => "distributor is unavailable (current state: Starting)",
+    }
+}
+
+/// Returns the gRPC code that corresponds to an HTTP status.
+pub(super) const fn grpc_code(status: u16) -> u16 {
+    match status {
+        200 => 0,
+        400 => 3,
+        401 => 16,
+        404 => 12,
+        409 => 6,
+        413 | 429 => 8,
+        500 => 13,
+        _ => 14,
+    }
+}

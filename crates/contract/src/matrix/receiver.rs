@@ -1,0 +1,118 @@
+//! The mock receiver of the matrix. It finds items by their markers, so it needs no protocol decoder.
+
+#![allow(clippy::unwrap_used)] // a test that cannot continue has failed
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http::{Request, Response};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto::Builder;
+use parking_lot::Mutex;
+use tokio::net::TcpListener;
+use tokio::runtime::Handle;
+
+use super::behavior::{Behavior, Fault, grpc_code};
+use super::writer::{self, Writer};
+use super::{ITEMS_PER_PAYLOAD, Scope, tenant_of};
+
+/// A receiver with one fault. It runs until its runtime stops.
+pub(super) struct Receiver {
+    address: SocketAddr,
+    writer: Writer,
+    behavior: Behavior,
+    scope: Scope,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    has_recovered: bool,
+    requests: usize,
+    stored: Vec<usize>,
+}
+
+impl Receiver {
+    pub fn start(runtime: &Handle, writer: Writer, behavior: Behavior, scope: Scope) -> Arc<Self> {
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        let address = listener.local_addr().unwrap();
+        let receiver = Arc::new(Self { address, writer, behavior, scope, state: Mutex::default() });
+        let serving = receiver.clone();
+        runtime.spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let receiver = serving.clone();
+                tokio::spawn(async move {
+                    let service = service_fn(|request| receiver.clone().handle(request));
+                    // Resets and timeouts end connections with an error on purpose.
+                    let _ = Builder::new(TokioExecutor::new())
+                        .serve_connection(TokioIo::new(stream), service)
+                        .await;
+                });
+            }
+        });
+        receiver
+    }
+
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Ends the fault.
+    pub fn recover(&self) {
+        self.state.lock().has_recovered = true;
+    }
+
+    pub fn requests(&self) -> usize {
+        self.state.lock().requests
+    }
+
+    /// Returns the stored items in order of arrival.
+    pub fn stored(&self) -> Vec<usize> {
+        self.state.lock().stored.clone()
+    }
+
+    async fn handle(self: Arc<Self>, request: Request<Incoming>) -> io::Result<Response<Full<Bytes>>> {
+        let (head, body) = request.into_parts();
+        let mut body = body.collect().await.map_err(io::Error::other)?.to_bytes().to_vec();
+        if head.headers.get("content-encoding").is_some_and(|encoding| encoding == "snappy") {
+            body = snap::raw::Decoder::new().decompress_vec(&body)?;
+        }
+        let mut items = writer::items_in(&body);
+        // An item under the wrong tenant counts as missing.
+        if let Some(tenant) = head.headers.get("x-scope-orgid") {
+            items.retain(|item| *tenant == writer::tenant_name(tenant_of(item / ITEMS_PER_PAYLOAD)));
+        }
+        match self.store(items) {
+            None => Ok(self.respond(200, "")),
+            Some(Fault::Status(status)) => Ok(self.respond(status, self.behavior.text)),
+            Some(Fault::Timeout) => std::future::pending().await,
+            Some(Fault::Reset) => Err(io::ErrorKind::ConnectionReset.into()),
+        }
+    }
+
+    /// Stores what the behavior permits, and returns the fault if it applies.
+    fn store(&self, items: Vec<usize>) -> Option<Fault> {
+        let mut state = self.state.lock();
+        state.requests += 1;
+        let (invalid, valid): (Vec<_>, Vec<_>) =
+            items.into_iter().partition(|item| !state.has_recovered && self.scope.affects(*item));
+        if invalid.is_empty() || self.behavior.stores_valid_items {
+            state.stored.extend(valid);
+        }
+        (!invalid.is_empty()).then_some(self.behavior.fault)
+    }
+
+    fn respond(&self, status: u16, text: &'static str) -> Response<Full<Bytes>> {
+        let response = Response::builder();
+        if self.writer == Writer::OtlpGrpcTraces {
+            let response = response.header("content-type", "application/grpc").header("grpc-message", text);
+            return response.header("grpc-status", grpc_code(status)).body(Full::default()).unwrap();
+        }
+        response.status(status).body(text.into()).unwrap()
+    }
+}

@@ -1,0 +1,209 @@
+//! The writers of the matrix: how each is configured, how it receives data, and which metrics it has.
+
+#![allow(clippy::unwrap_used)] // a test that cannot continue has failed
+
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+
+use component::Receiver;
+use model::flow::{Consume as _, Downstream as _, Samples, Signal};
+use model::logs::{Entry, Lines, Logs, TENANT};
+use model::profiles::{Profile, Profiles};
+use model::{Batch, LayoutBuilder, Receipt};
+use otlp::{Kind, Origin, Otlp, Telemetry};
+use syntax::Value;
+
+use super::{ITEMS_PER_PAYLOAD, tenant_of};
+
+/// Blocks that the blocks of all cases may refer to.
+pub(super) const SHARED_BLOCKS: &str = r#"
+otelcol.auth.headers "tenant" {
+    header {
+        key          = "X-Scope-OrgID"
+        from_context = "tenant"
+    }
+}
+"#;
+
+/// Precedes the three-digit number of an item.
+const MARKER: &str = "item_";
+/// The time of the first payload, in milliseconds.
+const TIME: i64 = 1_790_000_000_000;
+
+/// A writer with one signal and transport.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writer {
+    /// `prometheus.remote_write`.
+    RemoteWrite,
+    /// `loki.write`.
+    Loki,
+    /// `otelcol.exporter.otlphttp` with logs.
+    OtlpHttpLogs,
+    /// `otelcol.exporter.otlphttp` with metrics, which are ordered.
+    OtlpHttpMetrics,
+    /// `otelcol.exporter.otlp` with traces.
+    OtlpGrpcTraces,
+    /// `pyroscope.write`.
+    Pyroscope,
+}
+
+pub(super) fn tenant_name(tenant: usize) -> String {
+    format!("tenant{tenant}")
+}
+
+/// Returns the items in a decompressed request.
+pub(super) fn items_in(body: &[u8]) -> Vec<usize> {
+    let text = String::from_utf8_lossy(body);
+    text.split(MARKER).skip(1).filter_map(|rest| rest.get(..3)?.parse().ok()).collect()
+}
+
+impl Writer {
+    pub(super) const fn component(self) -> &'static str {
+        match self {
+            Self::RemoteWrite => "prometheus.remote_write",
+            Self::Loki => "loki.write",
+            Self::OtlpHttpLogs | Self::OtlpHttpMetrics => "otelcol.exporter.otlphttp",
+            Self::OtlpGrpcTraces => "otelcol.exporter.otlp",
+            Self::Pyroscope => "pyroscope.write",
+        }
+    }
+
+    /// Returns the metrics of lost, unconfirmed and pending items.
+    pub(super) const fn metrics(self) -> [&'static str; 3] {
+        let lost = match self {
+            Self::RemoteWrite => {
+                return [
+                    "prometheus_remote_storage_samples_failed_total",
+                    "collector_remote_write_unconfirmed_samples_total",
+                    "prometheus_remote_storage_samples_pending",
+                ];
+            }
+            Self::Loki => "loki_write_dropped_entries_total",
+            Self::OtlpHttpLogs => "otelcol_exporter_send_failed_log_records_total",
+            Self::OtlpHttpMetrics => "otelcol_exporter_send_failed_metric_points_total",
+            Self::OtlpGrpcTraces => "otelcol_exporter_send_failed_spans_total",
+            Self::Pyroscope => "pyroscope_write_dropped_profiles_total",
+        };
+        [lost, "collector_queue_unconfirmed_total", "collector_queue_pending"]
+    }
+
+    /// Returns a block with a short backoff, which waits for a flush so that payloads are merged.
+    pub(super) fn block(self, label: &str, address: SocketAddr, timeout: &str) -> String {
+        let endpoint = |more: &str| {
+            format!("endpoint {{\nurl = \"http://{address}\"\nremote_timeout = \"{timeout}\"\n{more}\n}}")
+        };
+        let backoff = "min_backoff_period = \"10ms\"\nmax_backoff_period = \"40ms\"";
+        let otlp = |timeout: &str, client: &str| {
+            format!(
+                "{timeout}\nclient {{\n{client}\ncompression = \"none\"\nauth = otelcol.auth.headers.tenant.handler\n}}
+                retry_on_failure {{\ninitial_interval = \"10ms\"\nmax_interval = \"40ms\"\n}}
+                sending_queue {{\nbatch {{ flush_timeout = \"500ms\" }}\n}}"
+            )
+        };
+        let body = match self {
+            Self::RemoteWrite => endpoint(
+                "queue_config {\nmin_backoff = \"10ms\"\nmax_backoff = \"40ms\"\nmax_shards = 2\n}\nmetadata_config { send = false }",
+            ),
+            Self::Loki | Self::Pyroscope => endpoint(backoff),
+            Self::OtlpHttpLogs | Self::OtlpHttpMetrics => {
+                otlp("", &format!("endpoint = \"http://{address}\"\ntimeout = \"{timeout}\""))
+            }
+            Self::OtlpGrpcTraces => otlp(
+                &format!("timeout = \"{timeout}\""),
+                &format!("endpoint = \"{address}\"\ntls {{ insecure = true }}"),
+            ),
+        };
+        format!("{} \"{label}\" {{\n{body}\n}}\n", self.component())
+    }
+
+    /// Sends payloads to the receiver among `exports`, and flushes it.
+    pub(super) fn send(self, exports: &Value, payloads: Range<usize>) -> Result<(), String> {
+        let payloads = payloads.map(Payload::new);
+        match self {
+            Self::RemoteWrite => {
+                feed::<Samples>(exports, (), |to| payloads.for_each(|one| to.consume(one.samples())))
+            }
+            Self::Loki => feed::<Logs>(exports, (), |to| payloads.for_each(|one| one.send_lines(to))),
+            Self::Pyroscope => feed::<Profiles>(exports, (), |to| {
+                payloads.flat_map(Payload::profiles).for_each(|one| to.consume(one))
+            }),
+            Self::OtlpHttpLogs | Self::OtlpHttpMetrics | Self::OtlpGrpcTraces => {
+                let kind = match self {
+                    Self::OtlpHttpLogs => Kind::Logs,
+                    Self::OtlpHttpMetrics => Kind::Metrics,
+                    _ => Kind::Traces,
+                };
+                feed::<Otlp>(exports, kind, |to| payloads.for_each(|one| to.consume(one.telemetry(kind))))
+            }
+        }
+    }
+}
+
+fn feed<S: Signal>(exports: &Value, kind: S::Kind, send: impl FnOnce(&Receiver<S>)) -> Result<(), String> {
+    let mut found = None;
+    crate::each_value(exports, &mut |value| found = found.take().or_else(|| value.downcast::<Receiver<S>>()));
+    let receiver = found.ok_or("the component exports no receiver")?;
+    send(&receiver);
+    receiver.each(kind, |queue| queue.flush());
+    Ok(())
+}
+
+/// The items of one original request.
+struct Payload {
+    tenant: usize,
+    time: i64,
+    markers: Vec<String>,
+}
+
+impl Payload {
+    fn new(number: usize) -> Self {
+        let items = (number * ITEMS_PER_PAYLOAD..).take(ITEMS_PER_PAYLOAD);
+        let markers = items.map(|item| format!("{MARKER}{item:03}")).collect();
+        Self { tenant: tenant_of(number), time: TIME + number as i64, markers }
+    }
+
+    fn samples(self) -> Batch {
+        let mut layout = LayoutBuilder::default();
+        self.markers.iter().for_each(|name| layout.push([("__name__", name.as_str())].into_iter()).unwrap());
+        Batch::new(self.tenant as u64, Arc::new(layout.finish()), self.time, vec![1.0; self.markers.len()])
+    }
+
+    fn send_lines(self, to: &Receiver<Logs>) {
+        let time = self.time * 1_000_000;
+        let entries: Vec<_> =
+            self.markers.iter().map(|line| Entry { time, line, stream: 0, metadata: 0 }).collect();
+        let streams = [[("app", "matrix"), (TENANT, &*tenant_name(self.tenant))].into_iter().collect()];
+        to.consume(Lines {
+            entries: &entries,
+            streams: &streams,
+            metadata: &[],
+            receipt: &Receipt::default(),
+        });
+    }
+
+    fn profiles(self) -> impl Iterator<Item = Profile> {
+        let service = tenant_name(self.tenant);
+        self.markers.into_iter().map(move |marker| Profile {
+            time: self.time,
+            labels: [("__name__", "cpu"), ("service_name", &*service)].into_iter().collect(),
+            id: "".into(),
+            body: marker.into(),
+            upload: None,
+        })
+    }
+
+    fn telemetry(self, kind: Kind) -> Telemetry {
+        let (plural, list, item) = match kind {
+            Kind::Logs => ("Logs", "logRecords", r#"{"severityText":"%"}"#),
+            Kind::Metrics => ("Metrics", "metrics", r#"{"name":"%","gauge":{"dataPoints":[{"asInt":"1"}]}}"#),
+            Kind::Traces => ("Spans", "spans", r#"{"name":"%"}"#),
+        };
+        let items = self.markers.iter().map(|marker| item.replace('%', marker)).collect::<Vec<_>>().join(",");
+        let json = format!(r#"{{"resource{plural}":[{{"scope{plural}":[{{"{list}":[{items}]}}]}}]}}"#);
+        let origin =
+            Origin { headers: vec![("tenant".into(), tenant_name(self.tenant).into())], ..Origin::default() };
+        let bytes = otlp::from_json(kind, json.as_bytes()).unwrap();
+        Telemetry::received(kind, bytes.into()).unwrap().with(Some(Arc::new(origin)), &Receipt::default())
+    }
+}
