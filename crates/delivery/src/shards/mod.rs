@@ -85,7 +85,9 @@ enum Attempt {
 impl<R: Protocol> Shard<R> {
     pub fn new(lane: usize, context: Arc<Context<R>>) -> Self {
         let now = Instant::now();
-        let inherited = context.resume_at.map(|_| Attempts::new(&context.config, 1, false, now));
+        // A new partition has one lane, and its first request has already failed once.
+        let inherited =
+            context.resume_at.filter(|_| lane == 0).map(|_| Attempts::new(&context.config, 1, false, now));
         Self {
             lane,
             context,

@@ -229,7 +229,8 @@ async fn a_full_partition_drops_its_own_data_while_other_tenants_are_served() {
     rig.send(Items::new("b", 2..3));
     sleep(SECOND).await;
     assert_eq!(rig.stored(), [1, 2]);
-    assert!(rig.counters().disk_full.get() > 0 && rig.status().dropping.is_some());
+    assert!(rig.counters().disk_full.get() > 0, "{:?}", rig.status());
+    assert!(rig.status().dropping.is_some(), "{:?}", rig.status());
 }
 
 #[tokio::test(start_paused = true)]

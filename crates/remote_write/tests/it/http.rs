@@ -64,7 +64,7 @@ async fn answer(
     let mut arrived = arrived.lock();
     let (status, text) = match arrived.len() + 1 {
         n if n % 3 == 0 => (StatusCode::SERVICE_UNAVAILABLE, "later"),
-        n if n % 5 == 0 => (StatusCode::BAD_REQUEST, "never"),
+        n if n % 5 == 0 => (StatusCode::BAD_REQUEST, "err-mimir-sample-out-of-order"),
         _ => (StatusCode::NO_CONTENT, ""),
     };
     arrived.push((status, head.headers, body));
