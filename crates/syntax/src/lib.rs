@@ -123,7 +123,7 @@ pub use eval::eval;
 pub use format::format;
 pub use lexer::{is_identifier, string_value};
 pub use literal::quoted;
-pub use mask::{names_secret, names_secret_parameter, redacted, without_passwords};
+pub use mask::{names_secret, names_secret_parameter, redact_urls, redacted, without_passwords};
 pub use parser::parse;
 pub use position::{Position, Span};
 pub use references::{Reference, references, references_in_body};
@@ -134,4 +134,4 @@ pub use suggest::nearest;
 pub use syntax_derive::{Block, BlockEnum, Object};
 pub use value::{CallError, Capsule, Function, Number, Object, OptionalSecret, Secret, Value};
 #[cfg(feature = "all")]
-pub use yaml::from_yaml;
+pub use yaml::{from_yaml, from_yaml_config};

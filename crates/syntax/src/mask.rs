@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::ast::{Body, Expr, ExprKind, Stmt};
+use crate::suggest::distance;
 
 /// How the names of arguments and headers end whose text is a secret.
 #[rustfmt::skip]
@@ -14,24 +15,47 @@ const SECRET_NAMES: [&str; 13] = [
 ];
 
 /// What keys are also called in the query of a URL.
-const QUERY_KEYS: [&str; 4] = ["key", "apikey", "sig", "signature"];
+#[rustfmt::skip]
+const QUERY_KEYS: [&str; 13] = [
+    "key", "apikey", "accesskey", "sig", "signature", "x-amz-signature", "x-amz-credential",
+    "x-goog-signature", "jwt", "pass", "passwd", "pwd",
+    "p", // InfluxDB 1.x
+];
 /// One that ends so and is none.
 const ROUTING_KEY: &str = "routing_key";
 /// Exporters' whole configurations, which have passwords in them.
 const CONFIG: &str = "config";
+/// The request body of `remote.http` and `import.http`, which often contains credentials.
+const BODY: &str = "body";
+/// Secret arguments whose names do not match [`SECRET_NAMES`].
+const OTHER_SECRET_ARGUMENTS: [&str; 7] =
+    ["inline", "global_config", "query_config", "passphrase", "owner_auth", "secret_url", "community"];
+/// Common abbreviations of the last word of a secret argument.
+const ABBREVIATIONS: [&str; 6] = ["pass", "passwd", "pwd", "pw", "bearer", "apikey"];
+/// Names that are also recognized when misspelled, each with its maximum edit distance.
+#[rustfmt::skip]
+const MISSPELLABLE: [(&str, usize); 13] = [
+    ("password", 2), ("passphrase", 2), ("credentials", 2), ("bearer_token", 2), ("data_source_name", 2),
+    ("connection_string", 2), ("token", 1), ("secret", 1), ("api_key", 1), ("secret_key", 1),
+    ("access_key", 1), ("key_pem", 1), (CONFIG, 1),
+];
+/// Replaces a secret in a URL, as in Go's `URL.Redacted`.
+const PLACEHOLDER: &str = "xxxxx";
 
 /// The text, with an `x` for each byte of what is written as values of headers: which of them are secrets
 /// only their receiver knows. It is not seen from a line alone whether it belongs to them, or to parameters.
+/// Secret arguments are masked here too, because their values can span several lines. Line breaks are kept.
 pub(crate) fn without_headers(source: &str) -> Cow<'_, str> {
-    if !source.contains("header") && !source.contains("params") {
-        return source.into();
-    }
     let mut values = Vec::new();
     headers_in(&crate::parse("", source).0.body, false, &mut values);
+    if values.is_empty() {
+        return source.into();
+    }
     let mut text = source.to_owned();
     for value in values {
-        let hidden = "x".repeat(value.len());
-        text.replace_range(value, &hidden);
+        let Some(secret) = source.get(value.clone()) else { continue };
+        let mask = |byte| if matches!(byte, b'\n' | b'\r') { char::from(byte) } else { 'x' };
+        text.replace_range(value, &secret.bytes().map(mask).collect::<String>());
     }
     text.into()
 }
@@ -56,7 +80,9 @@ fn headers_in(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
             Stmt::Block(block) => headers_in(&block.body, block.full_name() == "header", values),
             Stmt::Attribute(attribute) => {
                 let name = &*attribute.name.name;
-                if name.trim_end_matches('s').ends_with("header") || is_header && name == "value" {
+                let is_header_value =
+                    name.trim_end_matches('s').ends_with("header") || is_header && name == "value";
+                if is_header_value || may_name_secret(name) || is_private_key(&attribute.value) {
                     literals_in(&attribute.value, values);
                 } else if name.ends_with("params")
                     && let ExprKind::Object(fields) = &attribute.value.kind
@@ -69,12 +95,20 @@ fn headers_in(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
     }
 }
 
+fn is_private_key(value: &Expr) -> bool {
+    matches!(&value.kind, ExprKind::Literal(literal) if literal.text.contains("PRIVATE KEY-----"))
+}
+
 /// Texts between their quotes.
 fn literals_in(value: &Expr, values: &mut Vec<Range<usize>>) {
     match &value.kind {
         ExprKind::Object(fields) => fields.iter().for_each(|field| literals_in(&field.value, values)),
         ExprKind::Array(items) => items.iter().for_each(|item| literals_in(item, values)),
-        ExprKind::Literal(_) => {
+        ExprKind::Binary(binary) => {
+            literals_in(&binary.left, values);
+            literals_in(&binary.right, values);
+        }
+        ExprKind::Literal(literal) if literal.text.starts_with(['"', '`']) => {
             let quoted = value.span.range();
             values.extend((quoted.len() > 2).then(|| quoted.start + 1..quoted.end - 1));
         }
@@ -99,6 +133,38 @@ pub fn without_passwords(text: &str) -> Cow<'_, str> {
     let within: Vec<Range<usize>> =
         secrets.into_iter().map(|secret| secret.start - 1..secret.end - 1).collect();
     without(text, &within, |_| 1).into()
+}
+
+/// Redacts the credentials and the secret query parameters of every URL in `text`, which can be a single URL
+/// or a whole message. Each secret becomes `xxxxx`. Use this for any URL in a log line, an error, a metric
+/// label or an API response.
+///
+/// ```
+/// let redacted = syntax::redact_urls("http://me:pw@host/?token=t&db=a");
+/// assert_eq!(redacted, "http://me:xxxxx@host/?token=xxxxx&db=a");
+/// ```
+#[must_use]
+pub fn redact_urls(text: &str) -> Cow<'_, str> {
+    if !text.contains("://") {
+        return text.into();
+    }
+    let mut secrets = [passwords_of_urls(text), keys_in_queries(text)].concat();
+    secrets.retain(|secret| !secret.is_empty());
+    if secrets.is_empty() {
+        return text.into();
+    }
+    secrets.sort_by_key(|secret| secret.start);
+    let (mut redacted, mut copied) = (String::with_capacity(text.len()), 0);
+    for secret in secrets {
+        // Ranges overlap if a secret parameter contains another URL.
+        if secret.start >= copied {
+            redacted.push_str(&text[copied..secret.start]);
+            redacted.push_str(PLACEHOLDER);
+        }
+        copied = copied.max(secret.end);
+    }
+    redacted.push_str(&text[copied..]);
+    redacted.into()
 }
 
 /// `width`: how many times an `x` stands for a character.
@@ -134,22 +200,30 @@ fn logins(line: &str) -> Vec<Range<usize>> {
         let is_login =
             |login: &&str| is_url || login.contains(':') && !login.contains([' ', '(', '\\', '|', '"']);
         if let Some(login) = login.filter(is_login) {
-            let from = open + 1 + start + login.find(':').map_or(0, |colon| colon + 1);
-            secrets.push(from..open + 1 + start + login.len());
+            secrets.push(secret_of_userinfo(login, open + 1 + start));
         }
         rest = (end + 1).min(line.len());
     }
     secrets
 }
 
-/// `http://user:THIS@host`.
+/// The range of the secret in `userinfo`, which begins at `start`. Without a real password, the user name is
+/// a token.
+fn secret_of_userinfo(userinfo: &str, start: usize) -> Range<usize> {
+    match userinfo.split_once(':') {
+        Some((user, "" | "x-oauth-basic")) => start..start + user.len(),
+        Some((user, _)) => start + user.len() + 1..start + userinfo.len(),
+        None => start..start + userinfo.len(),
+    }
+}
+
+/// `http://user:THIS@host` and `http://THIS@host`.
 fn passwords_of_urls(line: &str) -> Vec<Range<usize>> {
     let password = |(scheme, separator): (usize, &str)| {
         let start = scheme + separator.len();
-        let authority = line[start..].split(['/', '?', '#', '"', '`', '\'', ' ', '\t']).next()?;
+        let authority = line[start..].split(['/', '?', '#', '"', '`', ' ', '\t', '\r', '\n']).next()?;
         let (userinfo, _) = authority.rsplit_once('@')?;
-        let colon = userinfo.find(':')?;
-        Some(start + colon + 1..start + userinfo.len())
+        Some(secret_of_userinfo(userinfo, start))
     };
     line.match_indices("://").filter_map(password).collect()
 }
@@ -190,7 +264,7 @@ fn named(line: &str) -> Vec<Range<usize>> {
             }
             '=' => {
                 let name = line[word.clone()].to_ascii_lowercase();
-                (is_secret, depth) = (names_secret(&name), 0);
+                (is_secret, depth) = (may_name_secret(&name), 0);
             }
             '(' | '[' => depth += 1,
             ')' | ']' => depth -= 1,
@@ -211,23 +285,50 @@ pub fn names_secret(name: &str) -> bool {
     let is_key = name.rsplit_once("_param_").is_some_and(|(_, parameter)| QUERY_KEYS.contains(&parameter));
     SECRET_NAMES.iter().any(|secret| name.ends_with(secret)) && name != ROUTING_KEY
         || name == CONFIG
+        || name == BODY
         || is_key
+}
+
+/// Like [`names_secret`], for source text that may be invalid: also matches misspelled names.
+fn may_name_secret(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    let last_word = name.rsplit('_').next().unwrap_or_default();
+    let is_misspelled = |(known, limit): &(&str, usize)| {
+        // `gitleaks_config` is a path, so `config` is compared with the whole name only.
+        let written = if known.contains('_') || *known == CONFIG { name.as_str() } else { last_word };
+        // A plural such as `max_tokens` is another word.
+        let is_plural = written.strip_suffix('s') == Some(*known);
+        !is_plural && written.len().abs_diff(known.len()) <= *limit && distance(written, known) <= *limit
+    };
+    names_secret(&name)
+        || OTHER_SECRET_ARGUMENTS.contains(&&*name)
+        || ABBREVIATIONS.contains(&last_word)
+        || MISSPELLABLE.iter().any(is_misspelled)
 }
 
 /// The same for a parameter in a URL's query. There, `config` is the name of something.
 #[must_use]
 pub fn names_secret_parameter(name: &str) -> bool {
-    names_secret(name) && name != CONFIG || QUERY_KEYS.iter().any(|key| name.eq_ignore_ascii_case(key))
+    names_secret(name) && ![CONFIG, BODY].contains(&name)
+        || QUERY_KEYS.iter().any(|key| name.eq_ignore_ascii_case(key))
 }
 
 /// `"http://host/path?api_key=THIS&x=1"`
 fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
+    let first_apostrophe = line.find('\'');
     let value = |(at, _): (usize, &str)| {
-        let (name, rest) = line[at + 1..].split_once('=')?;
-        let is_name = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-.".contains(letter));
+        let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "_-.".contains(letter);
+        let (name, rest) = line[at + 1..].split_at(line[at + 1..].find(|letter| !is_in_name(letter))?);
+        let rest = rest.strip_prefix('=').filter(|_| names_secret_parameter(name) || name == CONFIG)?;
+        // An apostrophe is valid in a query, so it ends the value only if it can be a closing quote.
+        let may_be_quoted = first_apostrophe.is_some_and(|apostrophe| apostrophe < at);
+        let ends = |letter: char| {
+            letter.is_ascii_whitespace() || "&#\"`".contains(letter) || letter == '\'' && may_be_quoted
+        };
+        // Trailing punctuation belongs to the message around the URL.
+        let value = rest.split(ends).next()?.trim_end_matches([':', ',', ')']);
         let start = at + 1 + name.len() + 1;
-        let length = rest.find(['&', '#', '"', '`', '\'', ' ']).unwrap_or(rest.len());
-        (is_name && (names_secret_parameter(name) || name == CONFIG)).then_some(start..start + length)
+        Some(start..start + value.len())
     };
     line.match_indices(['?', '&']).filter_map(value).collect()
 }
@@ -250,7 +351,7 @@ fn end_of_literal(line: &str, start: usize, quote: char) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{masked, redacted, without_headers, without_passwords};
+    use super::{masked, redact_urls, redacted, without_headers, without_passwords};
 
     #[test]
     fn values_of_headers_are_hidden_on_all_lines() {
@@ -324,5 +425,54 @@ mod tests {
         ] {
             assert_eq!(masked(line), line);
         }
+    }
+
+    #[test]
+    fn urls_are_redacted_alone_and_in_messages() {
+        for (text, expected) in [
+            ("http://h/write?token=hunter2", "http://h/write?token=xxxxx"),
+            ("http://h/write?db=a&u=me&p=hun'ter2#f", "http://h/write?db=a&u=me&p=xxxxx#f"),
+            ("https://h/?X-Amz-Signature=é&n=1", "https://h/?X-Amz-Signature=xxxxx&n=1"),
+            ("http://hunter2@h/", "http://xxxxx@h/"),
+            ("http://hunter2:@h/", "http://xxxxx:@h/"),
+            ("https://hunter2:x-oauth-basic@h/", "https://xxxxx:x-oauth-basic@h/"),
+            ("http://me:hun'ter2@h/a@b", "http://me:xxxxx@h/a@b"),
+            ("http://h/?token=http://a:b@c/d&n=1", "http://h/?token=xxxxx&n=1"),
+            (
+                "http://a/?key=1: 503 (http://t@b?sig=2)",
+                "http://a/?key=xxxxx: 503 (http://xxxxx@b?sig=xxxxx)",
+            ),
+            ("GET 'http://h/?token=hunter2' failed", "GET 'http://h/?token=xxxxx' failed"),
+        ] {
+            assert_eq!(redact_urls(text), expected);
+            assert_eq!(redact_urls(expected), expected);
+            assert!(!without_passwords(text).contains("ter2") && !redacted(text, &[]).contains("ter2"));
+        }
+        for text in ["http://h/a?db=1&token=", "http://h rejected me@example.org", "://", "http://h?"] {
+            assert_eq!(redact_urls(text), text);
+        }
+    }
+
+    #[test]
+    fn values_of_misspelled_secret_arguments_are_masked() {
+        for name in
+            ["bearer_tokn", "baerer_token", "pasword", "redis_passwd", "client_secrt", "api_kye", "confg"]
+        {
+            assert_eq!(masked(&format!("{name} = \"ab\"")), format!("{name} = \"xx\""));
+        }
+        for name in ["max_tokens", "password_file", "bearer_token_file", "keys", "gitleaks_config", "ca_pem"]
+        {
+            let line = format!("{name} = \"ab\"");
+            assert_eq!(masked(&line), line);
+        }
+    }
+
+    #[test]
+    fn multiline_secrets_are_masked_on_every_line() {
+        let text =
+            "a {\n\tconfig = `a:\n b: c` + \"d\"\n\tkey = `PRIVATE KEY-----\nab`\n\tuse_token = true\n}";
+        let expected =
+            "a {\n\tconfig = `xx\nxxxxx` + \"x\"\n\tkey = `xxxxxxxxxxxxxxxx\nxx`\n\tuse_token = true\n}";
+        assert_eq!(without_headers(text), expected);
     }
 }

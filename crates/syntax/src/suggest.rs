@@ -21,7 +21,7 @@ pub fn nearest<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Optio
 const MAX_NAME: usize = 100;
 
 /// How many letters must be added, dropped, replaced or swapped with their neighbour.
-fn distance(a: &str, b: &str) -> usize {
+pub(crate) fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     if a.len().max(b.len()) > MAX_NAME {
         return usize::MAX;

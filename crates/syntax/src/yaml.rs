@@ -1,6 +1,8 @@
 //! YAML as people write it, for functions and for lists of targets: Go's decoders read the first document of
 //! a text and leave the rest, and errors are told in terms of the text.
 
+mod nulls;
+
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, Options, UserMessageFormatter, read_with_options};
 
@@ -10,6 +12,19 @@ use serde_saphyr::{Error, Options, UserMessageFormatter, read_with_options};
 /// Line and column, what is wrong there, and what to write.
 pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
     with_options(text, serde_saphyr::options! { with_snippet: false })
+}
+
+/// Like [`from_yaml`], for a configuration that a Go program defines. Go's decoders accept a key without a
+/// value for any type. Here such a key has its default, except in the mappings named by `string_maps`, where
+/// its value is the empty string.
+///
+/// # Errors
+/// As for [`from_yaml`].
+pub fn from_yaml_config<T: DeserializeOwned>(text: &str, string_maps: &[&str]) -> Result<Option<T>, String> {
+    from_yaml(text).or_else(|error| match nulls::resolve(text, string_maps) {
+        Some(resolved) => from_yaml(&resolved),
+        None => Err(error),
+    })
 }
 
 pub(crate) fn with_options<T: DeserializeOwned>(
@@ -54,7 +69,7 @@ fn one_line(message: &str) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::from_yaml;
+    use super::{from_yaml, from_yaml_config};
 
     type Map = BTreeMap<String, String>;
 
@@ -86,5 +101,38 @@ mod tests {
         assert_eq!(from_yaml::<Vec<Map>>(&shared).unwrap().unwrap().len(), 201);
         let long = "- a\n".repeat(260_000);
         assert_eq!(from_yaml::<Vec<String>>(&long).unwrap().unwrap().len(), 260_000);
+    }
+
+    #[test]
+    fn configuration_keys_without_a_value_are_omitted() {
+        let read = |text| from_yaml_config::<Map>(text, &[]).unwrap().unwrap_or_default();
+        let expected = Map::from([("é".to_owned(), "null".to_owned())]);
+        for text in [
+            "a:\né: 'null'\nc:",
+            "é: 'null'\r\na:\r\nc: # note\r\n",
+            "\"a\" : ~\né: 'null'\nc:\n  null\n",
+            "{a: , é: 'null', c: }",
+            "{é: 'null', a: null,\n c: ~}",
+        ] {
+            assert_eq!(read(text), expected, "{text:?}");
+        }
+        assert_eq!(read("a:"), Map::new());
+    }
+
+    #[test]
+    fn string_maps_keep_keys_without_a_value() {
+        let text = "- headers:\n    a:\n    b: ~\n  other:\n    a:\n    b: c\n- headers: {a: , b: null}";
+        let read = from_yaml_config::<Vec<BTreeMap<String, Map>>>(text, &["headers"]).unwrap().unwrap();
+        let empty = Map::from([("a".to_owned(), String::new()), ("b".to_owned(), String::new())]);
+        assert_eq!([&read[0]["headers"], &read[1]["headers"]], [&empty, &empty]);
+        assert_eq!(read[0]["other"].keys().collect::<Vec<_>>(), ["b"]);
+    }
+
+    #[test]
+    fn other_errors_in_a_configuration_keep_their_line() {
+        let error = |text| from_yaml_config::<Map>(text, &[]).unwrap_err();
+        assert!(error("a:\nb: 1\nb: 2").starts_with("line 3, column 1"));
+        // A missing space makes `b:c` a key, which must not be dropped silently.
+        assert!(error("{a: , b:c}").contains("line 1"));
     }
 }

@@ -165,7 +165,8 @@ macro_rules! impl_text_value {
 
         impl $crate::ToValue for $type {
             fn to_value(&self) -> $crate::Value {
-                $crate::Value::String(::std::string::ToString::to_string(self).into())
+                // The alternate form lets a type keep its value stable when its display form changes.
+                $crate::Value::String(::std::format!("{self:#}").into())
             }
         }
     };
