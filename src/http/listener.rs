@@ -26,8 +26,6 @@ use super::gate::Gate;
 use super::places::{Held, Place, Places, Purpose};
 use crate::app::clustering::Clustering;
 
-/// Connections at a time; a cluster of 150 needs 300, the rest is for people and their tools.
-pub const MAX_CONNECTIONS: usize = 4096;
 /// A client must have shaken hands by then, and sent its request's head in as long again.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// With this byte begins a connection in TLS, and none in HTTP.
@@ -100,6 +98,8 @@ impl Listener {
                     match self.places.enter() {
                         Some(place) => {
                             tokio::spawn(self.clone().admitted(stream, from, place, stop.clone()));
+                            // Lets an evicted connection close before the next descriptor is taken.
+                            tokio::task::yield_now().await;
                         }
                         // It is closed, and its address may soon be another's.
                         None => self.door.own.closed(from),

@@ -4,13 +4,12 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use net::server::{datagrams, listen};
+use net::server::{Acceptor, Admitted, Traffic, datagrams, listen};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
-use tokio::net::{TcpListener, TcpStream, UdpSocket, UnixDatagram};
+use tokio::net::{TcpListener, UdpSocket, UnixDatagram};
 
 use super::Arguments;
 
@@ -22,8 +21,6 @@ const LARGEST: usize = 64 << 10;
 const MAX_LINE: u64 = 64 << 10;
 /// Connections at a time.
 const MAX_CONNECTIONS: usize = 16_384;
-/// Pause after a connection could not be accepted, for want of file descriptors usually.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// What has come.
 pub enum Come<'a> {
@@ -66,8 +63,9 @@ impl Sockets {
     }
 
     /// Takes what comes, for ever.
-    pub async fn run(&self, take: &Take<'_>) {
-        tokio::join!(self.udp(take), self.tcp(take), self.unix(take));
+    pub async fn run(mut self, take: &Take<'_>) {
+        let tcp = self.tcp.take();
+        tokio::join!(self.udp(take), Self::tcp(tcp, take), self.unix(take));
     }
 
     async fn udp(&self, take: &Take<'_>) {
@@ -91,25 +89,23 @@ impl Sockets {
         }
     }
 
-    async fn tcp(&self, take: &Take<'_>) {
-        let Some(socket) = &self.tcp else { return std::future::pending().await };
+    async fn tcp(socket: Option<TcpListener>, take: &Take<'_>) {
+        let Some(socket) = socket else { return std::future::pending().await };
+        let mut acceptor = Acceptor::new(socket, Traffic::Stream);
         let mut connections = FuturesUnordered::new();
         loop {
             tokio::select! {
-                accepted = socket.accept(), if connections.len() < MAX_CONNECTIONS => match accepted {
-                    Ok((connection, _)) => {
-                        take(Come::Event("tcp_connections_total"));
-                        connections.push(read(connection, take));
-                    }
-                    Err(_) => tokio::time::sleep(PAUSE).await,
-                },
+                (connection, _) = acceptor.accept(MAX_CONNECTIONS) => {
+                    take(Come::Event("tcp_connections_total"));
+                    connections.push(read(connection, take));
+                }
                 Some(()) = connections.next() => {}
             }
         }
     }
 }
 
-async fn read(connection: TcpStream, take: &Take<'_>) {
+async fn read(connection: Admitted, take: &Take<'_>) {
     let mut reader = BufReader::new(connection);
     let mut line = Vec::new();
     loop {

@@ -12,12 +12,12 @@ use hyper::body::{Body as _, Incoming};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use super::admission::{Acceptor, Admitted, Usage};
 use super::config::HttpServerConfig;
 use super::listen::canonical;
 use super::metrics::{Broken, ServerMetrics, method_label};
@@ -28,15 +28,13 @@ use super::tls::TlsSource;
 use super::{Answer, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
 
-/// Connections at a time if the configuration sets no limit: far more than the senders of a large site need,
-/// and no more than a process can have open.
+/// Connections at a time if the configuration sets no limit: far more than the senders of a large site need.
+/// The descriptor limit can lower it; see [`Acceptor`].
 const MAX_CONNECTIONS: usize = 16_384;
 /// Clients that are told at a time that there are too many of them; further ones are only cut off.
 const MAX_TURNED_AWAY: usize = 64;
 /// What a client that is turned away may take to read why.
 const TURNING_AWAY: Duration = Duration::from_secs(1);
-/// Pause after a connection could not be accepted, for want of file descriptors usually.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Bytes of a request's head; also hyper's buffer per connection.
 const MAX_HEAD: usize = 64 << 10;
 
@@ -51,7 +49,10 @@ pub(super) struct Settings {
     tls: Option<Arc<TlsSource>>,
     http2: Http2ServerConfig,
     max_age: Duration,
+    /// Enforces `conn_limit`, above which new connections are rejected.
     places: Arc<Semaphore>,
+    /// The number of connections above which idle ones are closed.
+    capacity: usize,
 }
 
 impl Settings {
@@ -62,13 +63,12 @@ impl Settings {
             idle: config.server_idle_timeout,
         };
         let tls = config.tls.as_ref().map(TlsSource::new).transpose()?.map(Arc::new);
-        let limit = if config.conn_limit == 0 {
-            MAX_CONNECTIONS
-        } else {
-            config.conn_limit.min(Semaphore::MAX_PERMITS)
+        let (limit, capacity) = match config.conn_limit {
+            0 => (Semaphore::MAX_PERMITS, MAX_CONNECTIONS),
+            limit => (limit.min(Semaphore::MAX_PERMITS), usize::MAX),
         };
         let (http2, max_age) = (config.http2.clone(), config.max_connection_age);
-        Ok(Self { timeouts, tls, http2, max_age, places: Arc::new(Semaphore::new(limit)) })
+        Ok(Self { timeouts, tls, http2, max_age, places: Arc::new(Semaphore::new(limit)), capacity })
     }
 }
 
@@ -84,22 +84,17 @@ pub(super) struct Accepting {
 
 impl Accepting {
     /// Accepts until the server closes, then waits for the connections.
-    pub async fn run(mut self, socket: TcpListener) {
+    pub async fn run(mut self, mut socket: Acceptor) {
         let mut connections = JoinSet::new();
         let turned_away = Arc::new(Semaphore::new(MAX_TURNED_AWAY));
         let within = loop {
-            let accepted = tokio::select! {
+            let capacity = self.settings.load().capacity;
+            let (stream, from) = tokio::select! {
                 within = closing(&mut self.phases) => break within,
                 Some(_) = connections.join_next(), if !connections.is_empty() => continue,
-                accepted = socket.accept() => accepted,
+                accepted = socket.accept(capacity) => accepted,
             };
-            match accepted {
-                Ok((stream, from)) => self.admit(stream, canonical(from), &mut connections, &turned_away),
-                Err(error) => {
-                    tracing::warn!(%error, "a connection could not be accepted");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            }
+            self.admit(stream, canonical(from), &mut connections, &turned_away);
         };
         drop(socket);
         let _ = self.release.send(()); // nobody need want to know
@@ -109,7 +104,7 @@ impl Accepting {
 
     fn admit(
         &self,
-        stream: TcpStream,
+        stream: Admitted,
         from: SocketAddr,
         connections: &mut JoinSet<()>,
         turned_away: &Arc<Semaphore>,
@@ -123,10 +118,14 @@ impl Accepting {
             return;
         };
         let answer = self.answer.clone();
+        let (usage, metrics, phases) = (stream.usage(), self.metrics.clone(), self.phases.clone());
         let connection =
-            Connection { from, answer, metrics: self.metrics.clone(), settings, phases: self.phases.clone() };
+            Connection { from, answer, metrics: metrics.clone(), settings, phases, usage: usage.clone() };
         connections.spawn(async move {
             connection.serve(stream).await;
+            if usage.is_evicted() {
+                metrics.broken(Broken::Limit);
+            }
             drop(place);
         });
     }
@@ -142,7 +141,7 @@ async fn closing(phases: &mut watch::Receiver<Phase>) -> Duration {
 
 /// Says that there are too many connections, and reads a little of what the client sends: closing on unread
 /// data would take the answer away.
-async fn turn_away(mut stream: TcpStream, _permit: OwnedSemaphorePermit) {
+async fn turn_away(mut stream: Admitted, _permit: OwnedSemaphorePermit) {
     let talk = async {
         stream.write_all(TOO_MANY).await?;
         stream.shutdown().await?;
@@ -167,12 +166,13 @@ struct Connection {
     metrics: ServerMetrics,
     settings: Arc<Settings>,
     phases: watch::Receiver<Phase>,
+    usage: Arc<Usage>,
 }
 
 impl Connection {
-    async fn serve(mut self, stream: TcpStream) {
+    async fn serve(mut self, stream: Admitted) {
         let _counted = self.metrics.connected();
-        let _ = stream.set_nodelay(true); // only latency is lost
+        let _ = stream.socket().set_nodelay(true); // only latency is lost
         let Some(tls) = self.settings.tls.clone() else { return self.requests(stream).await };
         let (config, stale) = tls.current();
         if let Some(error) = stale {
@@ -185,6 +185,7 @@ impl Connection {
         };
         match outcome {
             Ok(Ok(stream)) => self.requests(stream).await,
+            Ok(Err(_)) if self.usage.is_evicted() => {}
             Ok(Err(error)) => {
                 self.metrics.broken(Broken::Tls);
                 tracing::debug!(from = %self.from, %error, "TLS handshake failed");
@@ -194,7 +195,7 @@ impl Connection {
     }
 
     async fn requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(self, stream: S) {
-        let Self { from, answer, metrics, settings, mut phases } = self;
+        let Self { from, answer, metrics, settings, mut phases, usage } = self;
         let opened_in = *phases.borrow_and_update();
         let activity = Arc::new(Activity::default());
         let io = TokioIo::new(Timed::new(stream, settings.timeouts, activity.clone()));
@@ -202,7 +203,7 @@ impl Connection {
         let counting = metrics.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(Peer(from));
-            let running = activity.begin();
+            let running = (activity.begin(), usage.begin_request());
             let answer = answer.clone();
             let metrics = counting.clone();
             async move {

@@ -31,7 +31,8 @@ pub struct HttpServerConfig {
     /// Port number on which the server listens for new connections; 0 for one that the system chooses.
     #[syntax(default = 8080_u16)]
     pub listen_port: u16,
-    /// Maximum number of simultaneous HTTP connections; further ones are answered with 503. At 0, 16384.
+    /// Maximum number of simultaneous HTTP connections; further ones are answered with 503. At 0, idle
+    /// connections are closed above 16384. The limit of open files applies in either case.
     pub conn_limit: usize,
     /// Within which time a request must have come in, head and body.
     #[syntax(default = Duration::from_secs(30))]

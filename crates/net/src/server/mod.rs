@@ -6,6 +6,7 @@
 
 #[cfg(feature = "all")]
 mod accept;
+mod admission;
 mod body;
 mod config;
 mod listen;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use http::{Request, Response};
 
+pub use admission::{Acceptor, Admitted, Traffic, admin_connection_limit};
 pub use body::{Memory, ReadBody, ReadError, RequestBody};
 pub use config::{ClientAuth, HttpServerConfig, ServerConfig, ServerTlsConfig};
 pub use listen::{canonical, datagrams, listen};

@@ -10,7 +10,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
 use super::accept::{Accepting, Settings};
-use super::{Answer, HttpServerConfig, ServerMetrics, listen};
+use super::{Acceptor, Answer, HttpServerConfig, ServerMetrics, Traffic, listen};
 use crate::error::ConfigError;
 
 /// Why a server could not be started or changed.
@@ -74,7 +74,7 @@ impl Server {
         let (release, released) = oneshot::channel();
         let accepting =
             Accepting { answer, metrics: metrics.clone(), settings: settings.clone(), phases, release };
-        let accepting = tokio::spawn(accepting.run(socket));
+        let accepting = tokio::spawn(accepting.run(Acceptor::new(socket, Traffic::Requests)));
         let released = Some(released);
         Ok(Self { config: config.clone(), address, settings, metrics, phase, accepting, released })
     }

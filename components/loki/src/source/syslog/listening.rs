@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use endpoints::Datagrams;
-use net::server::{TlsSource, canonical, listen};
+use net::server::{Acceptor, Admitted, TlsSource, Traffic, canonical, listen};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::arguments::{Listener, Protocol};
@@ -20,8 +20,6 @@ use crate::source::remote::Batch;
 
 /// Connections at a time: as for other servers (`net::server`).
 const MAX_CONNECTIONS: usize = 16_384;
-/// Pause after a connection could not be accepted, for want of file descriptors usually.
-const PAUSE: Duration = Duration::from_millis(100);
 /// Bytes that are read at a time.
 const READ: usize = 64 << 10;
 /// How long a handshake may take.
@@ -75,21 +73,15 @@ type Shared = (Arc<Listener>, Arc<Intake>);
 
 async fn accept(socket: TcpListener, tls: Option<Arc<TlsSource>>, shared: Shared) {
     let mut connections = JoinSet::new();
+    let mut acceptor = Acceptor::new(socket, Traffic::Stream);
     loop {
+        let (stream, from) = acceptor.accept(MAX_CONNECTIONS).await;
         while connections.try_join_next().is_some() {}
-        match socket.accept().await {
-            // Those who are too many are cut off, and come again.
-            Ok(_) if connections.len() >= MAX_CONNECTIONS => {}
-            Ok((stream, from)) => drop(connections.spawn(serve(stream, from, tls.clone(), shared.clone()))),
-            Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
-                sleep(PAUSE).await;
-            }
-        }
+        connections.spawn(serve(stream, from, tls.clone(), shared.clone()));
     }
 }
 
-async fn serve(stream: TcpStream, from: SocketAddr, tls: Option<Arc<TlsSource>>, shared: Shared) {
+async fn serve(stream: Admitted, from: SocketAddr, tls: Option<Arc<TlsSource>>, shared: Shared) {
     let from = canonical(from).ip();
     let Some(tls) = tls else { return read(stream, from, shared).await };
     let (config, stale) = tls.current();
