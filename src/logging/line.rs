@@ -1,5 +1,6 @@
 //! A line of the log: Alloy's keys (`ts`, `level`, `msg`, then the event's fields), as logfmt or as JSON.
 
+use std::borrow::Cow;
 use std::fmt::{self, Write as _};
 
 use jiff::Timestamp;
@@ -101,7 +102,15 @@ impl Record {
     }
 
     fn put(&mut self, field: &Field, value: impl Into<Value>) {
-        match (field.name(), value.into()) {
+        let mut value = value.into();
+        // Errors of libraries and servers can quote a URL. `loki.echo` prints user data unchanged.
+        if let Value::String(text) = &mut value
+            && self.origin.target() != super::recent::DATA
+            && let Cow::Owned(redacted) = syntax::redact_urls(text)
+        {
+            *text = redacted;
+        }
+        match (field.name(), value) {
             ("message", Value::String(text)) => self.message = text,
             ("message", other) => self.message = other.to_string(),
             (name, value) => self.fields.push((name, value)),
@@ -223,5 +232,16 @@ pub(super) mod tests {
         }
         assert_eq!((&value["level"], &value["msg"]), (&"warn".into(), &"m".into()));
         assert!(line.starts_with("{\"ts\":") && line.find("\"n\"") < line.find("\"below\""), "{line}");
+    }
+
+    #[test]
+    fn urls_are_redacted_in_the_message_and_in_fields() {
+        let error = "GET http://h/?token=hunter2 failed";
+        let records = records(|| tracing::warn!(%error, "http://hunter2@h/ is down"));
+        let line = records[0].line(false);
+        assert!(
+            line.ends_with(r#"msg="http://xxxxx@h/ is down" error="GET http://h/?token=xxxxx failed""#),
+            "{line}"
+        );
     }
 }

@@ -196,8 +196,8 @@ impl Source {
     }
 
     async fn rates(&self, out: &mut Families) -> Result<(), Missing> {
-        let url = format!("{}/rate_limit", self.api.url.to_string().trim_end_matches('/'));
-        let url = url.parse().map_err(|_| Missing::NoJson(format!("{url} is no address")))?;
+        let url = format!("{}/rate_limit", self.api.url.as_written().trim_end_matches('/'));
+        let url = url.parse().map_err(|_| Missing::NoJson(format!("{} is no address", self.api.url)))?;
         let (answer, _) = self.api.at(url, self.limit).await?;
         let names = [
             ("limit", "Requests that may be made in an hour."),

@@ -51,7 +51,8 @@ impl Health {
     /// A health that begins now.
     pub fn now(state: HealthState, message: impl Into<String>) -> Self {
         let now = SystemTime::now();
-        Self { state, message: message.into(), is_flawed: false, updated: now, since: now }
+        let message = syntax::redact_urls(&message.into()).into_owned();
+        Self { state, message, is_flawed: false, updated: now, since: now }
     }
 
     /// Takes up what is new; what is said again changes nothing.
@@ -61,7 +62,7 @@ impl Health {
 
     fn tell(&mut self, state: HealthState, message: String, is_flawed: bool) {
         let is_same = (self.state, self.is_flawed) == (state, is_flawed);
-        if !is_same || self.message != message {
+        if !is_same || self.message != syntax::redact_urls(&message) {
             let since = if is_same { self.since } else { SystemTime::now() };
             *self = Self { since, is_flawed, ..Self::now(state, message) };
         }
@@ -105,7 +106,7 @@ impl HealthCell {
     /// New arguments can't be used. The reload has been answered by then, so the log tells it too, once.
     pub fn refused(&self, error: impl std::fmt::Display) {
         let message = format!("the last good arguments stay: {error}");
-        if self.get().message != message {
+        if self.get().message != syntax::redact_urls(&message) {
             tracing::warn!(%error, "the new arguments can't be used, the last good ones stay");
         }
         self.unhealthy(message);
@@ -158,5 +159,15 @@ mod tests {
         assert!(broken.state == HealthState::Unhealthy && broken.since >= first.since);
         cell.unhealthy("2 are down");
         assert_eq!((cell.get().message.as_str(), cell.get().since), ("2 are down", broken.since));
+    }
+
+    #[test]
+    fn urls_in_messages_are_redacted() {
+        let cell = HealthCell::default();
+        cell.unhealthy("http://host/?token=hunter2: timeout");
+        let first = cell.get();
+        assert_eq!(first.message, "http://host/?token=xxxxx: timeout");
+        cell.unhealthy("http://host/?token=hunter2: timeout");
+        assert_eq!(cell.get(), first);
     }
 }

@@ -198,7 +198,7 @@ fn without_credentials(url: &str) -> String {
     // Both fail only for URLs that can't have credentials.
     let _ = parsed.set_username("");
     let _ = parsed.set_password(None);
-    parsed.to_string()
+    syntax::redact_urls(parsed.as_str()).into_owned()
 }
 
 #[cfg(test)]
@@ -211,6 +211,7 @@ mod tests {
             without_credentials("http://user:secret@host:9/api/v1/push?a=b"),
             "http://host:9/api/v1/push?a=b"
         );
+        assert_eq!(without_credentials("http://host/api?token=secret"), "http://host/api?token=xxxxx");
         assert_eq!(without_credentials("http://host/api"), "http://host/api");
         assert_eq!(without_credentials("user:secret@host"), "invalid URL");
     }

@@ -1,5 +1,6 @@
-//! URLs as arguments: they keep their spelling (labels are made of it) and hide their passwords.
+//! URLs as arguments: they keep their spelling (labels are made of it) and hide their secrets.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
@@ -31,8 +32,19 @@ impl Written {
     }
 }
 
+/// Redacts the URL with [`syntax::redact_urls`].
+///
+/// The alternate form, `{:#}`, hides only the password and is not for output. It is the URL's value in the
+/// configuration language, from which the keys of cached modules and `__meta_url` derive, so it must stay
+/// stable.
 impl fmt::Display for Written {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !f.alternate() {
+            return match syntax::redact_urls(self.parsed.as_str()) {
+                Cow::Borrowed(_) => f.write_str(&self.text),
+                Cow::Owned(redacted) => f.write_str(&redacted),
+            };
+        }
         if self.parsed.password().is_none() {
             return f.write_str(&self.text);
         }
@@ -43,7 +55,7 @@ impl fmt::Display for Written {
     }
 }
 
-/// An absolute `http` or `https` URL. `Display` shows it as it was written, but for the password.
+/// An absolute `http` or `https` URL. `Display` shows it as it was written, with secrets redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HttpUrl(Written);
 
@@ -85,7 +97,7 @@ impl fmt::Display for HttpUrl {
 
 impl fmt::Debug for HttpUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.0, f)
+        write!(f, "{self}")
     }
 }
 
@@ -112,7 +124,7 @@ impl fmt::Display for OptionalUrl {
 syntax::impl_text_value!(OptionalUrl);
 
 /// The URL of a proxy, which may be left out or empty: `http`, `https`, `socks5` or `socks5h`, as Go's client
-/// takes them; `host:port` alone means `http`. `Display` shows it as it was written, but for the password.
+/// takes them; `host:port` alone means `http`. `Display` redacts its secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ProxyUrl(Option<Written>);
 
@@ -149,7 +161,7 @@ impl fmt::Display for ProxyUrl {
 
 impl fmt::Debug for ProxyUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
+        write!(f, "{self}")
     }
 }
 
@@ -225,5 +237,22 @@ mod tests {
         for (text, expected) in [("p%40ss+", "p@ss+"), ("a&b=c", "a&b=c"), ("", ""), ("%C3%A9", "é")] {
             assert_eq!(decoded(text), expected);
         }
+    }
+
+    #[test]
+    fn tokens_are_redacted_in_output_and_kept_in_the_value() {
+        use syntax::{ToValue as _, Value};
+        for (text, shown) in [
+            ("http://h/write?token=hunter2&db=a", "http://h/write?token=xxxxx&db=a"),
+            ("http://hunter2@h/", "http://xxxxx@h/"),
+            ("http:hunter2@h", "http://xxxxx@h/"),
+        ] {
+            let url: HttpUrl = text.parse().unwrap();
+            assert_eq!([url.to_string(), format!("{url:?}"), format!("{url:#?}")], [shown; 3]);
+            let optional = OptionalUrl(Some(url));
+            assert_eq!(optional.to_string(), shown);
+            assert!(matches!(optional.to_value(), Value::String(value) if &*value == text));
+        }
+        assert_eq!("hunter2@proxy:3128".parse::<ProxyUrl>().unwrap().to_string(), "http://xxxxx@proxy:3128/");
     }
 }

@@ -42,7 +42,6 @@ impl HttpList {
     }
 
     async fn answer(&self) -> Result<Vec<Target>, String> {
-        // Shown without a password, in the label too.
         let url = self.url.to_string();
         let at = |error: &dyn std::fmt::Display| format!("{url}: {error}");
         let request = Request::get(self.url.to_uri().map_err(|error| at(&error))?)
@@ -57,7 +56,8 @@ impl HttpList {
         }
         check_content_type(response.headers()).map_err(|error| at(&error))?;
         let body = net::read_body(response, MAX_ANSWER).await.map_err(|error| at(&error))?;
-        from_json(&body, ("__meta_url", &url)).map_err(|error| at(&error))
+        // Relabeling rules read this label, so only its password is hidden. Pages redact the rest.
+        from_json(&body, ("__meta_url", &format!("{:#}", self.url))).map_err(|error| at(&error))
     }
 }
 
