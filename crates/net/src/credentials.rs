@@ -113,6 +113,10 @@ impl Credentials {
         }
         if let Some(Authorization { scheme, credentials, credentials_file }) = &config.authorization {
             let scheme = if scheme.trim().is_empty() { "Bearer" } else { scheme.trim() };
+            let is_empty = credentials_file.is_empty() && credentials.expose().trim().is_empty();
+            if is_empty && scheme.eq_ignore_ascii_case("Bearer") {
+                tracing::warn!("bearer token is empty, so requests are sent without an Authorization header");
+            }
             let secret = SecretSource::new(credentials, "authorization.credentials_file", credentials_file);
             return Ok(Self::Scheme { scheme: scheme.to_owned(), secret });
         }

@@ -1,6 +1,7 @@
 //! Files whose text is needed again and again and may be replaced at any time: read when their stamp has
 //! changed. However an editor saved them, the text is the same.
 
+use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,12 @@ use syntax::Secret;
 
 /// Secrets, certificates and keys are far smaller; anything larger is another file by mistake.
 const MAX_FILE: u64 = 4 << 20;
+/// Maximum number of entries in [`REPORTED_EMPTY`].
+const MAX_REPORTED: usize = 1024;
+
+/// The empty credential files that have been logged. Many clients can share a file, and some read it for
+/// every request.
+static REPORTED_EMPTY: Mutex<BTreeMap<PathBuf, Stamp>> = Mutex::new(BTreeMap::new());
 
 /// What changes when a file is written or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +59,26 @@ pub(crate) fn read(path: &Path) -> Result<(Stamp, String), String> {
     Ok((stamp, text.into_owned()))
 }
 
-/// Reads a secret: the text without surrounding white space.
+/// Reads a secret: the text without surrounding white space. Logs a warning once for each version of the
+/// file that is empty.
 pub(crate) fn read_secret(path: &Path) -> Result<(Stamp, Secret), String> {
-    read(path).map(|(stamp, text)| (stamp, Secret::new(text.trim())))
+    let (stamp, text) = read(path)?;
+    let secret = Secret::new(text.trim());
+    if secret.is_empty() && is_unreported(path, stamp) {
+        tracing::warn!(
+            path = %path.display(),
+            "credential file is empty, so authentication will fail; write the credential to the file"
+        );
+    }
+    Ok((stamp, secret))
+}
+
+fn is_unreported(path: &Path, stamp: Stamp) -> bool {
+    let mut reported = REPORTED_EMPTY.lock();
+    if reported.len() >= MAX_REPORTED && !reported.contains_key(path) {
+        reported.pop_first();
+    }
+    reported.insert(path.to_owned(), stamp) != Some(stamp)
 }
 
 fn failed(path: &Path, error: &std::io::Error) -> String {
@@ -128,5 +152,38 @@ mod tests {
         let path = folder.path().join("big");
         File::create(&path).unwrap().set_len(MAX_FILE + 1).unwrap();
         assert!(read(&path).unwrap_err().contains("larger than"));
+    }
+
+    /// Counts warnings.
+    struct Warnings(std::sync::Arc<Mutex<usize>>);
+
+    impl tracing::Subscriber for Warnings {
+        fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
+            *metadata.level() == tracing::Level::WARN
+        }
+        fn event(&self, _: &tracing::Event<'_>) {
+            *self.0.lock() += 1;
+        }
+        fn new_span(&self, _: &tracing::span::Attributes<'_>) -> tracing::Id {
+            tracing::Id::from_u64(1)
+        }
+        fn record(&self, _: &tracing::Id, _: &tracing::span::Record<'_>) {}
+        fn record_follows_from(&self, _: &tracing::Id, _: &tracing::Id) {}
+        fn enter(&self, _: &tracing::Id) {}
+        fn exit(&self, _: &tracing::Id) {}
+    }
+
+    #[test]
+    fn an_empty_credential_file_is_logged_once_per_version() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("token");
+        let warnings = std::sync::Arc::default();
+        let _subscriber = tracing::subscriber::set_default(Warnings(std::sync::Arc::clone(&warnings)));
+        for (content, expected) in [("", 1), ("token", 1), (" \r\n", 2)] {
+            std::fs::write(&path, content).unwrap();
+            read_secret(&path).unwrap();
+            SecretFile::new(path.to_str().unwrap()).secret().unwrap();
+            assert_eq!(*warnings.lock(), expected, "{content:?}");
+        }
     }
 }

@@ -224,9 +224,7 @@ fn login(module: &Http) -> Result<Option<HeaderValue>, String> {
         if path.is_empty() {
             return Ok(given.to_owned());
         }
-        std::fs::read_to_string(path)
-            .map(|text| text.trim().to_owned())
-            .map_err(|error| format!("{path}: {error}"))
+        net::secret_in(path).map(|secret| secret.expose().to_owned())
     };
     let text = if let Some(given) = &module.basic_auth {
         let password = read(given.password.0.expose(), &given.password_file)?;

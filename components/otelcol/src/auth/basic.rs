@@ -75,9 +75,8 @@ impl Authenticate for Basic {
     fn client(arguments: &Arguments) -> Result<Client, String> {
         let basic = match &arguments.client_auth {
             Some(client) if !client.username_file.is_empty() => {
-                let read = std::fs::read_to_string(&client.username_file);
-                let username = read.map_err(|error| format!("{}: {error}", client.username_file))?;
-                (username.trim().to_owned(), client.password.clone(), client.password_file.clone())
+                let username = net::secret_in(&client.username_file)?;
+                (username.expose().to_owned(), client.password.clone(), client.password_file.clone())
             }
             Some(client) => (client.username.clone(), client.password.clone(), client.password_file.clone()),
             None => (arguments.username.clone(), arguments.password.clone(), String::new()),
@@ -96,8 +95,7 @@ impl Authenticate for Basic {
         if let Some(htpasswd) = &arguments.htpasswd {
             users.add(htpasswd.inline.expose())?;
             if !htpasswd.file.is_empty() {
-                let read = std::fs::read_to_string(&htpasswd.file);
-                users.add(&read.map_err(|error| format!("{}: {error}", htpasswd.file))?)?;
+                users.add(net::secret_in(&htpasswd.file)?.expose())?;
             }
         }
         if !arguments.username.is_empty() {
@@ -119,8 +117,13 @@ struct Users(Vec<(String, Secret)>);
 
 impl Users {
     fn add(&mut self, lines: &str) -> Result<(), String> {
-        let lines = lines.lines().map(str::trim).filter(|line| !line.starts_with('#'));
-        for (name, password) in lines.filter_map(|line| line.split_once(':')) {
+        let lines = lines.split(['\r', '\n']).map(str::trim);
+        for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let Some((name, password)) = line.split_once(':') else {
+                // The line is not logged, because it can be a password.
+                tracing::warn!("ignoring an htpasswd line without a colon; the format is USER:PASSWORD");
+                continue;
+            };
             if let Some(kind) = OTHER_HASHES.into_iter().find(|kind| password.starts_with(kind)) {
                 return Err(format!(
                     "htpasswd: the password of {name:?} is hashed as {kind}, which is not supported; write it \
@@ -210,5 +213,17 @@ mod tests {
         let client = Basic::client(&arguments(source)).unwrap().http.basic_auth.unwrap();
         assert_eq!((client.username.as_str(), client.password.expose()), ("c", "d"));
         assert!(Basic::server(&arguments("client_auth { username = \"c\" }")).is_err());
+    }
+
+    #[test]
+    fn an_htpasswd_file_is_read_with_any_line_ending_and_encoding() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("htpasswd");
+        let utf16: Vec<u8> = "\u{feff}a:1\r\nb:2\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for content in [&b"# users\ra:1\rb:2\r"[..], b"a:1\r\n\r\nb:2", b"\xef\xbb\xbfa:1\nb:2\n", &utf16] {
+            std::fs::write(&path, content).unwrap();
+            let check = Basic::server(&arguments(&format!("htpasswd {{ file = {path:?} }}"))).unwrap();
+            assert_eq!([asks(&*check, "a:1"), asks(&*check, "b:2")], [Ok(()); 2], "{content:x?}");
+        }
     }
 }

@@ -143,9 +143,7 @@ impl Authenticate for OAuth2 {
         let file = &arguments.client_id_file;
         let client_id = match file.is_empty() {
             true => arguments.client_id.clone(),
-            false => {
-                std::fs::read_to_string(file).map_err(|error| format!("{file}: {error}"))?.trim().to_owned()
-            }
+            false => net::secret_in(file)?.expose().to_owned(),
         };
         let (_, secret, file) = arguments.secret();
         let (http, mut client) = arguments.tls.http_client(None, &BTreeMap::new())?;

@@ -142,9 +142,8 @@ impl AuthBlock {
                 (format!("auth/{}/login", gcp.mount_path), proof)
             }
             Self::Kubernetes(AuthKubernetes { role, service_account_file, mount_path }) => {
-                let token = tokio::fs::read_to_string(service_account_file).await;
-                let token = token.map_err(|error| format!("{service_account_file}: {error}"))?;
-                (format!("auth/{mount_path}/login"), json!({ "role": role, "jwt": token.trim() }))
+                let token = net::secret_in(service_account_file)?;
+                (format!("auth/{mount_path}/login"), json!({ "role": role, "jwt": token.expose() }))
             }
             Self::Ldap(AuthLdap { username, password, mount_path })
             | Self::Userpass(AuthUserPass { username, password, mount_path }) => {
