@@ -18,6 +18,27 @@ fn config() -> String {
     format!(
         "{inner}\n{outer}\nouter \"x\" {{\n\tword = \"{SECRET}\"\n}}\n\nimport.string \"lib\" {{\n\tcontent = `declare \"y\" {{\n\
          prometheus.remote_write \"z\" {{ endpoint {{ url = \"http://127.0.0.1:1/\" \n bearer_token = \"{SECRET}\" }} }}\n}}`\n}}\n\nlib.y \"y\" {{ }}\n"
+    ) + &embedded_secrets()
+}
+
+/// The secret in URLs and in inline configurations.
+fn embedded_secrets() -> String {
+    format!(
+        r#"
+prometheus.remote_write "query" {{
+	endpoint {{ url = "http://127.0.0.1:1/write?token={SECRET}" }}
+}}
+loki.write "user" {{
+	endpoint {{ url = "http://{SECRET}@127.0.0.1:1/push?api_key={SECRET}" }}
+}}
+discovery.http "list" {{ url = "http://127.0.0.1:1/targets?token={SECRET}" }}
+prometheus.exporter.blackbox "b" {{
+	config = "modules: {{a: {{prober: http, http: {{bearer_token: {SECRET}}}}}}}"
+}}
+prometheus.exporter.snmp "s" {{
+	config = "auths: {{a: {{community: {SECRET}}}}}"
+}}
+"#
     )
 }
 
@@ -55,4 +76,5 @@ async fn a_bundle_has_what_helps_and_no_secret() {
     }
     assert_eq!(get(&format!("http://{api}/-/support?duration=31")).await.0, 400);
     program.stop(PATIENCE).await.unwrap();
+    assert!(!std::fs::read_to_string(folder.path().join("helping.log")).unwrap().contains(SECRET));
 }

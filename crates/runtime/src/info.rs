@@ -1,12 +1,13 @@
 //! What the API tells about components, in Alloy's JSON. Routes belong to the product.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use component::{Health, HealthState};
 use jiff::Timestamp;
 use serde_json::{Value as Json, json};
-use syntax::{Object, Secret, Statement, Value};
+use syntax::{Object, OptionalSecret, Secret, Statement, Value};
 
 use crate::definition::Definition;
 use crate::graph::{Graph, Node};
@@ -221,6 +222,7 @@ fn without_passwords(statement: &mut Statement) {
 fn shown_as(name: &str, value: &Value) -> Option<Value> {
     let is_text = match value {
         Value::String(text) => !text.is_empty(),
+        Value::OptionalSecret(text) => !text.is_empty(),
         Value::Array(items) => items.iter().any(|item| matches!(item, Value::String(_))),
         _ => false,
     };
@@ -244,6 +246,11 @@ fn shown(value: &Value) -> Option<Value> {
             let shown = syntax::without_passwords(text);
             (*shown != **text).then(|| Value::String(shown.into()))
         }
+        // The content of a file or page that is not marked as secret.
+        Value::OptionalSecret(text) => match syntax::redact_urls(text.shown()?) {
+            Cow::Owned(redacted) => Some(Value::OptionalSecret(OptionalSecret::plain(redacted))),
+            Cow::Borrowed(_) => None,
+        },
         Value::Array(items) => {
             let changed = items.iter().enumerate().filter_map(|(at, item)| Some((at, shown(item)?)));
             let changed: Vec<(usize, Value)> = changed.collect();

@@ -69,7 +69,7 @@ impl Queries {
         let read = tokio::fs::read_to_string(&self.path).await.map_err(|error| error.to_string());
         let parsed = read.and_then(|text| {
             let text = text.trim_start_matches('\u{feff}');
-            syntax::from_yaml::<BTreeMap<String, Query>>(text).map(Option::unwrap_or_default)
+            syntax::from_yaml_config::<BTreeMap<String, Query>>(text, &[]).map(Option::unwrap_or_default)
         });
         let failed = f64::from(u8::from(parsed.is_err()));
         let name = self.path.display().to_string();

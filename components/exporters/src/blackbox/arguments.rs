@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use component::Target;
-use syntax::{Block, OptionalSecret};
+use syntax::{Block, Secret};
 
 use super::config::Config;
 use crate::asked;
@@ -15,8 +15,8 @@ use crate::asked;
 pub struct Arguments {
     /// YAML file with the modules: how to ask, and which answers are right.
     pub config_file: String,
-    /// The same as text.
-    pub config: Option<OptionalSecret>,
+    /// The same as text. It can contain passwords, so it is never shown.
+    pub config: Option<Secret>,
     /// How much earlier than the scrape a probe ends.
     #[syntax(default = Duration::from_millis(500))]
     pub probe_timeout_offset: Duration,
@@ -56,7 +56,7 @@ impl Arguments {
     }
 
     fn text(&self) -> Option<&str> {
-        self.config.as_ref().map(OptionalSecret::expose)
+        self.config.as_ref().map(Secret::expose)
     }
 
     pub(super) fn modules(&self) -> Result<Config, String> {

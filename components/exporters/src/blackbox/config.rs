@@ -19,8 +19,8 @@ pub struct Config {
 impl Config {
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let config: Option<Self> =
-            syntax::from_yaml(text).map_err(|error| format!("invalid blackbox_exporter config: {error}"))?;
+        let config: Option<Self> = syntax::from_yaml_config(text, &["headers"])
+            .map_err(|error| format!("invalid blackbox_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
         for (name, module) in &config.modules {
             module

@@ -142,3 +142,23 @@ fn wrong_modules_are_refused_with_their_name() {
     }
     assert!(exporter("").map(drop).unwrap_err().contains("config or config_file must be set"));
 }
+
+#[test]
+fn keys_without_a_value_are_accepted() {
+    let text = "modules:\n  a:\n    prober: http\n    timeout:\n    http:\n      method:\n      \
+                follow_redirects:\n      headers:\n        X-Note:\n      basic_auth:\n        \
+                username: me\n        password:\n";
+    let config = Config::parse(text).unwrap();
+    let http = &config.modules["a"].http;
+    assert_eq!((&*http.headers["X-Note"], &*http.method, http.follow_redirects), ("", "", true));
+    assert_eq!(http.basic_auth.as_ref().unwrap().username, "me");
+}
+
+#[test]
+fn the_inline_configuration_is_a_secret() {
+    use syntax::Block as _;
+    let source = "config = `modules: {a: {prober: http, http: {bearer_token: hunter2}}}`";
+    let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
+    let shown = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
+    assert!(!shown.contains("hunter2"), "{shown}");
+}

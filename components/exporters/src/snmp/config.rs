@@ -28,8 +28,8 @@ pub struct Config {
 impl Config {
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let config: Option<Self> =
-            syntax::from_yaml(text).map_err(|error| format!("invalid snmp_exporter config: {error}"))?;
+        let config: Option<Self> = syntax::from_yaml_config(text, &[])
+            .map_err(|error| format!("invalid snmp_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
         for (name, auth) in &config.auths {
             auth.login("").map_err(|error| format!("invalid snmp_exporter config: login {name}: {error}"))?;

@@ -15,7 +15,7 @@ use component::{BuildError, Setup, Target};
 use config::{Config, Module, WalkParams};
 use futures_util::StreamExt as _;
 use session::{Counts, Session};
-use syntax::{Block, OptionalSecret};
+use syntax::{Block, Secret};
 
 use crate::asked;
 
@@ -29,8 +29,8 @@ pub struct Arguments {
     /// Modules of a device that are asked for at the same time.
     #[syntax(default = 1)]
     pub concurrency: usize,
-    /// What `config_file` says, as text.
-    pub config: Option<OptionalSecret>,
+    /// What `config_file` says, as text. It can contain passwords, so it is never shown.
+    pub config: Option<Secret>,
     /// Whether the given modules and logins `replace` the usual ones, or are added to them: `merge`.
     #[syntax(default = "replace")]
     pub config_merge_strategy: String,
@@ -84,7 +84,7 @@ pub struct WalkParam {
 
 impl Arguments {
     fn check(&self) -> Result<(), String> {
-        let text = self.config.as_ref().map_or("", OptionalSecret::expose);
+        let text = self.config.as_ref().map_or("", Secret::expose);
         if !self.config_file.is_empty() && !text.is_empty() {
             return Err("config and config_file are mutually exclusive".to_owned());
         }
@@ -97,7 +97,7 @@ impl Arguments {
 
     fn modules(&self) -> Result<Arc<Config>, String> {
         let given = if self.config_file.is_empty() {
-            Config::parse(self.config.as_ref().map_or("", OptionalSecret::expose))?
+            Config::parse(self.config.as_ref().map_or("", Secret::expose))?
         } else {
             let at = |error: &dyn std::fmt::Display| format!("config_file {}: {error}", self.config_file);
             let text = std::fs::read_to_string(&self.config_file).map_err(|error| at(&error))?;

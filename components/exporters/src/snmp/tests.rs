@@ -78,3 +78,22 @@ fn the_usual_modules_are_there_and_wrong_ones_are_refused() {
         assert!(error.contains(told) && !error.contains("secret99"), "{error}");
     }
 }
+
+#[test]
+fn keys_without_a_value_are_accepted() {
+    let text = "auths:\n  a:\n    community:\n    version:\nmodules:\n  m:\n    walk: [1.2]\n    \
+                timeout:\n    retries:\n    metrics:\n    - help:\n      name: n\n      \
+                oid: 1.2.1\n      type: gauge\n";
+    let config = Config::parse(text).unwrap();
+    let module = &config.modules["m"];
+    assert!(config.auths["a"].login("").is_ok());
+    assert_eq!((module.walk_params.retries, &*module.metrics[0].name), (3, "n"));
+}
+
+#[test]
+fn the_inline_configuration_is_a_secret() {
+    let source = "config = `auths: {a: {community: hunter2}}`";
+    let arguments: Arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
+    let shown = format!("{arguments:?} {}", syntax::json::statements(&arguments.to_body()));
+    assert!(!shown.contains("hunter2"), "{shown}");
+}

@@ -129,7 +129,7 @@ pub struct Mappings {
 impl Mappings {
     pub fn parse(text: &str, max_known: usize) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let config: Config = syntax::from_yaml(text)?.unwrap_or_default();
+        let config: Config = syntax::from_yaml_config(text, &[])?.unwrap_or_default();
         let rules = config.mappings.iter().map(|given| {
             Rule::new(given, &config.defaults)
                 .map_err(|error| format!("mapping {:?}: {error}", given.pattern))
