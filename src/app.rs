@@ -28,7 +28,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 
 use crate::cli::{RunFlags, colour, tell};
-use crate::http::{self, Api, Door, Flows, Listener, MAX_CONNECTIONS, Metrics, Phase, Places, Rates};
+use crate::http::{self, Api, Door, Flows, Listener, Metrics, Phase, Places, Rates};
 use crate::logging::Logging;
 use crate::registry;
 use crate::release::VERSION;
@@ -115,7 +115,8 @@ impl App {
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
         let targets = TargetBoard::default();
-        let door = Door::default();
+        let gate = http::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
+        let door = Door { gate, ..Door::default() };
         let controller = self.controller(address, cluster.clone(), &metrics, &targets, &door)?;
         let flags = &self.options.flags;
         let node = Node::new(targets.clone(), cluster.is_some(), flags.scale_series, flags.scale_samples);
@@ -149,7 +150,7 @@ impl App {
             http::answer_peers(&api, cluster);
         }
         let (stop, stopped) = watch::channel(false);
-        let places = Places::new(MAX_CONNECTIONS, api.metrics.registry())?;
+        let places = Places::new(net::server::admin_connection_limit(), api.metrics.registry())?;
         let gate = door.gate.clone();
         let listener = Listener::new(
             http::routes(api.clone(), &self.options.flags.ui_path_prefix, self.options.flags.enable_pprof),

@@ -13,6 +13,8 @@ use runtime::Controller;
 use sha2::{Digest as _, Sha256};
 use syntax::{Block, Secret};
 
+use super::{ALIASED_PATHS, base_path};
+
 /// What answers whoever has to say who it is, as in Alloy.
 const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"Restricted\"");
 
@@ -65,6 +67,25 @@ struct Filter {
     /// Whether these are the protected paths, or those that are open.
     #[syntax(default = true)]
     authenticate_matching_paths: bool,
+}
+
+impl Filter {
+    /// Whether `path` requires authentication. `base` is the UI path prefix.
+    fn protects(&self, path: &str, base: &str) -> bool {
+        let matches = |path: &str| self.paths.iter().any(|entry| path.starts_with(&**entry));
+        let relative = path.strip_prefix(base).filter(|rest| rest.is_empty() || rest.starts_with('/'));
+        let route = relative.unwrap_or(path);
+        // An entry for either address of an aliased route applies to both. An entry for the whole prefix
+        // refers to the UI, so it does not exempt these routes.
+        let matches_alias = ALIASED_PATHS.contains(&route).then(|| {
+            let below_prefix = self.paths.iter().filter_map(|entry| entry.strip_prefix(base));
+            matches(route) || below_prefix.filter(|rest| rest.len() > 1).any(|rest| route.starts_with(rest))
+        });
+        match self.authenticate_matching_paths {
+            true => matches(path) || matches(route) || matches_alias == Some(true),
+            false => !matches_alias.unwrap_or_else(|| matches(path)),
+        }
+    }
 }
 
 /// TLS instead of plain connections.
@@ -125,7 +146,11 @@ impl Tls {
 /// What the block says, for the listener. Clones are the same. Shut until the configuration was read, and as
 /// long as it has a block that is not in force.
 #[derive(Clone, Default)]
-pub struct Gate(Arc<ArcSwap<Rules>>);
+pub struct Gate {
+    rules: Arc<ArcSwap<Rules>>,
+    /// The normalized UI path prefix.
+    base: Arc<str>,
+}
 
 #[derive(Default)]
 struct Rules {
@@ -150,15 +175,15 @@ impl Login {
         Some(Self { expected, filter: auth.filter.clone() })
     }
 
-    fn guards(&self, path: &str) -> bool {
+    fn guards(&self, path: &str, base: &str) -> bool {
         let Some(filter) = &self.filter else { return true };
         // Both spellings lead to the same page.
         let decoded = percent_decode_str(path).decode_utf8_lossy();
-        let is_named = |path: &str| filter.paths.iter().any(|beginning| path.starts_with(&**beginning));
-        match filter.authenticate_matching_paths {
-            true => is_named(path) || is_named(&decoded),
-            false => !(is_named(path) && is_named(&decoded)),
-        }
+        // Handlers of wildcard routes can ignore repeated slashes.
+        let mut collapsed: Vec<char> = decoded.chars().collect();
+        collapsed.dedup_by(|next, previous| (*previous, *next) == ('/', '/'));
+        let collapsed = String::from_iter(collapsed);
+        [path, &decoded, &collapsed].into_iter().any(|path| filter.protects(path, base))
     }
 
     fn knows<B>(&self, request: &Request<B>) -> bool {
@@ -172,9 +197,14 @@ impl Login {
 }
 
 impl Gate {
+    /// A closed gate for a server whose UI is below `prefix` (`--server.http.ui-path-prefix`).
+    pub fn with_prefix(prefix: &str) -> Self {
+        Self { rules: Arc::default(), base: base_path(prefix).into() }
+    }
+
     /// How a connection in TLS that begins now is served; none if the block does not want TLS.
     pub fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
-        let (config, error) = self.0.load().tls.as_ref()?.current();
+        let (config, error) = self.rules.load().tls.as_ref()?.current();
         if let Some(error) = error {
             tracing::warn!(
                 error = error.to_string(),
@@ -195,9 +225,9 @@ impl Gate {
                 tracing::warn!(
                     "the block http could not be built: pages are closed, and answer 503, until it can"
                 );
-                self.0.store(Arc::default());
+                self.rules.store(Arc::default());
             }
-            (false, _) => self.0.store(Arc::new(Rules { is_open: true, ..Rules::default() })),
+            (false, _) => self.rules.store(Arc::new(Rules { is_open: true, ..Rules::default() })),
         }
     }
 
@@ -211,7 +241,7 @@ impl Gate {
 
     /// What answers a request that may not pass. `is_fit`: it came over TLS as the block wants it.
     pub fn refusal<B, A: Default>(&self, request: &Request<B>, is_fit: bool) -> Option<Response<A>> {
-        let rules = self.0.load();
+        let rules = self.rules.load();
         if !rules.is_open {
             let is_harmless = OPEN.contains(&request.uri().path());
             return (!is_harmless).then(|| refusal(StatusCode::SERVICE_UNAVAILABLE));
@@ -220,7 +250,7 @@ impl Gate {
             return Some(refusal(StatusCode::BAD_REQUEST));
         }
         let login = rules.login.as_ref()?;
-        if !login.guards(request.uri().path()) || login.knows(request) {
+        if !login.guards(request.uri().path(), &self.base) || login.knows(request) {
             return None;
         }
         let mut response = refusal(StatusCode::UNAUTHORIZED);
@@ -232,7 +262,7 @@ impl Gate {
         let tls = arguments.tls.as_ref().map(|tls| TlsSource::new(&tls.config())).transpose();
         let tls = tls.map_err(|error| error.to_string())?;
         let login = arguments.auth.as_ref().and_then(Login::of);
-        self.0.store(Arc::new(Rules { is_open: true, login, tls }));
+        self.rules.store(Arc::new(Rules { is_open: true, login, tls }));
         Ok(())
     }
 }
@@ -267,7 +297,7 @@ impl Component for Http {
                 Event::Debug(reply) => reply.send(&NoExports {}),
                 Event::Stop(reason) => {
                     if reason == Stop::Removed {
-                        self.0.0.store(Arc::new(Rules { is_open: true, ..Rules::default() }));
+                        self.0.rules.store(Arc::new(Rules { is_open: true, ..Rules::default() }));
                     }
                     return Ok(());
                 }
@@ -326,5 +356,29 @@ mod tests {
         let tls = "tls {\ncert_file = \"/nowhere/c\"\nkey_file = \"/nowhere/k\"\n}";
         let arguments = syntax::decode_str(tls, &syntax::Scope::new()).unwrap();
         assert!(Gate::default().set(&arguments).unwrap_err().contains("/nowhere/c"));
+    }
+
+    #[test]
+    fn a_filter_applies_to_every_address_of_a_route() {
+        let paths = ["/metrics", "/ui/metrics", "/-/reload", "/ui/-/reload", "/ui/api/v1/targets", "/ui/"];
+        for (entries, matching, expected) in [
+            (r#""/metrics", "/-/reload""#, true, [true, true, true, true, false, false]),
+            (r#""/ui/-/reload""#, true, [false, false, true, true, false, false]),
+            (r#""/api""#, true, [false, false, false, false, true, false]),
+            (r#""/ui""#, true, [false, true, false, true, true, true]),
+            (r#""/ui/""#, false, [true, true, true, true, false, false]),
+            (r#""/metrics""#, false, [false, false, true, true, true, true]),
+        ] {
+            let filter = format!("paths = [{entries}]\nauthenticate_matching_paths = {matching}");
+            let gate = Gate {
+                base: Gate::with_prefix("ui/").base,
+                ..gate(&format!("auth {{\n{BASIC}filter {{\n{filter}\n}}\n}}"))
+            };
+            assert_eq!(paths.map(|path| status(&gate, path, None).is_some()), expected, "{filter}");
+            assert_eq!(paths.map(|path| status(&gate, path, Some("a:b:c"))), [None; 6]);
+            if expected[4] {
+                assert_eq!(status(&gate, "/ui//%61pi/v1/targets", None), Some(401), "{filter}");
+            }
+        }
     }
 }

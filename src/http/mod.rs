@@ -46,7 +46,7 @@ pub use asking::PATIENCE;
 pub use components::answered_by_component;
 pub use flows::Flows;
 pub use holding::zones_in_words;
-pub use listener::{Door, Listener, MAX_CONNECTIONS, bind};
+pub use listener::{Door, Listener, bind};
 pub use metrics::{Metrics, exposition_of};
 pub use places::Places;
 pub use rates::Rates;
@@ -126,6 +126,15 @@ impl Phase {
     }
 }
 
+/// The routes that are served both at the root and below the UI path prefix.
+const ALIASED_PATHS: [&str; 2] = ["/metrics", "/-/reload"];
+
+/// Normalizes `--server.http.ui-path-prefix`: empty, or with a leading slash and no trailing one.
+fn base_path(prefix: &str) -> String {
+    let prefix = prefix.trim_matches('/');
+    if prefix.is_empty() { String::new() } else { format!("/{prefix}") }
+}
+
 /// All routes; UI and API below `prefix` (`--server.http.ui-path-prefix`), `/debug/pprof` if `pprof` is on.
 pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
     let web = Router::new()
@@ -139,8 +148,7 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         .route("/graph", get(graph::all))
         .route("/graph/{*module}", get(graph::of_module))
         .route("/peers", get(components::peers));
-    let prefix = prefix.trim_matches('/');
-    let base = if prefix.is_empty() { String::new() } else { format!("/{prefix}") };
+    let base = base_path(prefix);
     let v1 = Router::new()
         .route("/api/v1/debug/{*id}", watch::as_json())
         .route("/api/v1/log/{*id}", get(components::log))
@@ -178,9 +186,10 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
         // Alloy leads to the address with the slash; bookmarks have it.
         base => {
             // Pages lead to these two, and a proxy may let through only what is below the prefix.
+            let [metrics_path, reload_path] = ALIASED_PATHS;
             let prefixed = prefixed
-                .route("/metrics", get(metrics::exposition))
-                .route("/-/reload", get(reload).post(reload));
+                .route(metrics_path, get(metrics::exposition))
+                .route(reload_path, get(reload).post(reload));
             unprefixed.nest(base, prefixed).route(&format!("{base}/"), ui::start(base))
         }
     };
