@@ -5,9 +5,9 @@
 mod forwarded;
 mod line;
 mod recent;
+pub mod stderr;
 
 use std::collections::VecDeque;
-use std::io::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -111,6 +111,7 @@ impl Logging {
     /// Installs the log for the process. Lines are held back until [`Logging::apply`] or
     /// [`Logging::release`], or until the process panics. `spans` gets the traces.
     pub fn install(spans: Spans) -> Self {
+        stderr::start();
         // What is held is filtered when it is written.
         let (filter, handle) = reload::Layer::new(targets(Level::DEBUG));
         let logging = Self::new(handle);
@@ -121,7 +122,9 @@ impl Logging {
         let report = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
             held.release(Level::INFO);
-            report(panic);
+            if !stderr::report_panic(panic) {
+                report(panic);
+            }
         }));
         logging
     }
@@ -193,11 +196,12 @@ impl Logging {
         self.refresh();
     }
 
-    /// Registers the metric of `write_to`.
+    /// Registers the counters of dropped lines.
     ///
     /// # Errors
     /// The registry has it already.
     pub fn register(&self, registry: &prometheus::Registry) -> Result<(), prometheus::Error> {
+        stderr::register(registry)?;
         self.output.forwarded.register(registry)
     }
 
@@ -327,8 +331,7 @@ impl Output {
         self.forwarded.add(record, &line);
         self.remember(record, &line);
         line.push('\n');
-        // There is nowhere to say that stderr is gone.
-        let _ = std::io::stderr().lock().write_all(line.as_bytes());
+        stderr::write(line);
     }
 }
 

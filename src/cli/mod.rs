@@ -28,7 +28,6 @@ mod validate;
 
 use std::ffi::OsString;
 use std::fmt::Display;
-use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
@@ -137,7 +136,7 @@ fn end_with_the_reader() {
 
 /// A line for the person at the terminal of a collector that runs, and goes on running if there is nobody.
 pub fn tell(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    crate::logging::stderr::write(format!("{line}\n"));
 }
 
 /// Runs the command line.
@@ -172,13 +171,12 @@ pub fn main() -> ExitCode {
         }
         Command::Tools(tools) => tools.execute(Cli::command()),
     };
-    match outcome {
-        Ok(code) => code,
-        Err(error) => {
-            tell(format_args!("Error: {}", with_causes(&error)));
-            ExitCode::FAILURE
-        }
-    }
+    let code = outcome.unwrap_or_else(|error| {
+        tell(format_args!("Error: {}", with_causes(&error)));
+        ExitCode::FAILURE
+    });
+    crate::logging::stderr::flush();
+    code
 }
 
 /// An error and its causes, without those that it names itself.

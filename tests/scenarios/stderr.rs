@@ -1,0 +1,91 @@
+//! The log on a pipe: with a reader and without one.
+
+use std::io::Read as _;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use bytes::Bytes;
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::logs::source;
+use crate::support::{PATIENCE, collector, free_port, get, until};
+
+/// A collector that logs every pushed line to a pipe.
+struct Piped {
+    child: Child,
+    api: String,
+    push_port: u16,
+}
+
+impl Piped {
+    async fn start(directory: &Path) -> Self {
+        let (api, push_port) = (format!("127.0.0.1:{}", free_port()), free_port());
+        let file = directory.join("config.alloy");
+        std::fs::write(&file, source(push_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n")
+            .unwrap();
+        let mut command = Command::new(collector());
+        command.args(["run", &format!("--server.http.listen-addr={api}")]);
+        command.arg(format!("--storage.path={}", directory.join("data").display())).arg(file);
+        let piped = Self { child: command.stderr(Stdio::piped()).spawn().unwrap(), api, push_port };
+        until("it is ready", PATIENCE, async || piped.get("/-/ready").await.0 == 200).await;
+        piped
+    }
+
+    async fn get(&self, path: &str) -> (u16, String) {
+        tokio::time::timeout(PATIENCE, get(&format!("http://{}{path}", self.api))).await.unwrap()
+    }
+
+    /// Pushes 1 MB, which is more than a pipe holds.
+    async fn push(&self) {
+        let client =
+            net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+        let body = Bytes::from(format!("{}\n", "a".repeat(9_999)).repeat(100));
+        let url = format!("http://127.0.0.1:{}/loki/api/v1/raw", self.push_port);
+        client.ask(http::Request::post(url).body(body.into()).unwrap(), PATIENCE).await.unwrap();
+    }
+
+    async fn stop(&mut self) {
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
+        until("it exits", PATIENCE, || std::future::ready(self.child.try_wait().unwrap().is_some())).await;
+        assert!(self.child.wait().unwrap().success());
+    }
+}
+
+impl Drop for Piped {
+    fn drop(&mut self) {
+        let _ = self.child.kill(); // it has usually exited
+        let _ = self.child.wait();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_pipe_blocks_neither_reload_nor_shutdown() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = Piped::start(directory.path()).await;
+    until("dropped lines are counted", PATIENCE, async || {
+        program.push().await;
+        let metrics = program.get("/metrics").await.1;
+        let mut counts = metrics
+            .lines()
+            .filter_map(|line| line.strip_prefix("collector_logging_stderr_dropped_lines_total "));
+        counts.next().unwrap() != "0"
+    })
+    .await;
+    assert_eq!(program.get("/-/reload").await.0, 200);
+    program.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_lines_reach_a_working_pipe() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = Piped::start(directory.path()).await;
+    program.push().await;
+    let mut pipe = program.child.stderr.take().unwrap();
+    let reader = std::thread::spawn(move || {
+        let mut log = String::new();
+        pipe.read_to_string(&mut log).map(|_| log)
+    });
+    program.stop().await;
+    let log = reader.join().unwrap().unwrap();
+    assert!(log.contains("msg=listening") && log.contains("msg=stopped"));
+}
