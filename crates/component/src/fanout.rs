@@ -6,10 +6,11 @@ use std::time::Instant;
 
 use metrics::Error;
 use model::Item;
-use model::flow::{Consume, Downstream as _, QueueControl, Room, Samples, Signal};
+use model::flow::{Consume, Downstream as _, Owned, QueueControl, Room, Samples, Signal};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 
+use crate::backlog::Backlog;
 use crate::context::Setup;
 use crate::receiver::Receiver;
 use crate::tap::Tap;
@@ -23,6 +24,8 @@ pub struct Fanout<S: Signal = Samples> {
     by_way: Arc<[Arc<AtomicU64>]>,
     refused: IntCounterVec,
     watch: Watch,
+    /// See [`Fanout::consume_paced`]. A transform keeps it across reloads.
+    pub(crate) backlog: Arc<Backlog<S>>,
 }
 
 /// What is shown of the data.
@@ -60,6 +63,7 @@ impl<S: Signal> Fanout<S> {
                 &["receiver"],
             )?,
             watch: Watch::Tap(setup.tap().clone()),
+            backlog: Arc::new(Backlog::new(setup.id())),
         };
         setup.tap().takes();
         Ok(fanout)
@@ -102,6 +106,7 @@ impl<S: Signal> Fanout<S> {
             by_way: by_way.clone(),
             refused: refused.clone(),
             watch,
+            backlog: self.backlog.clone(),
         }
     }
 
@@ -126,6 +131,16 @@ impl<S: Signal> Fanout<S> {
             Room::Free,
             |worst, room| if worst == Room::Blocked || room == Room::Free { worst } else { room },
         )
+    }
+}
+
+impl<S: Owned> Fanout<S> {
+    /// Forwards one chunk of a flush as soon as the queues downstream have capacity, in order. `bytes` is its
+    /// size, which should be a few MiB at most.
+    ///
+    /// Only for a [`Transform`](crate::Transform) with a tick: its run loop retries the chunks that wait.
+    pub fn consume_paced(&self, chunk: S::Kept, bytes: usize) {
+        self.backlog.push(chunk, bytes, self);
     }
 }
 

@@ -6,6 +6,7 @@
 //! needs no locks.
 
 mod absent;
+mod backlog;
 mod bridge;
 mod component;
 mod context;

@@ -11,6 +11,7 @@ use model::LabelsBuilder;
 use model::flow::{Consume, Downstream as _, NoQueue, Passage, QueueControl, Room, Signal};
 use syntax::{Block, Stability};
 
+use crate::backlog::RETRY_INTERVAL;
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup};
 use crate::fanout::Fanout;
@@ -93,6 +94,9 @@ pub trait Transform: Sized + Send + Sync + 'static {
     fn room(&self) -> Room {
         Room::Free
     }
+
+    /// Counts the items of a request that a source rejected while [`Transform::room`] blocked it.
+    fn count_rejected(&self, _kind: <Self::Signal as Signal>::Kind, _items: usize) {}
 }
 
 /// Longer than any data is in a transform.
@@ -146,6 +150,7 @@ impl<T: Transform> Stage<T> {
     }
 
     fn release(&self, all: bool) {
+        self.next.backlog.retry(&self.next);
         self.transform.release(all, &self.next);
     }
 }
@@ -174,6 +179,7 @@ impl<T: Transform> Component for Transformer<T> {
         let (mut looks, mut passed) = (tokio::time::interval(LOOK_EVERY), 0);
         loop {
             let tick = self.stage.load().transform.tick();
+            let tick = if self.stage.load().next.backlog.is_empty() { tick } else { Some(RETRY_INTERVAL) };
             let tick = async {
                 match tick {
                     Some(tick) => tokio::time::sleep(tick).await,
@@ -210,6 +216,8 @@ impl<T: Transform> Component for Transformer<T> {
             tokio::time::sleep(ON_THE_WAY).await;
             self.stage.load().release(true);
         }
+        let stage = self.stage.load_full();
+        stage.next.backlog.drain(&stage.next).await;
         Ok(())
     }
 }
@@ -220,7 +228,8 @@ impl<T: Transform> Transformer<T> {
     /// # Errors
     /// They can't work; everything is as before.
     pub fn update(&self, arguments: &T::Arguments, setup: &Setup) -> Result<T::Exports, BuildError> {
-        let stage = Stage::<T>::new(arguments, setup)?;
+        let mut stage = Stage::<T>::new(arguments, setup)?;
+        stage.next.backlog = self.stage.load().next.backlog.clone();
         let exports = stage.transform.exports(self.receiver.clone());
         setup.health().healthy(T::ACTIVITY); // before the data says what is odd about the new arguments
         let mut before = self.stage.swap(Arc::new(stage));
@@ -259,5 +268,35 @@ impl<T: Transform> Consume<T::Signal> for Entrance<T> {
         }
         let is_blocked = stage.transform.room() == Room::Blocked;
         Passage { is_blocked, flush: &|| stage.release(true) }.queues(&stage.next, kind, visit);
+        if is_blocked {
+            visit(&Blocking(&|items| stage.transform.count_rejected(kind, items)));
+        }
+    }
+}
+
+/// Represents a transform that blocks its sources, and reports their rejected requests to it.
+struct Blocking<'a>(&'a dyn Fn(usize));
+
+impl QueueControl for Blocking<'_> {
+    fn room(&self) -> Room {
+        Room::Blocked
+    }
+
+    fn is_durable(&self) -> bool {
+        false
+    }
+
+    fn flush(&self) {}
+
+    fn pause(&self, _: u64) {}
+
+    fn resume(&self, _: u64) {}
+
+    fn is_acknowledged(&self, _: u64) -> bool {
+        true
+    }
+
+    fn count_rejected(&self, items: usize) {
+        (self.0)(items);
     }
 }

@@ -94,6 +94,14 @@ pub trait QueueControl {
     /// Whether the receiver has judged everything that came from `source` before the last
     /// [`QueueControl::pause`]. Always true after the queue has ended.
     fn is_acknowledged(&self, source: u64) -> bool;
+
+    /// Whether this is a [`Passage`], whose [`Room::Full`] does not describe a queue.
+    fn is_passage(&self) -> bool {
+        false
+    }
+
+    /// Reports that a source rejected a request with this many items for lack of capacity.
+    fn count_rejected(&self, _items: usize) {}
 }
 
 /// Stands for a queue that can't be had, and says for ever what it says of its room.
@@ -158,6 +166,10 @@ impl QueueControl for Passage<'_> {
 
     fn flush(&self) {
         (self.flush)();
+    }
+
+    fn is_passage(&self) -> bool {
+        true
     }
 
     fn pause(&self, _: u64) {}
