@@ -116,8 +116,9 @@ impl<S: Owned> QueueControl for Gap<S> {
         }
     }
 
+    /// The successor may require senders to wait. If it does not, it settles their receipts when it starts.
     fn is_durable(&self) -> bool {
-        false
+        true
     }
 
     fn flush(&self) {}
@@ -157,6 +158,14 @@ mod tests {
         assert_eq!(successor.asked(), ["pause 7", "batch 1", "resume 7", "batch 2"]);
         drop(gap);
         assert_eq!(dropped.get(), 1, "nothing was left");
+    }
+
+    #[test]
+    fn senders_wait_while_an_endpoint_is_replaced() {
+        let gap = Gap::<Samples>::new(10, IntCounter::new("dropped", "Dropped.").unwrap());
+        assert!(model::flow::Downstream::is_durable(&*gap, ()));
+        gap.end(Arc::new(Collected::default()));
+        assert!(!model::flow::Downstream::is_durable(&*gap, ()));
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use folders::of_endpoint as queue_folder;
 #[cfg(feature = "all")]
-pub use listening::{Datagrams, Intake, Push, Pushing, Refusal, text};
+pub use listening::{Datagrams, Intake, Listener, Push, Pushing, Refusal, text};
 pub use names::{Addressed, check_each};
 pub use outputs::Outputs;
 pub use post::{Address, Answer, EXCERPT, Poster, headers};

@@ -93,6 +93,8 @@ pub struct Poster {
     client: Client,
     url: Uri,
     headers: HeaderMap,
+    /// Configured headers that apply only if a request does not have its own.
+    fallbacks: HeaderMap,
 }
 
 impl Poster {
@@ -123,7 +125,18 @@ impl Poster {
                 );
             }
         }
-        Ok(Self { client, url, headers })
+        Ok(Self { client, url, headers, fallbacks: HeaderMap::new() })
+    }
+
+    /// Lets the headers of a request override the configured headers with these names.
+    #[must_use]
+    pub fn with_overridable<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        for name in names.into_iter().filter_map(|name| name.parse::<HeaderName>().ok()) {
+            if let Some(value) = self.headers.remove(&name) {
+                self.fallbacks.insert(name, value);
+            }
+        }
+        self
     }
 
     /// Sends `body` by POST and waits for the answer. Configured headers replace the given ones.
@@ -148,6 +161,7 @@ impl Poster {
 
     async fn post_to(&self, url: Uri, headers: HeaderMap, body: Bytes) -> Result<Answer, String> {
         let mut request = Request::post(url).body(body.into()).map_err(|error| error.to_string())?;
+        request.headers_mut().extend(self.fallbacks.clone());
         request.headers_mut().extend(headers);
         request.headers_mut().extend(self.headers.clone());
         let response = self.client.send(request).await.map_err(|error| error.to_string())?;

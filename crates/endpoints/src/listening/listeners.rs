@@ -5,8 +5,32 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::BuildError;
-use futures_util::future::join_all;
-use net::server::{Answer, HttpServerConfig, ServeError, Server, ServerMetrics};
+use futures_util::future::{BoxFuture, join_all};
+use http::Request;
+use net::server::{Answer, HttpServerConfig, Reply, RequestBody, ServeError, Server, ServerMetrics};
+
+/// A request extension that identifies the server that received the request.
+#[derive(Clone, Debug)]
+pub struct Listener {
+    /// The configured address, as [`HttpServerConfig::address`] returns it. Reloads do not change it.
+    pub address: Arc<str>,
+    /// The position among the component's servers when it started. It distinguishes servers on port 0.
+    pub index: usize,
+}
+
+/// Adds the [`Listener`] to each request.
+struct WithListener(Listener, Arc<dyn Answer>);
+
+impl Answer for WithListener {
+    fn route(&self, path: &str) -> &'static str {
+        self.1.route(path)
+    }
+
+    fn answer(self: Arc<Self>, mut request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
+        request.extensions_mut().insert(self.0.clone());
+        self.1.clone().answer(request)
+    }
+}
 
 /// See the module.
 pub(crate) struct Listeners {
@@ -26,15 +50,16 @@ impl Listeners {
         answer: Arc<dyn Answer>,
     ) -> Result<Self, BuildError> {
         let mut listeners = Self { metrics, answer, running: Vec::new() };
-        for config in configs {
-            let server = listeners.listen(config).map_err(BuildError::new)?;
+        for (index, config) in configs.iter().enumerate() {
+            let server = listeners.listen(config, index).map_err(BuildError::new)?;
             listeners.running.push((config.clone(), server));
         }
         Ok(listeners)
     }
 
-    fn listen(&self, config: &HttpServerConfig) -> Result<Server, ServeError> {
-        Server::start(config, self.metrics.clone(), self.answer.clone())
+    fn listen(&self, config: &HttpServerConfig, index: usize) -> Result<Server, ServeError> {
+        let listener = Listener { address: config.address().into(), index };
+        Server::start(config, self.metrics.clone(), Arc::new(WithListener(listener, self.answer.clone())))
     }
 
     /// Where they listen.
@@ -67,13 +92,13 @@ impl Listeners {
         goes: &mut [(HttpServerConfig, Server)],
         within: Duration,
     ) -> Result<(), BuildError> {
-        for config in configs {
+        for (index, config) in configs.iter().enumerate() {
             if let Some((old, server)) = stays.iter_mut().find(|(_, server)| server.listens_as(config)) {
                 server.change(config).map_err(BuildError::new)?;
                 *old = config.clone();
                 continue;
             }
-            let mut started = self.listen(config);
+            let mut started = self.listen(config, index);
             let same_port =
                 |(old, _): &&mut (HttpServerConfig, Server)| old.listen_port == config.listen_port;
             if started.is_err()
@@ -81,9 +106,9 @@ impl Listeners {
             {
                 // Of one port, several addresses may exclude each other.
                 server.close(within).await;
-                started = self.listen(config);
+                started = self.listen(config, index);
                 if started.is_err() {
-                    *server = self.listen(old).map_err(BuildError::new)?;
+                    *server = self.listen(old, index).map_err(BuildError::new)?;
                 }
             }
             stays.push((config.clone(), started.map_err(BuildError::new)?));

@@ -6,5 +6,6 @@ mod push;
 mod refusal;
 
 pub use datagrams::Datagrams;
+pub use listeners::Listener;
 pub use push::{Intake, Push, Pushing};
 pub use refusal::{Refusal, text};

@@ -24,6 +24,9 @@ pub enum Refusal {
     /// Its body did not come as it must.
     #[error(transparent)]
     Unread(#[from] ReadError),
+    /// The body is within its limit, but the data that it expands to is not.
+    #[error("{0}")]
+    ExpandsTooMuch(String),
     /// There is no room for what is in it.
     #[error("a receiver further down did not take it: {0}; send it again")]
     Downstream(Room),
@@ -37,7 +40,7 @@ impl Refusal {
             Self::Method => "method",
             Self::Unsupported(_) => "unsupported",
             Self::Malformed(_) => "malformed",
-            Self::Unread(ReadError::TooLarge { .. }) => "too_large",
+            Self::Unread(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) => "too_large",
             Self::Unread(ReadError::Busy) => "busy",
             Self::Unread(ReadError::Late) => "late",
             Self::Unread(_) => "broken",
@@ -49,7 +52,9 @@ impl Refusal {
         match self {
             Self::Method => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unsupported(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Self::Unread(ReadError::TooLarge { .. }) => StatusCode::PAYLOAD_TOO_LARGE,
+            Self::Unread(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
             Self::Unread(ReadError::Late) => StatusCode::REQUEST_TIMEOUT,
             Self::Malformed(_) | Self::Unread(_) if !self.may_come_again() => StatusCode::BAD_REQUEST,
             // Not 429: Prometheus' sender drops what is answered with that unless it is told otherwise.
