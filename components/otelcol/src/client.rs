@@ -6,7 +6,7 @@ use std::time::Duration;
 use net::{HttpClientConfig, TlsConfig, TlsVersion};
 use syntax::{Block, Secret};
 
-use crate::auth::{Client, Handler};
+use crate::auth::{self, Client, Handler};
 
 syntax::text_enum! {
     /// How requests are packed.
@@ -121,7 +121,7 @@ impl ClientTls {
         }
     }
 
-    /// The HTTP client's arguments, and what `auth` does; with `headers`, which count more.
+    /// The HTTP client's arguments, and what `auth` does, combined with the exporter's `headers`.
     ///
     /// # Errors
     /// `auth` is not for senders, or a header can't be sent.
@@ -131,7 +131,11 @@ impl ClientTls {
         headers: &BTreeMap<String, Secret>,
     ) -> Result<(HttpClientConfig, Client), String> {
         let mut client = auth.map(Handler::client).transpose()?.cloned().unwrap_or_default();
-        client.headers.extend(headers.clone());
+        if client.actions.is_empty() {
+            client.headers.extend(headers.clone());
+        } else {
+            (client.headers, client.from_origin) = auth::headers::resolve(&client.actions, headers);
+        }
         endpoints::headers(&client.headers)?;
         let mut http = HttpClientConfig { tls_config: self.config(), ..client.http.clone() };
         http.further.system_roots_too = self.include_system_ca_certs_pool;

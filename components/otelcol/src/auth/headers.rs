@@ -1,8 +1,10 @@
 //! `otelcol.auth.headers`: headers of every request, with values that are configured or came with the
 //! telemetry.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use otlp::Origin;
-use syntax::{Block, OptionalSecret};
+use syntax::{Block, OptionalSecret, Secret};
 
 use super::{Authenticate, Check, Client};
 use crate::output::DebugMetrics;
@@ -21,13 +23,13 @@ pub struct Arguments {
 syntax::text_enum! {
     /// What is done to a header.
     pub enum Action {
-        /// Sent, if the sender has not got it.
+        /// Sets the header if the request does not have it yet.
         Insert = "insert",
-        /// The same.
+        /// Replaces the header if the request has it already.
         Update = "update",
-        /// Sent.
+        /// Sets the header in either case.
         Upsert = "upsert",
-        /// Not sent.
+        /// Removes the header.
         Delete = "delete",
     }
 }
@@ -45,7 +47,9 @@ pub struct Header {
     pub from_context: Option<String>,
     /// What the receiver's `auth` has found out that is its value.
     pub from_attribute: Option<String>,
-    /// What is done: `insert`, `update`, `upsert` or `delete`.
+    /// `insert` sets a header that is missing, `update` replaces one that exists, `upsert` does both, and
+    /// `delete` removes it. The blocks apply in order, on top of the exporter's `headers`. A block whose
+    /// `from_context` or `from_attribute` has no value is skipped.
     #[syntax(default = Action::Upsert)]
     pub action: Action,
 }
@@ -62,39 +66,129 @@ impl Header {
             _ => Err("only one of value, from_context, or from_attribute may be provided".to_owned()),
         }
     }
+
+    /// The value for telemetry of this origin, if there is one.
+    fn value_for(&self, origin: &Origin) -> Option<Secret> {
+        let received = match (&self.from_context, &self.from_attribute) {
+            (Some(name), _) => origin.header(name).next(),
+            (_, Some(name)) => attribute(origin, name),
+            _ => return self.value.clone().map(Secret::from),
+        };
+        received.filter(|value| !value.is_empty()).map(Secret::from)
+    }
+
+    /// Whether the action replaces or removes a header, or adds a missing one.
+    fn applies(&self, exists: bool) -> bool {
+        match self.action {
+            Action::Insert => !exists,
+            Action::Update => exists,
+            Action::Upsert | Action::Delete => true,
+        }
+    }
+
+    fn depends_on_origin(&self) -> bool {
+        self.action != Action::Delete && self.value.is_none()
+    }
 }
 
-/// A header whose value comes with the telemetry.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FromOrigin {
-    name: Box<str>,
-    source: Box<str>,
-    is_attribute: bool,
+fn attribute<'a>(origin: &'a Origin, name: &str) -> Option<&'a str> {
+    origin.attributes.iter().find(|(other, _)| **other == *name).map(|(_, value)| &**value)
 }
+
+/// A header whose value can depend on the request that the telemetry arrived in.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FromOrigin {
+    /// In lower case.
+    name: Box<str>,
+    /// The value in the exporter's `headers`.
+    initial: Option<Secret>,
+    /// The blocks for this header, in order.
+    actions: Vec<Header>,
+}
+
+/// The prefix of origin attributes that hold a header of a queue record, to which the actions were already
+/// applied. Authentication components never set such attributes.
+const RESOLVED: &str = "resolved header ";
 
 impl FromOrigin {
-    /// Name and value for telemetry of this origin.
-    pub(super) fn of(&self, origin: &Origin) -> Option<(Box<str>, Box<str>)> {
-        let value = if self.is_attribute {
-            let named = |(name, _): &&(Box<str>, Box<str>)| *name == self.source;
-            origin.attributes.iter().find(named).map(|(_, value)| value.clone())
-        } else {
-            origin.header(&self.source).next().map(Into::into)
-        };
-        value.map(|value| (self.name.clone(), value))
+    /// The header's name.
+    pub(crate) fn name(&self) -> &str {
+        &self.name
     }
+
+    /// Applies the actions. Returns the value, and whether it was taken from the origin. An action whose
+    /// source is missing or empty is skipped.
+    fn evaluate(&self, origin: &Origin) -> (Option<Secret>, bool) {
+        let mut result = (self.initial.clone(), false);
+        for header in &self.actions {
+            let exists = result.0.as_ref().is_some_and(|value| !value.is_empty());
+            if header.action == Action::Delete {
+                result = (None, false);
+            } else if let Some(value) = header.value_for(origin).filter(|_| header.applies(exists)) {
+                result = (Some(value), header.depends_on_origin());
+            }
+        }
+        result
+    }
+
+    /// The value for telemetry without an origin.
+    fn fallback(&self) -> Option<Secret> {
+        self.evaluate(&Origin::default()).0
+    }
+
+    /// The name and value to store with telemetry of this origin. The fallback is not stored: it may be a
+    /// secret, and a corrected one must apply to queued data.
+    pub(super) fn of(&self, origin: &Origin) -> Option<(Box<str>, Box<str>)> {
+        let is_resolved =
+            |(name, _): &&(Box<str>, Box<str>)| name.strip_prefix(RESOLVED) == Some(self.name());
+        if let Some((_, value)) = origin.attributes.iter().find(is_resolved) {
+            return Some((self.name.clone(), value.clone()));
+        }
+        let (value, is_from_origin) = self.evaluate(origin);
+        let value = value.filter(|value| is_from_origin || Some(value) != self.fallback().as_ref())?;
+        Some((self.name.clone(), net::without_line_end(&value).expose().into()))
+    }
+}
+
+/// Applies `actions` to the `configured` headers of an exporter. Returns the headers for telemetry without
+/// an origin, and the headers for which an origin can override that.
+pub(crate) fn resolve(
+    actions: &[Header],
+    configured: &BTreeMap<String, Secret>,
+) -> (BTreeMap<String, Secret>, Vec<FromOrigin>) {
+    let mut fixed = configured.clone();
+    let mut from_origin = Vec::new();
+    let mut seen = BTreeSet::new();
+    for name in actions.iter().map(|header| header.key.to_ascii_lowercase()) {
+        if !seen.insert(name.clone()) {
+            continue;
+        }
+        let is_named = |key: &str| key.eq_ignore_ascii_case(&name);
+        let initial = configured.iter().rfind(|(key, _)| is_named(key)).map(|(_, value)| value.clone());
+        fixed.retain(|key, _| !is_named(key));
+        let mut actions: Vec<Header> =
+            actions.iter().filter(|header| is_named(&header.key)).cloned().collect();
+        // Actions before an unconditional one have no effect.
+        let overrides = |header: &Header| {
+            matches!(header.action, Action::Upsert | Action::Delete) && !header.depends_on_origin()
+        };
+        let actions = actions.split_off(actions.iter().rposition(overrides).unwrap_or(0));
+        let header = FromOrigin { name: name.as_str().into(), initial, actions };
+        fixed.extend(header.fallback().map(|value| (name, value)));
+        if header.actions.iter().any(Header::depends_on_origin) {
+            from_origin.push(header);
+        }
+    }
+    (fixed, from_origin)
 }
 
 /// An origin whose telemetry is sent with these headers, each a line `name: value`.
 pub(crate) fn origin_of(from: &[FromOrigin], lines: &str) -> Origin {
-    let mut origin = Origin::default();
-    for (name, value) in lines.lines().filter_map(|line| line.split_once(": ")) {
-        for header in from.iter().filter(|header| &*header.name == name) {
-            let named = if header.is_attribute { &mut origin.attributes } else { &mut origin.headers };
-            named.push((header.source.clone(), value.into()));
-        }
-    }
-    origin
+    // In reverse, because the last line with a name applies.
+    let headers = lines.lines().rev().filter_map(|line| line.split_once(": "));
+    let known = headers.filter(|(name, _)| from.iter().any(|header| header.name() == *name));
+    let attributes = known.map(|(name, value)| (format!("{RESOLVED}{name}").into(), value.into())).collect();
+    Origin { attributes, ..Origin::default() }
 }
 
 /// See the module.
@@ -105,21 +199,8 @@ impl Authenticate for Headers {
     type Arguments = Arguments;
 
     fn client(arguments: &Arguments) -> Result<Client, String> {
-        let mut client = Client::default();
-        for header in arguments.header.iter().filter(|header| header.action != Action::Delete) {
-            if let Some(value) = &header.value {
-                client.headers.insert(header.key.clone(), value.clone().into());
-            }
-            let sources = [(&header.from_context, false), (&header.from_attribute, true)];
-            for (source, is_attribute) in sources {
-                client.from_origin.extend(source.iter().map(|source| FromOrigin {
-                    name: header.key.to_ascii_lowercase().into(),
-                    source: source.as_str().into(),
-                    is_attribute,
-                }));
-            }
-        }
-        Ok(client)
+        let (headers, from_origin) = resolve(&arguments.header, &BTreeMap::new());
+        Ok(Client { headers, from_origin, actions: arguments.header.clone(), ..Client::default() })
     }
 
     fn server(_: &Arguments) -> Result<Box<dyn Check>, String> {
@@ -141,5 +222,16 @@ mod tests {
         let found = super::super::of_origin(&client.from_origin, Some(&origin));
         assert_eq!(found, [("x-scope-orgid".into(), "a".into())]);
         assert!(Headers::server(&arguments).is_err());
+    }
+
+    #[test]
+    fn queue_records_store_the_received_value_but_not_the_fallback() {
+        let source = "header { key = \"A\"\nfrom_context = \"tenant\" }\n\
+                      header { key = \"a\"\nvalue = \"secret\"\naction = \"insert\" }";
+        let client = Headers::client(&syntax::decode_str(source, &syntax::Scope::new()).unwrap()).unwrap();
+        let stored = |origin: &Origin| super::super::of_origin(&client.from_origin, Some(origin));
+        assert_eq!(client.headers["a"].expose(), "secret");
+        assert!(stored(&Origin::default()).is_empty());
+        assert_eq!(stored(&origin_of(&client.from_origin, "a: finance\n")), [("a".into(), "finance".into())]);
     }
 }

@@ -48,6 +48,8 @@ pub struct Client {
     pub headers: BTreeMap<String, Secret>,
     /// Headers whose values come with the telemetry.
     pub from_origin: Vec<headers::FromOrigin>,
+    /// The blocks of `otelcol.auth.headers`, which also apply to the exporter's own headers.
+    pub actions: Vec<headers::Header>,
 }
 
 /// What a receiver does.

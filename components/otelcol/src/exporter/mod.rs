@@ -163,7 +163,8 @@ impl<E: Exporting> Writer for Export<E> {
             http2: if target.form == Form::Grpc { Http2Use::Always } else { Http2Use::Offered },
             round_robin_dns: false,
         };
-        let poster = Poster::new(address, setup)?;
+        let per_request = target.auth.from_origin.iter().map(auth::headers::FromOrigin::name);
+        let poster = Poster::new(address, setup)?.with_overridable(per_request);
         let memory = config.buffer.memory_bytes as u64;
         let opened = Opened::new(&config, |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
