@@ -4,7 +4,9 @@
 pub mod auth;
 mod client;
 pub mod connector;
+mod expansion;
 pub mod exporter;
+mod flush;
 mod identity;
 mod logfmt;
 mod names;

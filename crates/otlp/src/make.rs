@@ -20,6 +20,12 @@ impl Pairs {
         write::message(NUMBER_ATTRIBUTES, &mut self.0, |out| value::write_pair(key, value, out));
     }
 
+    /// Their encoded size in bytes.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.0.len()
+    }
+
     /// Forgets them and keeps the memory.
     pub fn clear(&mut self) {
         self.0.clear();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Signal as _;
 use otlp::make::{self, Pairs, Span};
 use otlp::{Kind, Otlp, Shape, Telemetry};
 use parking_lot::Mutex;
@@ -12,7 +12,7 @@ use syntax::Block;
 
 use super::{made, now};
 use crate::output::DebugMetrics;
-use crate::{Consumer, Exports, Output};
+use crate::{Consumer, Exports, Output, flush};
 
 /// More hosts than one collector has.
 const MAX_HOSTS: usize = 100_000;
@@ -111,6 +111,6 @@ impl Transform for HostInfo {
                 }
             });
         });
-        next.consume(made(Kind::Metrics, out, hosts.len()));
+        flush::forward(made(Kind::Metrics, out, hosts.len()), next);
     }
 }

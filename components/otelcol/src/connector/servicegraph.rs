@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::HashMap;
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Signal as _;
 use otlp::make::{self, Histogram, Pairs, Span};
 use otlp::{Kind, Message, Otlp, Shape, Telemetry, Value};
 use parking_lot::Mutex;
@@ -16,7 +16,7 @@ use syntax::Block;
 use super::dimensions::of_span;
 use super::{BUCKETS, duration, field, made, now, status};
 use crate::output::DebugMetrics;
-use crate::{Consumer, Exports, Output};
+use crate::{Consumer, Exports, Output, flush};
 
 /// Series without requests end after this (`servicegraphconnector/connector.go`, `cleanCache`).
 const SERIES_END_AFTER: Duration = Duration::from_secs(15 * 60);
@@ -204,7 +204,7 @@ impl Transform for ServiceGraph {
         self.write(&state.series, &mut out);
         drop(state);
         if points > 0 {
-            next.consume(made(Kind::Metrics, out, points));
+            flush::forward(made(Kind::Metrics, out, points), next);
         }
     }
 }

@@ -1,12 +1,15 @@
 //! `otelcol.connector.spanlogs`: a log line for each span, root span, process or event.
 
+use std::sync::Once;
+
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::{Kind, Message, Otlp, Raw, Telemetry, Value, hex};
+use prometheus::IntCounter;
 use syntax::Block;
 
 use super::{duration, field, made, status};
-use crate::{Consumer, Exports, Output};
+use crate::{Consumer, Exports, Output, expansion};
 
 /// Writes log lines about spans.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -61,7 +64,12 @@ pub struct Overrides {
 type Pairs<'a> = Vec<(&'a str, Value<'a>)>;
 
 /// See the module.
-pub struct SpanLogs(Arguments);
+pub struct SpanLogs {
+    arguments: Arguments,
+    component_id: Box<str>,
+    dropped: IntCounter,
+    limit_warning: Once,
+}
 
 impl Transform for SpanLogs {
     const NAME: &'static str = "otelcol.connector.spanlogs";
@@ -71,8 +79,15 @@ impl Transform for SpanLogs {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
-        Ok(Self(arguments.clone()))
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let help = "Lines that were dropped because the lines for one request exceeded their size limit.";
+        let dropped = setup.metrics().counter("collector_otelcol_spanlogs_dropped_lines_total", help);
+        Ok(Self {
+            arguments: arguments.clone(),
+            component_id: setup.id().into(),
+            dropped: dropped.map_err(BuildError::new)?,
+            limit_warning: Once::new(),
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -85,6 +100,7 @@ impl Transform for SpanLogs {
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         let (mut out, mut lines) = (Vec::new(), 0);
+        let (limit, mut dropped) = (expansion::connector_limit(telemetry.len()), 0);
         for resource in telemetry.resources() {
             let about = resource.about();
             let mut records = Vec::new();
@@ -94,6 +110,10 @@ impl Transform for SpanLogs {
                     let trace = span.bytes(field::TRACE).into_owned();
                     let is_new = trace != last_trace;
                     self.span(&about, &span, is_new, &mut |kind, pairs| {
+                        if out.len() + records.len() >= limit {
+                            dropped += 1;
+                            return;
+                        }
                         lines += 1;
                         proto::write::message(2, &mut records, |out| self.record(kind, pairs, out));
                     });
@@ -103,6 +123,18 @@ impl Transform for SpanLogs {
             if !records.is_empty() {
                 proto::write::message(1, &mut out, |out| proto::write::bytes(2, &records, out));
             }
+        }
+        if dropped > 0 {
+            self.dropped.inc_by(dropped);
+            let component_id = &*self.component_id;
+            self.limit_warning.call_once(|| {
+                tracing::warn!(
+                    component_id,
+                    dropped,
+                    limit,
+                    "dropped span logs that exceed the size limit of a request"
+                );
+            });
         }
         if lines > 0 {
             next.consume(made(Kind::Logs, out, lines));
@@ -120,14 +152,14 @@ impl SpanLogs {
         is_new: bool,
         write: &mut dyn FnMut(&str, &Pairs<'_>),
     ) {
-        let Arguments { spans, roots, processes, events, overrides, .. } = &self.0;
+        let Arguments { spans, roots, processes, events, overrides, .. } = &self.arguments;
         let is_root = *roots && span.bytes(field::PARENT).iter().all(|byte| *byte == 0);
         let trace = (&*overrides.trace_id_key, Value::from(hex(&span.bytes(field::TRACE))));
         let mut process: Pairs<'_> = vec![(
             &overrides.service_key,
             resource.attribute(1, "service.name").unwrap_or_else(|| "".into()),
         )];
-        take(resource, 1, &self.0.process_attributes, &mut process);
+        take(resource, 1, &self.arguments.process_attributes, &mut process);
         process.push(trace);
         if *processes && is_new {
             write("process", &process);
@@ -141,7 +173,7 @@ impl SpanLogs {
         ];
         let status = ["", "Ok", "Error"].get(status(span) as usize).copied().unwrap_or_default();
         pairs.extend((!status.is_empty()).then(|| (&*overrides.status_key, status.into())));
-        take(span, field::ATTRIBUTES, &self.0.span_attributes, &mut pairs);
+        take(span, field::ATTRIBUTES, &self.arguments.span_attributes, &mut pairs);
         pairs.extend(process);
         if *spans {
             write("span", &pairs);
@@ -154,7 +186,7 @@ impl SpanLogs {
                 if let (field::EVENTS, Raw::Bytes(event)) = (number, value) {
                     let event = Message::of(event.clone());
                     let mut pairs = pairs.clone();
-                    take(&event, 3, &self.0.event_attributes, &mut pairs);
+                    take(&event, 3, &self.arguments.event_attributes, &mut pairs);
                     write("event", &pairs);
                 }
                 true
@@ -165,8 +197,10 @@ impl SpanLogs {
     fn record(&self, kind: &str, pairs: &Pairs<'_>, out: &mut Vec<u8>) {
         let mut record = Message::default();
         record.set_value(5, &line(pairs).into());
-        record.set_attribute(6, &self.0.overrides.logs_instance_tag, &kind.into());
-        for (key, value) in pairs.iter().filter(|(key, _)| self.0.labels.iter().any(|label| label == key)) {
+        record.set_attribute(6, &self.arguments.overrides.logs_instance_tag, &kind.into());
+        for (key, value) in
+            pairs.iter().filter(|(key, _)| self.arguments.labels.iter().any(|label| label == key))
+        {
             record.set_attribute(6, key, value);
         }
         record.write(out);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::HashMap;
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Signal as _;
 use otlp::make::{self, Exemplar, Histogram, Pairs, Span};
 use otlp::{Group, Kind, Message, Otlp, Raw, Shape, Telemetry};
 use parking_lot::Mutex;
@@ -15,7 +15,7 @@ use prometheus::IntGauge;
 
 use super::dimensions::{Dimensions, of_span};
 use super::{duration, field, made, now, status};
-use crate::{Consumer, Exports};
+use crate::{Consumer, Exports, expansion, flush};
 pub use arguments::Arguments;
 use arguments::{Temporality, Unit};
 
@@ -108,6 +108,7 @@ impl Transform for SpanMetrics {
     fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
         let mut state = self.state.lock();
         let mut pairs = Pairs::default();
+        let mut budget = expansion::connector_limit(telemetry.len());
         for resource in telemetry.resources() {
             let about = resource.about();
             // As upstream: without a service the numbers would be of no use.
@@ -116,7 +117,7 @@ impl Transform for SpanMetrics {
             for scope in resource.scopes() {
                 for span in scope.items() {
                     self.base(&service.to_text(), &scope, &span, &about, &mut pairs);
-                    self.note(of_resource, &span, &about, &pairs);
+                    self.note(of_resource, &span, &about, &pairs, &mut budget);
                 }
             }
         }
@@ -142,7 +143,7 @@ impl Transform for SpanMetrics {
         (state.flushed, state.flushed_at) = (Instant::now(), now());
         drop(state);
         if points > 0 {
-            next.consume(made(Kind::Metrics, out, points));
+            flush::forward(made(Kind::Metrics, out, points), next);
         }
     }
 }
@@ -219,7 +220,15 @@ impl SpanMetrics {
         self.of_all.write(&of_span(span, resource), pairs);
     }
 
-    fn note(&self, of_resource: &mut OfResource, span: &Message<'_>, resource: &Message<'_>, base: &Pairs) {
+    /// Records a span. `budget` is the number of bytes that the request may still add as new event series.
+    fn note(
+        &self,
+        of_resource: &mut OfResource,
+        span: &Message<'_>,
+        resource: &Message<'_>,
+        base: &Pairs,
+        budget: &mut usize,
+    ) {
         let with = |dimensions: &Dimensions| {
             let mut pairs = base.clone();
             dimensions.write(&of_span(span, resource), &mut pairs);
@@ -246,10 +255,20 @@ impl SpanMetrics {
             span.each(&mut |number, value| {
                 if let (field::EVENTS, Raw::Bytes(event)) = (number, value) {
                     let event = Message::of(event.clone());
-                    let mut pairs = base.clone();
-                    self.of_events
-                        .write(&[(&event, 3), (span, field::ATTRIBUTES), (resource, 1)], &mut pairs);
-                    self.series(&mut of_resource.events, pairs, || 0).value += 1;
+                    let mut pairs = Pairs::default();
+                    if *budget > 0 {
+                        pairs.clone_from(base);
+                        self.of_events
+                            .write(&[(&event, 3), (span, field::ATTRIBUTES), (resource, 1)], &mut pairs);
+                    } else {
+                        pairs.push(OVERFLOW, &otlp::Value::Bool(true));
+                    }
+                    let size = pairs.size();
+                    let new = || {
+                        *budget = budget.saturating_sub(size);
+                        0
+                    };
+                    self.series(&mut of_resource.events, pairs, new).value += 1;
                 }
                 true
             });

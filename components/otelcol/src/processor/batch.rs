@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::Receipt;
-use model::flow::{Consume as _, Downstream as _};
+use model::flow::Downstream as _;
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntGauge};
 use syntax::Block;
 
 use crate::output::DebugMetrics;
-use crate::{Consumer, Exports, Output};
+use crate::{Consumer, Exports, Output, flush};
 
 /// Buckets of OpenTelemetry's collector (`processor/batchprocessor/metadata.yaml`).
 const SIZES: &[f64] = &[
@@ -65,7 +65,8 @@ const BYTES: &[f64] = &[
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How long telemetry waits for more. At 0, not at all: it is only cut.
+    /// How long telemetry waits for more. At 0, not at all: it is only cut. Does not apply to a batch whose
+    /// sender waits for an exporter, as with `wait_for_result` or `storage`: that batch is sent immediately.
     #[syntax(default = Duration::from_millis(200))]
     pub timeout: Duration,
     /// So many spans, data points or log records do not wait.
@@ -158,14 +159,13 @@ impl Transform for Batch {
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         let kind = telemetry.kind();
-        // Who sends one request after the other would wait for each batch.
+        // Without a durable queue downstream, an acknowledgement only means that the data is in memory.
         let waits = next.is_durable(kind);
         let mut full = Vec::new();
         let mut piles = self.piles.lock();
         for part in telemetry.into_parts() {
             self.add(&mut piles, kind, if waits { part } else { settled(part) }, &mut full);
         }
-        self.metrics.by_size.inc_by(full.len() as u64);
         if kind == Kind::Metrics {
             // Under the lock, so that data points stay in order.
             return full.into_iter().for_each(|batch| self.send(batch, next));
@@ -213,11 +213,15 @@ impl Batch {
         });
         let pile = &mut piles[at];
         if pile.telemetry.kind() != kind {
+            self.metrics.by_size.inc();
             return full.push(Telemetry::of(kind, part));
         }
+        // A sender that waits for its response sends nothing more, so the batch would only time out.
+        let sender_waits = part.receipt.is_wanted() && !part.receipt.is_kept();
         pile.items += part.items;
         pile.telemetry.push(part);
-        if pile.items < self.size {
+        let is_full = pile.items >= self.size;
+        if !is_full && !sender_waits {
             return;
         }
         let taken = std::mem::replace(&mut pile.telemetry, Telemetry::empty(kind));
@@ -225,10 +229,12 @@ impl Batch {
         // What is left of a large request waits for more.
         pile.items = 0;
         pile.since = Instant::now();
-        if let Some(last) = batches.pop_if(|last| last.items() < self.size) {
+        if let Some(last) = batches.pop_if(|last| !sender_waits && last.items() < self.size) {
             pile.items = last.items();
             pile.telemetry = last;
         }
+        let trigger = if is_full { &self.metrics.by_size } else { &self.metrics.by_time };
+        trigger.inc_by(batches.len() as u64);
         full.extend(batches);
     }
 
@@ -240,7 +246,7 @@ impl Batch {
     fn send(&self, batch: Telemetry, next: &Fanout<Otlp>) {
         self.metrics.size.observe(batch.items() as f64);
         self.metrics.bytes.observe(batch.len() as f64);
-        next.consume(batch);
+        flush::forward(batch, next);
     }
 }
 

@@ -10,7 +10,7 @@ use syntax::Block;
 
 use super::streams::{CUMULATIVE, Streams, TIME, is_aggregated, only_rises};
 use crate::output::DebugMetrics;
-use crate::{Consumer, Exports, Output};
+use crate::{Consumer, Exports, Output, flush};
 
 /// Sends the last point of each series now and then.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -116,7 +116,7 @@ impl Transform for Interval {
             });
         }
         let part = Part { bytes: gathered.finish(), items: last.len(), ..Part::default() };
-        next.consume(Telemetry::of(Kind::Metrics, part));
+        flush::forward(Telemetry::of(Kind::Metrics, part), next);
     }
 
     fn keeps(&self) -> bool {

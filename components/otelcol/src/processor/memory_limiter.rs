@@ -88,7 +88,7 @@ impl Transform for MemoryLimiter {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let refused = otlp::Kind::ALL.map(|kind| {
             let items = kind.items();
-            let help = format!("Number of {} that were dropped for want of memory.", items.replace('_', " "));
+            let help = format!("Number of {} rejected at the memory limit.", items.replace('_', " "));
             setup.metrics().counter(&format!("otelcol_processor_refused_{items}_total"), &help)
         });
         let [traces, metrics, logs] = refused;
@@ -126,6 +126,10 @@ impl Transform for MemoryLimiter {
 
     fn room(&self) -> Room {
         if self.state.load(Ordering::Relaxed) == 0 { Room::Free } else { Room::Blocked }
+    }
+
+    fn count_rejected(&self, kind: otlp::Kind, items: usize) {
+        self.refused[kind as usize].inc_by(items as u64);
     }
 }
 

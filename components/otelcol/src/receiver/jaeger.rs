@@ -21,6 +21,7 @@ use super::grpc::{self, Code};
 use super::otlp::DebugInfo;
 use super::taking::{Door, Takes, Way, nobody_gets};
 use super::thrift::Protocol;
+use crate::auth::Handler;
 use crate::output::DebugMetrics;
 use crate::server::{GrpcServer, HttpServer};
 use crate::{Consumer, Output};
@@ -139,6 +140,12 @@ impl Takes for Jaeger {
     fn door(&self) -> &Door {
         &self.door
     }
+
+    fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
+        let Protocols { grpc, thrift_http, .. } = &arguments.protocols;
+        let grpc = grpc.iter().map(|grpc| grpc.server.auth.clone());
+        grpc.chain(thrift_http.iter().map(|http| http.server.auth.clone())).collect()
+    }
 }
 
 impl Push for Jaeger {
@@ -151,7 +158,7 @@ impl Push for Jaeger {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             arguments: ArcSwap::from_pointee(arguments.clone()),
-            door: Door::new(setup)?,
+            door: Door::new::<Self>(arguments, setup)?,
             told: AtomicBool::new(false),
         })
     }
@@ -168,6 +175,7 @@ impl Push for Jaeger {
     }
 
     fn update(&self, arguments: &Arguments) {
+        self.door.update::<Self>(arguments);
         self.arguments.store(Arc::new(arguments.clone()));
     }
 

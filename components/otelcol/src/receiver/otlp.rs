@@ -15,6 +15,7 @@ use syntax::Block;
 
 use super::grpc::{self, Code};
 use super::taking::{Door, Takes, Way, nobody_gets};
+use crate::auth::Handler;
 use crate::output::DebugMetrics;
 use crate::rpc::{Call, Calls};
 use crate::server::{GrpcServer, HttpServer};
@@ -99,6 +100,11 @@ impl Takes for Receiver {
     fn door(&self) -> &Door {
         &self.door
     }
+
+    fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
+        let grpc = arguments.grpc.iter().map(|grpc| grpc.server.auth.clone());
+        grpc.chain(arguments.http.iter().map(|http| http.server.auth.clone())).collect()
+    }
 }
 
 impl Push for Receiver {
@@ -110,7 +116,11 @@ impl Push for Receiver {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let calls = Calls::new(setup.metrics(), "server").map_err(BuildError::new)?;
-        Ok(Self { arguments: ArcSwap::from_pointee(arguments.clone()), door: Door::new(setup)?, calls })
+        Ok(Self {
+            arguments: ArcSwap::from_pointee(arguments.clone()),
+            door: Door::new::<Self>(arguments, setup)?,
+            calls,
+        })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
@@ -124,6 +134,7 @@ impl Push for Receiver {
     }
 
     fn update(&self, arguments: &Arguments) {
+        self.door.update::<Self>(arguments);
         self.arguments.store(Arc::new(arguments.clone()));
     }
 

@@ -9,6 +9,17 @@ use otlp::{Kind, Part, Telemetry, Value};
 use proto::wire::Reader;
 use proto::write;
 
+use crate::expansion;
+
+/// The maximum number of tags, events or links of one span. An empty one takes a byte or two in a request,
+/// and about fifty once decoded.
+pub(super) const MAX_PER_SPAN: usize = 10_000;
+
+/// The error for a span that exceeds [`MAX_PER_SPAN`].
+pub(super) fn too_many_fields() -> Refusal {
+    Refusal::Malformed(format!("a span has more than {MAX_PER_SPAN} tags, events or references"))
+}
+
 /// Most that a request may become: a span of few bytes there has at least fifty here.
 const LARGEST: usize = 64 << 20;
 
@@ -36,14 +47,22 @@ pub(super) fn take_text(attributes: &mut Attributes<'_>, name: &str) -> String {
 }
 
 /// Spans by resource and scope.
-#[derive(Default)]
 pub(super) struct Spans {
     resources: BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>,
     items: usize,
     bytes: usize,
+    /// The size of the resources, which are encoded once per span, and its limit.
+    repeated: usize,
+    max_repeated: usize,
 }
 
 impl Spans {
+    /// For the spans of a request of `size` bytes.
+    pub fn new(size: usize) -> Self {
+        let max_repeated = expansion::limit(size);
+        Self { resources: BTreeMap::new(), items: 0, bytes: 0, repeated: 0, max_repeated }
+    }
+
     /// Adds one. `scope`: its name and version.
     pub fn add(
         &mut self,
@@ -53,6 +72,10 @@ impl Spans {
     ) -> Result<(), Refusal> {
         let (mut about, mut library) = (Vec::new(), Vec::new());
         write_attributes(1, resource, &mut about);
+        self.repeated += about.len();
+        if self.repeated > self.max_repeated {
+            return Err(expansion::exceeded(self.max_repeated));
+        }
         for (field, text) in (1..).zip(scope).filter(|(_, text)| !text.is_empty()) {
             write::bytes(field, text.as_bytes(), &mut library);
         }

@@ -4,30 +4,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use component::{BuildError, Setup};
-use endpoints::{Intake, Push, Refusal};
+use endpoints::{Intake, Listener, Push, Refusal};
 use http::{HeaderMap, Method, Request, StatusCode, header};
 use model::flow::{Consume as _, Downstream as _};
 use net::server::{Peer, ReadError, RequestBody};
 use net::{BodyEncoding, UnpackError};
-use otlp::{Kind, Message, Named, Origin, Otlp, Points, Telemetry};
+use otlp::{Kind, Named, Origin, Otlp, Telemetry};
 use prometheus::IntCounterVec;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::awaited::Awaited;
 use super::grpc::{self, Code};
 use crate::auth::Handler;
+use crate::expansion;
 use crate::server::{GrpcServer, HttpServer};
 
 /// How long a sender that names no limit of its own waits to hear that its telemetry is safe: SDKs give up
 /// after 10 seconds.
 const WAIT: Duration = Duration::from_secs(4);
-
-/// Bytes that the resources and scopes of a request may have if each item has its own, as in lines for Loki
-/// and in traces that wait. 100,000 items with 10 KiB each is more than real senders bring; without a bound,
-/// a request of some kilobytes could ask for terabytes.
-const MAX_REPEATED: usize = 1 << 30;
 
 /// Headers that may differ when a request is sent again.
 const OF_AN_ATTEMPT: [&str; 5] = ["baggage", "grpc-timeout", "traceparent", "tracestate", "x-request-id"];
@@ -40,6 +37,9 @@ pub(super) fn nobody_gets(kind: Kind) -> String {
 /// A receiver of requests.
 pub(super) trait Takes: Push<Signal = Otlp> {
     fn door(&self) -> &Door;
+
+    /// The `auth` argument of each server, in the order of [`Push::servers`].
+    fn auth(arguments: &Self::Arguments) -> Vec<Option<Handler>>;
 }
 
 /// What such a receiver remembers.
@@ -48,10 +48,24 @@ pub(super) struct Door {
     accepted: [IntCounterVec; 3],
     refused: [IntCounterVec; 3],
     awaited: Awaited,
+    ports: ArcSwap<Vec<Port>>,
+}
+
+/// A server and its authentication, which applies to every protocol that the server accepts.
+struct Port {
+    address: String,
+    auth: Option<Handler>,
+}
+
+impl Port {
+    fn all<R: Takes>(arguments: &R::Arguments) -> Arc<Vec<Self>> {
+        let ports = R::servers(arguments).into_iter().zip(R::auth(arguments));
+        Arc::new(ports.map(|(server, auth)| Self { address: server.address(), auth }).collect())
+    }
 }
 
 impl Door {
-    pub fn new(setup: &Setup) -> Result<Self, BuildError> {
+    pub fn new<R: Takes>(arguments: &R::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let counters = |what: &str, help: &str| -> Result<[IntCounterVec; 3], BuildError> {
             let of = |kind: Kind| {
                 let name = format!("otelcol_receiver_{what}_{}_total", kind.items());
@@ -64,28 +78,61 @@ impl Door {
             accepted: counters("accepted", "successfully pushed into the pipeline.")?,
             refused: counters("refused", "that could not be pushed into the pipeline.")?,
             awaited: Awaited::default(),
+            ports: ArcSwap::new(Port::all::<R>(arguments)),
         })
+    }
+
+    pub fn update<R: Takes>(&self, arguments: &R::Arguments) {
+        self.ports.store(Port::all::<R>(arguments));
+    }
+
+    /// Applies the authentication of the port that received the request, and returns the sender's attributes.
+    fn authenticate(&self, request: &Request<RequestBody>) -> Result<Named, Fault> {
+        let ports = self.ports.load();
+        let port = request.extensions().get::<Listener>().and_then(|listener| {
+            let matches = |port: &&Port| *port.address == *listener.address;
+            ports.get(listener.index).filter(matches).or_else(|| ports.iter().find(matches))
+        });
+        match port.ok_or(Fault::Reloading)?.auth.as_ref().map(Handler::server) {
+            Some(Ok(check)) => check.check(request.headers()).map_err(Fault::Unauthenticated),
+            Some(Err(_)) => Err(Fault::Unauthenticated("the receiver's auth can't work")),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Counts items as accepted or refused. Both series exist afterwards, so an alert sees the first refusal.
+    fn count(&self, kind: Kind, transport: &str, items: usize, is_accepted: bool) {
+        for (counters, applies) in [(&self.accepted, is_accepted), (&self.refused, !is_accepted)] {
+            let counter = counters[kind as usize].with_label_values(&[transport]);
+            counter.inc_by(if applies { items as u64 } else { 0 });
+        }
     }
 
     /// Hands telemetry on that came without a request, if there is room.
     pub fn pass<R: Takes>(&self, intake: &Intake<R>, transport: &str, telemetry: Telemetry) {
-        let (kind, items) = (telemetry.kind() as usize, telemetry.items() as u64);
-        let counters = if intake.ask_for_room(telemetry.kind()).is_ok() {
+        let (kind, items) = (telemetry.kind(), telemetry.items());
+        let is_accepted = admit(intake, &telemetry).is_ok();
+        if is_accepted {
             intake.next().consume(telemetry);
-            &self.accepted
-        } else {
-            &self.refused
-        };
-        counters[kind].with_label_values(&[transport]).inc_by(items);
+        }
+        self.count(kind, transport, items, is_accepted);
     }
+}
+
+/// Checks that the components downstream can take this telemetry.
+fn admit<R: Takes>(intake: &Intake<R>, telemetry: &Telemetry) -> Result<(), Refusal> {
+    expansion::check(telemetry)?;
+    let kind = telemetry.kind();
+    let count = |_: &Refusal| intake.next().each(kind, |queue| queue.count_rejected(telemetry.items()));
+    intake.ask_for_room(kind).inspect_err(count)
 }
 
 /// Why nothing was taken.
 pub(super) enum Fault {
     Unauthenticated(&'static str),
     Refused(Refusal),
-    /// See [`MAX_REPEATED`].
-    Repetitive,
+    /// The request arrived on a port that the current arguments do not have.
+    Reloading,
     Late,
     Lost,
     /// An exporter dropped the data.
@@ -103,11 +150,8 @@ impl Fault {
         match self {
             Self::Unauthenticated(text) => (*text).to_owned(),
             Self::Refused(refusal) => refusal.to_string(),
-            Self::Repetitive => format!(
-                "with resource and scope for each item the request is larger than {MAX_REPEATED} bytes; send fewer \
-                 items at a time"
-            ),
             Self::Rejected(rejection) => format!("exporting failed: {}", rejection.message),
+            Self::Reloading => "the receiver is being reloaded; retry the request".to_owned(),
             Self::Late => "the telemetry is on its way, but not yet safe; send it again".to_owned(),
             Self::Lost => "the telemetry got lost on its way; send it again".to_owned(),
         }
@@ -117,7 +161,8 @@ impl Fault {
     pub fn codes(&self) -> (Code, StatusCode) {
         match self {
             Self::Unauthenticated(_) => (Code::Unauthenticated, StatusCode::UNAUTHORIZED),
-            Self::Refused(Refusal::Unread(ReadError::TooLarge { .. })) | Self::Repetitive => {
+            Self::Reloading => (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
+            Self::Refused(Refusal::Unread(ReadError::TooLarge { .. }) | Refusal::ExpandsTooMuch(_)) => {
                 (Code::ResourceExhausted, StatusCode::PAYLOAD_TOO_LARGE)
             }
             Self::Refused(Refusal::Downstream(_) | Refusal::Unread(_)) | Self::Late | Self::Lost => {
@@ -139,27 +184,24 @@ impl Fault {
 }
 
 /// How a request came.
-pub(super) struct Way<'a> {
+pub(super) struct Way {
     transport: &'static str,
-    auth: Option<&'a Handler>,
     max_bytes: usize,
     keeps_headers: bool,
 }
 
-impl<'a> Way<'a> {
-    pub fn grpc(server: &'a GrpcServer) -> Self {
+impl Way {
+    pub fn grpc(server: &GrpcServer) -> Self {
         Self {
             transport: "grpc",
-            auth: server.auth.as_ref(),
             max_bytes: server.max_recv_msg_size.0 as usize,
             keeps_headers: server.include_metadata,
         }
     }
 
-    pub fn http(transport: &'static str, server: &'a HttpServer) -> Self {
+    pub fn http(transport: &'static str, server: &HttpServer) -> Self {
         Self {
             transport,
-            auth: server.auth.as_ref(),
             max_bytes: server.max_request_body_size.0 as usize,
             keeps_headers: server.include_metadata,
         }
@@ -177,15 +219,12 @@ impl<'a> Way<'a> {
         if request.method() != Method::POST {
             return Err(Refusal::Method.into());
         }
-        let attributes = match self.auth.map(Handler::server) {
-            Some(Ok(check)) => check.check(request.headers()).map_err(Fault::Unauthenticated)?,
-            Some(Err(_)) => return Err(Fault::Unauthenticated("the receiver's auth can't work")),
-            None => Vec::new(),
-        };
+        let attributes = door.authenticate(&request)?;
         let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
         let headers = if self.keeps_headers { kept(request.headers()) } else { Vec::new() };
         let origin = Arc::new(Origin { peer, headers, attributes });
-        intake.ask_for_room(kind)?; // before the body costs memory
+        // The body is read even without capacity downstream, because refused items are counted. The intake
+        // limits the memory of all bodies together.
         // A frame of gRPC has five bytes more.
         let (parts, body) = intake.read(request, self.max_bytes.saturating_add(5)).await?;
         let max = self.max_bytes;
@@ -204,17 +243,25 @@ impl<'a> Way<'a> {
                 read(&parts.headers, unpack(&parts.headers, &body.bytes(), max)?)
             })
             .await?;
-        let items = telemetry.items() as u64;
-        if items == 0 {
+        let items = telemetry.items();
+        let outcome = Self::forward(intake, telemetry, origin, hash, within).await;
+        door.count(kind, self.transport, items, outcome.is_ok());
+        outcome
+    }
+
+    /// Forwards a decoded request. With a `hash`, waits until its data is on disk or delivered.
+    async fn forward<R: Takes>(
+        intake: &Intake<R>,
+        telemetry: Telemetry,
+        origin: Arc<Origin>,
+        hash: Option<u64>,
+        within: Duration,
+    ) -> Result<(), Fault> {
+        admit(intake, &telemetry)?;
+        if telemetry.items() == 0 {
             return Ok(()); // SDKs look this way whether somebody is there
         }
-        if repeats_too_much(&telemetry) {
-            return Err(Fault::Repetitive);
-        }
-        if let Err(refusal) = intake.ask_for_room(kind) {
-            door.refused[kind as usize].with_label_values(&[self.transport]).inc_by(items);
-            return Err(refusal.into());
-        }
+        let door = intake.push.door();
         let next = intake.next().clone();
         if let Some(hash) = hash {
             let (outcome, receipt) = door.awaited.request(hash);
@@ -233,28 +280,8 @@ impl<'a> Way<'a> {
         } else {
             next.consume(telemetry.with(Some(origin), &model::Receipt::default()));
         }
-        door.accepted[kind as usize].with_label_values(&[self.transport]).inc_by(items);
         Ok(())
     }
-}
-
-/// See [`MAX_REPEATED`].
-fn repeats_too_much(telemetry: &Telemetry) -> bool {
-    if telemetry.len().saturating_mul(telemetry.items()) <= MAX_REPEATED {
-        return false;
-    }
-    let mut repeated = 0;
-    for resource in telemetry.resources() {
-        let about = resource.about().content().len();
-        for scope in resource.scopes() {
-            let points = |item: Message<'_>| match telemetry.kind() {
-                Kind::Metrics => Points::of(item.content()).map_or(0, |points| points.iter().count()),
-                _ => 1,
-            };
-            repeated += (about + scope.about().content().len()) * scope.items().map(points).sum::<usize>();
-        }
-    }
-    repeated > MAX_REPEATED
 }
 
 /// All headers. They stay in memory: exporters write down what they send on, nothing else.

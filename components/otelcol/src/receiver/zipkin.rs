@@ -17,6 +17,7 @@ use syntax::Block;
 
 use super::otlp::DebugInfo;
 use super::taking::{Door, Takes, Way, nobody_gets};
+use crate::auth::Handler;
 use crate::output::DebugMetrics;
 use crate::server::HttpServer;
 use crate::{Consumer, Output};
@@ -57,6 +58,10 @@ impl Takes for Zipkin {
     fn door(&self) -> &Door {
         &self.door
     }
+
+    fn auth(arguments: &Arguments) -> Vec<Option<Handler>> {
+        vec![arguments.server.auth.clone()]
+    }
 }
 
 impl Push for Zipkin {
@@ -67,7 +72,10 @@ impl Push for Zipkin {
     type Signal = Otlp;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        Ok(Self { arguments: ArcSwap::from_pointee(arguments.clone()), door: Door::new(setup)? })
+        Ok(Self {
+            arguments: ArcSwap::from_pointee(arguments.clone()),
+            door: Door::new::<Self>(arguments, setup)?,
+        })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
@@ -79,6 +87,7 @@ impl Push for Zipkin {
     }
 
     fn update(&self, arguments: &Arguments) {
+        self.door.update::<Self>(arguments);
         self.arguments.store(Arc::new(arguments.clone()));
     }
 

@@ -5,18 +5,19 @@ mod arguments;
 mod policy;
 
 use std::collections::VecDeque;
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Setup, Transform};
 use hashbrown::{HashMap, HashSet};
-use model::flow::{Consume as _, Room, Signal as _};
+use model::flow::{Consume as _, Downstream as _, Room, Signal as _};
 use otlp::{Kind, Message, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
 use proto::write;
 
 use super::statements::Failures;
-use crate::{Consumer, Exports};
+use crate::{Consumer, Exports, flush};
 pub use arguments::Arguments;
 use policy::{Asked, Says, Trace};
 
@@ -35,6 +36,9 @@ pub struct TailSampling {
     failures: Failures,
     state: Mutex<State>,
     metrics: Metrics,
+    component_id: Box<str>,
+    /// Warns that the exporter's guarantee for waiting senders does not cover this component.
+    durability_warning: Once,
 }
 
 #[derive(Default)]
@@ -122,6 +126,8 @@ impl Transform for TailSampling {
             failures: Failures::new(setup)?,
             state: Mutex::default(),
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
+            component_id: setup.id().into(),
+            durability_warning: Once::new(),
         })
     }
 
@@ -137,7 +143,18 @@ impl Transform for TailSampling {
         if telemetry.kind() != Kind::Traces {
             return next.consume(telemetry);
         }
+        if !self.durability_warning.is_completed() && next.is_durable(Kind::Traces) {
+            self.durability_warning.call_once(|| {
+                tracing::warn!(
+                    component_id = &*self.component_id,
+                    decision_wait = ?self.arguments.decision_wait,
+                    "spans are acknowledged before the sampling decision; a crash loses undecided traces \
+                     despite the exporter's sending_queue settings"
+                );
+            });
+        }
         let late = self.take(&telemetry);
+        // Senders time out long before the decision, so they cannot wait for it.
         Otlp::settle(telemetry);
         if !late.is_empty() {
             next.consume(late);
@@ -163,7 +180,7 @@ impl Transform for TailSampling {
             }
         }
         if !kept.is_empty() {
-            next.consume(kept);
+            flush::forward(kept, next);
         }
     }
 

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use component::{BuildError, Receiver, Setup};
 use endpoints::{Intake, Push, Refusal, text};
 use futures_util::future::BoxFuture;
+use hashbrown::HashMap;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
 use model::flow::{Consume as _, QueueControl, Room};
 use model::logs::{Entry, Lines, Logs};
@@ -25,13 +26,18 @@ use ring::digest::{SHA256, digest};
 use syntax::{Block, ByteSize, Secret};
 
 use self::limits::{Limits, RateLimiting};
-use self::payload::{Pairs, Payload};
+use self::payload::{MAX_ENTRIES, Pairs, Payload};
 use self::source_maps::{SourceMaps, SourceMapsConfig};
 use super::otlp::DebugInfo;
+use crate::expansion;
 use crate::server::Cors;
 
 /// The largest request if there is no limit.
 const UNLIMITED: usize = 100 << 20;
+/// The log lines of a request may be this many times as large as `max_allowed_payload_size`, or as its
+/// default if that is larger.
+const LINES_PER_PAYLOAD: usize = 4;
+const DEFAULT_PAYLOAD_SIZE: usize = 5 << 20;
 const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 /// What the SDK sends.
 const HEADERS: [&str; 6] =
@@ -82,8 +88,9 @@ pub struct Server {
     pub cors_allowed_origins: Vec<String>,
     /// What the header `x-api-key` must say, if this is set.
     pub api_key: Secret,
-    /// The largest request that is taken, unpacked. 0 is 100 MiB.
-    #[syntax(default = ByteSize(5 << 20))]
+    /// The largest request that is taken, unpacked. 0 is 100 MiB. The log lines of a request, which each
+    /// repeat its `meta`, may be four times as large, and at least 20 MiB.
+    #[syntax(default = ByteSize(DEFAULT_PAYLOAD_SIZE as u64))]
     pub max_allowed_payload_size: ByteSize,
     /// Whether the headers of requests go along with their traces.
     pub include_metadata: bool,
@@ -268,12 +275,18 @@ async fn take(
         return Err(too_many());
     }
     let release = app.release.clone();
+    let limit = max.max(DEFAULT_PAYLOAD_SIZE).saturating_mul(LINES_PER_PAYLOAD);
+    let mut budget = limit;
     for exception in &mut payload.exceptions {
-        intake.push.maps.resolve(&current.arguments.sourcemaps, exception, &release).await;
+        intake.push.maps.resolve(&current.arguments.sourcemaps, exception, &release, &mut budget).await;
     }
+    if budget == 0 {
+        return Err(refused(expansion::exceeded(limit)));
+    }
+    let rendered = render(&current.arguments, &payload, limit).map_err(refused)?;
     let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
     ask_for_room(intake, output, payload.counts() != [0; 4], has_spans).map_err(refused)?;
-    hand_on(intake, current, payload, origin);
+    hand_on(intake, current, payload, rendered, origin);
     Ok(())
 }
 
@@ -310,23 +323,47 @@ fn read(headers: &HeaderMap, body: &[u8], max: usize) -> Result<Payload, Refusal
         UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
         other => Refusal::Malformed(other.to_string()),
     })?;
-    Payload::read(&body).map_err(|error| Refusal::Malformed(error.to_string()))
+    let payload = Payload::read(&body).map_err(|error| Refusal::Malformed(error.to_string()))?;
+    if payload.counts().into_iter().any(|count| count > MAX_ENTRIES) {
+        let text =
+            format!("the request has more than {MAX_ENTRIES} entries of one kind; send fewer per request");
+        return Err(Refusal::ExpandsTooMuch(text));
+    }
+    payload.traces.iter().try_for_each(expansion::check)?;
+    Ok(payload)
 }
 
-fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, origin: Origin) {
+/// The log lines of a request, each with the index of its stream.
+#[derive(Default)]
+struct Rendered {
+    lines: Vec<(String, u32)>,
+    streams: Vec<Labels>,
+}
+
+/// Renders the lines of a request, each of which repeats `meta`. Fails as soon as they exceed `limit` bytes.
+fn render(arguments: &Arguments, payload: &Payload, limit: usize) -> Result<Rendered, Refusal> {
+    let (mut rendered, mut known, mut bytes) = (Rendered::default(), HashMap::new(), 0);
+    for pairs in payload.lines() {
+        let labels = labels(&arguments.extra_log_labels, &pairs);
+        let stream = *known.entry(labels).or_insert_with_key(|labels: &Labels| {
+            rendered.streams.push(labels.clone());
+            rendered.streams.len() as u32 - 1
+        });
+        let line = if arguments.log_format == Format::Json { pairs.json() } else { pairs.logfmt() };
+        bytes += line.len();
+        if bytes > limit {
+            return Err(expansion::exceeded(limit));
+        }
+        rendered.lines.push((line, stream));
+    }
+    Ok(rendered)
+}
+
+fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, rendered: Rendered, origin: Origin) {
     for (counter, count) in intake.push.counted.iter().zip(payload.counts()) {
         counter.inc_by(count as u64);
     }
-    let (mut lines, mut streams) = (Vec::new(), Vec::<Labels>::new());
-    for pairs in payload.lines() {
-        let labels = labels(&current.arguments.extra_log_labels, &pairs);
-        let stream = streams.iter().position(|known| *known == labels).unwrap_or_else(|| {
-            streams.push(labels);
-            streams.len() - 1
-        });
-        let line = if current.arguments.log_format == Format::Json { pairs.json() } else { pairs.logfmt() };
-        lines.push((line, stream as u32));
-    }
+    let Rendered { lines, streams } = rendered;
     let now = otlp::now() as i64;
     // A nanosecond apart: equal lines of one time are one line for Loki.
     let entries: Vec<Entry<'_>> = (now..)

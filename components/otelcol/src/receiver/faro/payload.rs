@@ -1,25 +1,31 @@
 //! What the SDK sends (<https://github.com/grafana/faro>), and the lines that Alloy makes of it.
 
 use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
 
+use hashbrown::HashMap;
 use jiff::Timestamp;
 use otlp::{Kind, Telemetry, json_text};
-use serde::de::Error as _;
+use serde::de::{Error as _, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_64;
+
+/// The maximum number of logs, of exceptions, of measurements and of events in a request. The SDK sends 50.
+pub(super) const MAX_ENTRIES: usize = 50_000;
 
 /// A request.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Payload {
-    #[serde(deserialize_with = "or_default")]
+    #[serde(deserialize_with = "entries")]
     pub logs: Vec<Log>,
-    #[serde(deserialize_with = "or_default")]
+    #[serde(deserialize_with = "entries")]
     pub exceptions: Vec<Exception>,
-    #[serde(deserialize_with = "or_default")]
+    #[serde(deserialize_with = "entries")]
     pub measurements: Vec<Measurement>,
-    #[serde(deserialize_with = "or_default")]
+    #[serde(deserialize_with = "entries")]
     pub events: Vec<Event>,
     #[serde(deserialize_with = "or_default")]
     pub meta: Meta,
@@ -30,6 +36,36 @@ pub(super) struct Payload {
 /// Null is the same as nothing.
 fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)
+}
+
+/// Decodes at most one entry more than [`MAX_ENTRIES`], which is enough to reject the request. An empty entry
+/// takes three bytes in JSON and hundreds in memory.
+fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Vec<T>, D::Error> {
+    struct Entries<T>(PhantomData<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for Entries<T> {
+        type Value = Vec<T>;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a list")
+        }
+
+        fn visit_unit<E: serde::de::Error>(self) -> Result<Vec<T>, E> {
+            Ok(Vec::new())
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<T>, A::Error> {
+            let mut entries = Vec::new();
+            while entries.len() <= MAX_ENTRIES {
+                let Some(entry) = list.next_element()? else { return Ok(entries) };
+                entries.push(entry);
+            }
+            while list.next_element::<IgnoredAny>()?.is_some() {}
+            Ok(entries)
+        }
+    }
+
+    from.deserialize_any(Entries(PhantomData))
 }
 
 type Texts = BTreeMap<String, String>;
@@ -103,7 +139,7 @@ enum Field {
 pub(super) struct Pairs(Vec<(String, Field)>);
 
 impl Pairs {
-    /// A field; an empty one is none. One that is there already gets the value.
+    /// Adds a field, unless its value is empty.
     fn set(&mut self, name: &str, value: &str) {
         if !value.is_empty() {
             self.put(name.to_owned(), Field::Text(value.to_owned()));
@@ -111,10 +147,27 @@ impl Pairs {
     }
 
     fn put(&mut self, name: String, value: Field) {
-        match self.0.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, field)) => *field = value,
-            None => self.0.push((name, value)),
+        self.0.push((name, value));
+    }
+
+    /// Leaves one field per name, at its first position and with its last value.
+    fn deduplicated(self) -> Self {
+        let mut known: HashMap<&str, usize> = HashMap::with_capacity(self.0.len());
+        let mut positions = Vec::with_capacity(self.0.len());
+        for (name, _) in &self.0 {
+            let next = known.len();
+            positions.push(*known.entry(name.as_str()).or_insert(next));
         }
+        drop(known);
+        let mut fields = Vec::with_capacity(self.0.len());
+        for (field, position) in self.0.into_iter().zip(positions) {
+            if position == fields.len() {
+                fields.push(field);
+            } else {
+                fields[position] = field;
+            }
+        }
+        Self(fields)
     }
 
     fn all<'a>(&mut self, prefix: &str, fields: impl IntoIterator<Item = (&'a str, &'a str)>) {
@@ -208,8 +261,8 @@ impl Payload {
         let measurements = self.measurements.iter().map(Measurement::pairs);
         let lines = logs.chain(exceptions).chain(measurements).chain(self.events.iter().map(Event::pairs));
         lines.map(move |mut pairs| {
-            meta.0.iter().for_each(|(name, value)| pairs.put(name.clone(), value.clone()));
-            pairs
+            pairs.0.extend_from_slice(&meta.0);
+            pairs.deduplicated()
         })
     }
 }

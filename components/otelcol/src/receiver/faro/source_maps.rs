@@ -151,11 +151,25 @@ impl SourceMaps {
     }
 
     /// Gives the frames of an error their places in the source code, as far as they are known.
-    pub async fn resolve(&self, config: &SourceMapsConfig, exception: &mut Exception, release: &str) {
+    ///
+    /// Subtracts the bytes that each frame takes from `budget`, and stops when that is 0: a few bytes in a
+    /// frame can refer to a long name in a source map.
+    pub async fn resolve(
+        &self,
+        config: &SourceMapsConfig,
+        exception: &mut Exception,
+        release: &str,
+        budget: &mut usize,
+    ) {
         for frame in exception.stacktrace.iter_mut().flat_map(|stack| &mut stack.frames) {
+            if *budget == 0 {
+                return;
+            }
             if let Some((map, url)) = self.find(config, &frame.filename, release).await {
                 resolve(&map, url.as_ref(), frame);
             }
+            // The release is part of the cache key of each frame.
+            *budget = budget.saturating_sub(release.len() + frame.function.len() + frame.filename.len());
         }
     }
 

@@ -148,3 +148,33 @@ fn nulls_and_half_of_a_character_cost_no_request() {
     let payload = Payload::read(json).unwrap();
     assert_eq!((&*payload.logs[0].message, payload.measurements[0].values.len()), ("cut \u{fffd}", 1));
 }
+
+#[tokio::test]
+async fn requests_that_expand_too_much_are_rejected() {
+    let stage = Stage::new("", "");
+    let (large, list) = ("x".repeat(200_000), |item: &str, count: usize| vec![item; count].join(","));
+    let logs =
+        |count| format!(r#"{{"meta": {{"user": {{"id": "{large}"}}}}, "logs": [{}]}}"#, list("{}", count));
+    let resource = format!(r#"{{"attributes": [{{"key": "{large}"}}]}}"#);
+    let spans = format!(r#"{{"resource": {resource}, "scopeSpans": [{{"spans": [{}]}}]}}"#, list("{}", 1000));
+    let stack = format!(r#"{{"stacktrace": {{"frames": [{}]}}}}"#, list("{}", 1000));
+    for (what, body) in [
+        ("meta", logs(1000)),
+        ("entries", format!(r#"{{"events": [{}]}}"#, list("{}", MAX_ENTRIES + 2))),
+        ("resource", format!(r#"{{"traces": {{"resourceSpans": [{spans}]}}}}"#)),
+        ("release", format!(r#"{{"meta": {{"app": {{"release": "{large}"}}}}, "exceptions": [{stack}]}}"#)),
+    ] {
+        assert_eq!(stage.send(Request::post("/"), body).await.status(), 413, "{what}");
+    }
+    assert_eq!((stage.lines.len(), stage.spans.items()), (0, 0));
+    assert_eq!(stage.send(Request::post("/"), logs(10)).await.status(), 202);
+    assert_eq!(stage.lines.len(), 10);
+}
+
+#[test]
+fn a_repeated_field_keeps_its_position_and_takes_the_last_value() {
+    let json = br#"{"logs": null, "measurements": [{"values": {"kind": 1, "app_name": 2}}],
+        "meta": {"app": {"name": "shop"}}}"#;
+    let line = Payload::read(json).unwrap().lines().next().unwrap().logfmt();
+    assert!(line.contains(" kind=1.000000 app_name=shop value_app_name=2 value_kind=1 "), "{line}");
+}

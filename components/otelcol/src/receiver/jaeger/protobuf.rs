@@ -5,12 +5,12 @@ use endpoints::Refusal;
 use otlp::{Message, Raw, Telemetry, Value};
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{Attributes, Span, Spans, check};
+use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, Spans, check, too_many_fields};
 
 /// A `PostSpansRequest`.
 pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Refusal> {
     check(body)?;
-    let mut spans = Spans::default();
+    let mut spans = Spans::new(body.len());
     let request = Message::new(body);
     for batch in inner(&request, 1) {
         check(&batch)?;
@@ -19,18 +19,34 @@ pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Refusal> {
         for content in inner(&batch, 1) {
             check(&content)?;
             let message = Message::new(&content);
+            if id(&message.bytes(2)) as u64 == 0 {
+                continue;
+            }
+            if has_too_many_fields(&message) {
+                return Err(too_many_fields());
+            }
             let own = message.bytes(10);
             let process = Message::new(if own.is_empty() { &process } else { &own });
             let service = process.text(1);
             let resource = span::resource(&service, tags(&process, 2));
             let mut span = read(&message);
             let scope = span::settle(&mut span);
-            if span.id != 0 {
-                spans.add(&resource, scope.each_ref().map(String::as_str), &span)?;
-            }
+            spans.add(&resource, scope.each_ref().map(String::as_str), &span)?;
         }
     }
     Ok(spans.finish())
+}
+
+/// Whether a span has too many references, tags or logs.
+fn has_too_many_fields(span: &Message<'_>) -> bool {
+    let mut counts = [0; 3];
+    span.each(&mut |number, _| {
+        if let Some(at) = [4, 8, 9].iter().position(|field| *field == number) {
+            counts[at] += 1;
+        }
+        true
+    });
+    counts.into_iter().any(|count: usize| count > MAX_PER_SPAN)
 }
 
 /// The messages of a field.

@@ -7,15 +7,18 @@ use endpoints::Refusal;
 use otlp::{Telemetry, Value};
 
 use super::span::{self, Reference};
-use crate::receiver::spans::{Attributes, Event, Span, Spans};
+use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, Spans};
 use crate::receiver::thrift::{Malformed, Protocol, Reader, Type};
 
 type Result<T> = std::result::Result<T, Malformed>;
 
 /// No span has more tags, logs or references: a list of nothing takes little there, and much here.
 fn few(count: usize) -> Result<()> {
-    if count <= 10_000 { Ok(()) } else { Err(Malformed) }
+    if count <= MAX_PER_SPAN { Ok(()) } else { Err(Malformed) }
 }
+
+/// The maximum number of fields in all logs of one span.
+const MAX_LOG_FIELDS: usize = 10 * MAX_PER_SPAN;
 
 fn refused(Malformed: Malformed) -> Refusal {
     Refusal::Malformed("it is no batch of Jaeger's spans as Thrift".to_owned())
@@ -23,7 +26,7 @@ fn refused(Malformed: Malformed) -> Refusal {
 
 /// A batch over HTTP.
 pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, Refusal> {
-    read_batch(&mut Reader::new(Protocol::Binary, body))
+    read_batch(&mut Reader::new(Protocol::Binary, body), body.len())
 }
 
 /// A call of `emitBatch`, whose first argument is a batch.
@@ -39,7 +42,7 @@ pub(in crate::receiver) fn call(
     let mut made = None;
     let mut arguments = |reader: &mut Reader<'_>, number, kind| match (number, kind) {
         (1, Type::Struct) => {
-            made = Some(read_batch(reader));
+            made = Some(read_batch(reader, datagram.len()));
             Ok(())
         }
         _ => reader.skip(kind),
@@ -48,8 +51,8 @@ pub(in crate::receiver) fn call(
     made.unwrap_or(Err(refused(Malformed)))
 }
 
-fn read_batch(reader: &mut Reader<'_>) -> std::result::Result<Telemetry, Refusal> {
-    let (mut resource, mut spans, mut outcome) = (Attributes::new(), Spans::default(), Ok(()));
+fn read_batch(reader: &mut Reader<'_>, size: usize) -> std::result::Result<Telemetry, Refusal> {
+    let (mut resource, mut spans, mut outcome) = (Attributes::new(), Spans::new(size), Ok(()));
     let read = reader.fields(&mut |reader, number, kind| match (number, kind) {
         (1, Type::Struct) => {
             resource = process(reader)?;
@@ -87,6 +90,7 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
         return Err(Malformed);
     }
     let (mut span, mut took, mut references) = (Span::default(), 0, Vec::new());
+    let mut log_fields = 0;
     reader.fields(&mut |reader, number, kind| {
         match (number, kind) {
             (1, Type::Int) => span.trace |= u128::from(reader.int(kind)? as u64),
@@ -102,8 +106,10 @@ fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>
             (9, Type::Int) => took = nanos(reader.int(kind)?),
             (10, Type::List) => span.attributes = read_tags(reader)?,
             (11, Type::List) => reader.list(&mut |reader, _| {
-                span.events.push(read_log(reader)?);
-                few(span.events.len())
+                let event = read_log(reader)?;
+                log_fields += event.attributes.len();
+                span.events.push(event);
+                if log_fields > MAX_LOG_FIELDS { Err(Malformed) } else { few(span.events.len()) }
             })?,
             _ => reader.skip(kind)?,
         }

@@ -57,7 +57,7 @@ pub(in crate::receiver) fn request(body: &[u8], parses: bool) -> Result<Telemetr
 }
 
 fn read(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
-    let mut spans = Spans::default();
+    let mut spans = Spans::new(body.len());
     let mut reader = serde_json::Deserializer::from_slice(body);
     let read = reader.deserialize_seq(Each { spans: &mut spans, parses }).and_then(|()| reader.end());
     read.map_err(|error| Refusal::Malformed(format!("it is no list of Zipkin's spans: {error}")))?;

@@ -6,12 +6,12 @@ use endpoints::Refusal;
 use otlp::{Message, Raw, Telemetry, Value};
 
 use super::span::{self, Endpoint};
-use crate::receiver::spans::{Span, Spans, check};
+use crate::receiver::spans::{MAX_PER_SPAN, Span, Spans, check, too_many_fields};
 
 /// A `ListOfSpans`.
 pub(in crate::receiver) fn request(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
     check(body)?;
-    let (mut spans, mut outcome) = (Spans::default(), Ok(()));
+    let (mut spans, mut outcome) = (Spans::new(body.len()), Ok(()));
     Message::new(body).each(&mut |number, value| {
         if let (1, Raw::Bytes(content)) = (number, value) {
             outcome = check(content).and_then(|()| add(&mut spans, &Message::new(content), parses));
@@ -36,6 +36,7 @@ fn add(spans: &mut Spans, given: &Message<'_>, parses: bool) -> Result<(), Refus
     if span.trace == 0 || span.id == 0 {
         return Err(Refusal::Malformed("it is no list of Zipkin's spans, or one has no ID".to_owned()));
     }
+    let is_within_limit = |span: &Span<'_>| span.events.len().max(span.attributes.len()) <= MAX_PER_SPAN;
     given.each(&mut |number, value| {
         if let (10 | 11, Raw::Bytes(content)) = (number, value) {
             let inner = Message::new(content);
@@ -47,8 +48,11 @@ fn add(spans: &mut Spans, given: &Message<'_>, parses: bool) -> Result<(), Refus
                 span.attributes.push((inner.text(1).into_owned().into(), value));
             }
         }
-        true
+        is_within_limit(&span)
     });
+    if !is_within_limit(&span) {
+        return Err(too_many_fields());
+    }
     let [local, remote] = [8, 9].map(|field| endpoint(&Message::new(&given.bytes(field))));
     span::add(spans, span, given.number(7).saturating_mul(1000), [&local, &remote], parses)
 }
