@@ -1,0 +1,216 @@
+//! Processors and connectors that buffer data: large flushes, waiting senders and rejected requests.
+
+use component::{Transform, Transformer};
+use model::Receipt;
+use model::flow::{Consume as _, Downstream as _, Room};
+use otelcol_components::connector::{
+    count::Count, host_info::HostInfo, servicegraph::ServiceGraph, spanlogs::SpanLogs,
+    spanmetrics::SpanMetrics,
+};
+use otelcol_components::processor::{
+    batch::Batch, interval::Interval, memory_limiter::MemoryLimiter, tail_sampling::TailSampling,
+};
+use otelcol_components::receiver::otlp::Receiver;
+use otlp::{Kind, Otlp, Telemetry};
+use syntax::ToValue as _;
+use tokio::sync::oneshot;
+
+use crate::pipeline::{
+    GRPC_TRACES, MockQueue, PROTOBUF, Running, attribute, call, export_request, field, listen, metric, post,
+};
+use crate::stage::{BOTH, request, scope, telemetry};
+
+pub const OUTPUT: &str = "output {\ntraces = [to]\nmetrics = [to]\n}";
+pub const SAMPLE_ALL: &str = "decision_wait = \"1h\"\npolicy {\nname = \"all\"\ntype = \"always_sample\"\n}";
+const HUGE_BATCH: &str = "timeout = \"1h\"\nsend_batch_size = 1000000\nsend_batch_max_size = 0";
+/// Items of 100 kB each: more than twice the capacity of the mock queue.
+const ITEMS: usize = 120;
+
+fn large_text(number: usize) -> String {
+    number.to_string() + &"x".repeat(100_000)
+}
+
+/// Client spans of different traces, services and hosts.
+fn large_spans() -> Vec<Telemetry> {
+    let one = |number: usize| {
+        let name = large_text(number);
+        let resource = [attribute(1, "service.name", &name), attribute(1, "host.id", &name)].concat();
+        let id = (number as u128 + 1).to_be_bytes();
+        let client = vec![6 << 3, 3];
+        let span = [field(1, &id), field(2, &id[8..]), client, attribute(9, "db.name", "orders")].concat();
+        Telemetry::received(Kind::Traces, export_request(&resource, [span])).unwrap()
+    };
+    (0..ITEMS).map(one).collect()
+}
+
+/// Gauge points of different series.
+fn large_points() -> Vec<Telemetry> {
+    let one = |number| {
+        let gauge = field(5, &field(1, &attribute(7, "series", &large_text(number))));
+        Telemetry::received(Kind::Metrics, export_request(&[], [gauge])).unwrap()
+    };
+    (0..ITEMS).map(one).collect()
+}
+
+/// Checks that a flush at shutdown and at a reload delivers `expected` items to a small queue.
+async fn flushes_everything<T: Transform<Signal = Otlp>>(
+    settings: &str,
+    input: &[Telemetry],
+    expected: usize,
+) {
+    let source = format!("{settings}\n{OUTPUT}");
+    for reloads in [false, true] {
+        let queue = MockQueue::default();
+        let scope = scope(&queue.input());
+        let processor = Running::stateless::<Transformer<T>>(&source, &scope);
+        input.iter().for_each(|telemetry| processor.input().consume(telemetry.clone()));
+        if reloads {
+            processor.reload::<Transformer<T>>(&source, &scope);
+            testkit::until("the flush starts", || queue.0.lock().bytes > 0 || queue.0.lock().dropped > 0)
+                .await;
+            // A second reload must take over what the first one has not forwarded yet.
+            processor.reload::<Transformer<T>>(&source, &scope);
+            queue.drain(expected).await;
+        } else {
+            tokio::join!(processor.stop(), queue.drain(expected));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tail_sampling_waits_for_capacity_at_shutdown_and_reload() {
+    flushes_everything::<TailSampling>(SAMPLE_ALL, &large_spans(), ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn batch_waits_for_capacity_at_shutdown_and_reload() {
+    flushes_everything::<Batch>(HUGE_BATCH, &large_spans(), ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn interval_waits_for_capacity_at_shutdown_and_reload() {
+    flushes_everything::<Interval>("interval = \"1h\"", &large_points(), ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn connectors_wait_for_capacity_at_shutdown_and_reload() {
+    let (spans, hourly) = (large_spans(), "metrics_flush_interval = \"1h\"");
+    let histogram = format!("{hourly}\nhistogram {{ explicit {{}} }}");
+    flushes_everything::<SpanMetrics>(&histogram, &spans, 2 * ITEMS).await;
+    flushes_everything::<ServiceGraph>(hourly, &spans, 4 * ITEMS).await;
+    flushes_everything::<HostInfo>(hourly, &spans, ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_batch_waits_for_capacity_while_running() {
+    let queue = MockQueue::default();
+    let source = format!("timeout = \"1h\"\nsend_batch_size = {ITEMS}\n{OUTPUT}");
+    let batch = Running::stateless::<Transformer<Batch>>(&source, &scope(&queue.input()));
+    large_spans().into_iter().for_each(|spans| batch.input().consume(spans));
+    queue.drain(ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_flush_waits_for_the_slowest_queue_behind_another_processor() {
+    let (slow, fast) = (MockQueue::default(), testkit::CollectedTelemetry::default());
+    let other = otelcol_components::Consumer::new("other");
+    other.fill(fast.clone());
+    let both = scope(&slow.input()).with("other", other.to_value());
+    let source = "timeout = \"0s\"\noutput { traces = [to, other] }";
+    let batch = Running::stateless::<Transformer<Batch>>(source, &both);
+    let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
+    let sampler = Running::stateless::<Transformer<TailSampling>>(&source, &scope(&batch.input()));
+    large_spans().into_iter().for_each(|spans| sampler.input().consume(spans));
+    tokio::join!(sampler.stop(), slow.drain(ITEMS));
+    assert_eq!(fast.items(), ITEMS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_queue_that_stays_full_does_not_block_another_one() {
+    let (full, healthy) = (MockQueue::default(), MockQueue::default());
+    full.0.lock().is_stalled = true;
+    let both = scope(&full.input()).with("other", healthy.input().to_value());
+    let source = format!("send_batch_size = {ITEMS}\noutput {{ traces = [to, other] }}");
+    let batch = Running::stateless::<Transformer<Batch>>(&source, &both);
+    large_spans().into_iter().for_each(|spans| batch.input().consume(spans));
+    healthy.drain(ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_forwards_the_rest_to_a_queue_that_stays_full() {
+    let queue = MockQueue::default();
+    queue.0.lock().is_stalled = true;
+    let source = format!("{SAMPLE_ALL}\n{OUTPUT}");
+    let sampler = Running::stateless::<Transformer<TailSampling>>(&source, &scope(&queue.input()));
+    large_spans().into_iter().for_each(|spans| sampler.input().consume(spans));
+    tokio::join!(sampler.stop(), queue.drain(ITEMS));
+}
+
+/// Sends one item with a receipt. Returns whether it was acknowledged immediately, and how many items had
+/// reached a durable queue by then.
+fn acknowledged_at_once<T: Transform<Signal = Otlp>>(
+    settings: &str,
+    kind: Kind,
+    is_file: bool,
+) -> (bool, usize) {
+    let queue = MockQueue::durable();
+    let source = format!("{settings}\n{OUTPUT}");
+    let processor = Running::stateless::<Transformer<T>>(&source, &scope(&queue.input()));
+    let (sender, mut outcome) = oneshot::channel();
+    let done = move |is_safe: bool| {
+        let _is_awaited = sender.send(is_safe).is_ok();
+    };
+    let receipt = if is_file { Receipt::kept(done) } else { Receipt::new(done) };
+    processor.input().consume(telemetry(kind, 1).with(None, &receipt));
+    receipt.settle();
+    let accepted = queue.0.lock().accepted;
+    (outcome.try_recv() == Ok(true), accepted)
+}
+
+#[tokio::test]
+async fn batch_does_not_delay_a_waiting_sender() {
+    assert_eq!(acknowledged_at_once::<Batch>(HUGE_BATCH, Kind::Traces, false), (true, 1));
+}
+
+#[tokio::test]
+async fn batch_holds_the_acknowledgement_of_a_file_source() {
+    assert_eq!(acknowledged_at_once::<Batch>(HUGE_BATCH, Kind::Traces, true), (false, 0));
+}
+
+#[tokio::test]
+async fn sampling_and_aggregation_acknowledge_from_memory() {
+    assert_eq!(acknowledged_at_once::<TailSampling>(SAMPLE_ALL, Kind::Traces, false), (true, 0));
+    assert_eq!(acknowledged_at_once::<Interval>("", Kind::Metrics, false), (true, 0));
+    let histogram = "histogram { explicit {} }";
+    assert_eq!(acknowledged_at_once::<SpanMetrics>(histogram, Kind::Traces, false), (true, 0));
+    assert_eq!(acknowledged_at_once::<ServiceGraph>("", Kind::Traces, false), (true, 0));
+    assert_eq!(acknowledged_at_once::<HostInfo>("", Kind::Traces, false), (true, 0));
+}
+
+#[tokio::test]
+async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
+    let queue = MockQueue::durable();
+    let (scope, output) = (scope(&queue.input()), "output {\nmetrics = [to]\nlogs = [to]\n}");
+    let count = Running::stateless::<Transformer<Count>>(output, &scope);
+    let spanlogs = Running::stateless::<Transformer<SpanLogs>>(&format!("spans = true\n{output}"), &scope);
+    for connector in [count, spanlogs] {
+        assert!(!connector.input().is_durable(Kind::Traces));
+        connector.input().consume(telemetry(Kind::Traces, 1));
+    }
+    assert_eq!(queue.0.lock().accepted, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_rejected_by_the_memory_limiter_are_counted() {
+    let source = format!("check_interval = \"1s\"\nlimit = \"1KiB\"\n{OUTPUT}");
+    let limiter =
+        Running::stateless::<Transformer<MemoryLimiter>>(&source, &scope(&MockQueue::default().input()));
+    let (receiver, setup) = listen::<Receiver>(&format!("{BOTH}\n{OUTPUT}"), &scope(&limiter.input()));
+    testkit::until("the limit applies", || limiter.input().room(Kind::Traces) == Room::Blocked).await;
+    let [grpc, http] = receiver.addresses()[..] else { panic!("two servers") };
+    assert_eq!(post(http, "/v1/traces", &[PROTOBUF], request(Kind::Traces, 3)).await, 503);
+    assert_eq!(call(grpc, GRPC_TRACES, &[], &request(Kind::Traces, 4)).await, 14);
+    assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total{transport=\"http\"}"), Some(3));
+    assert_eq!(metric(&setup, "otelcol_receiver_refused_spans_total{transport=\"grpc\"}"), Some(4));
+    assert_eq!(metric(&limiter.setup, "otelcol_processor_refused_spans_total"), Some(7));
+}

@@ -1,0 +1,204 @@
+//! Test support: components that run as they do in the product, a mock queue, and HTTP requests.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use component::{Component, InstanceControl, RunError, Services, Setup, Stop};
+use endpoints::{Push, Pushing};
+use http::Request;
+use http_body_util::{BodyExt as _, Full};
+use model::flow::{Consume, QueueControl, Room, Signal as _};
+use net::Http2Use;
+use otelcol_components::Consumer;
+use otlp::{Kind, Otlp, Telemetry};
+use parking_lot::Mutex;
+use proto::write;
+use syntax::{FromValue as _, Scope, Value};
+use tokio::task::JoinHandle;
+
+use crate::stage::client;
+
+/// A component with its run loop.
+pub struct Running {
+    pub setup: Setup,
+    exports: Option<Value>,
+    control: InstanceControl,
+    task: JoinHandle<Result<(), RunError>>,
+}
+
+impl Running {
+    pub fn start<C: Component>(source: &str, scope: &Scope, directory: &Path) -> Self {
+        let setup = Setup::detached(C::NAME, directory, Services::default());
+        let arguments = syntax::decode_str(source, scope).unwrap();
+        let instance = setup.part::<C>("x", arguments, Services::default()).unwrap();
+        Self { setup, exports: instance.exports, control: instance.control, task: tokio::spawn(instance.run) }
+    }
+
+    /// Starts a component that stores nothing.
+    pub fn stateless<C: Component>(source: &str, scope: &Scope) -> Self {
+        Self::start::<C>(source, scope, Path::new("/nowhere"))
+    }
+
+    pub fn export(&self, name: &str) -> Value {
+        let Some(Value::Object(exports)) = &self.exports else { panic!("no exports") };
+        exports.get(name).unwrap().clone()
+    }
+
+    pub fn input(&self) -> Consumer {
+        Consumer::from_value(&self.export("input")).unwrap()
+    }
+
+    pub fn reload<C: Component>(&self, source: &str, scope: &Scope) {
+        let arguments: C::Arguments = syntax::decode_str(source, scope).unwrap();
+        assert!(self.control.update(Arc::new(arguments)));
+    }
+
+    /// Stops the component as SIGTERM does.
+    pub async fn stop(self) {
+        self.control.stop(Stop::Exit);
+        self.task.await.unwrap().unwrap();
+    }
+}
+
+/// Starts a receiver component.
+pub fn listen<P: Push>(source: &str, scope: &Scope) -> (Pushing<P>, Setup) {
+    let setup = Setup::detached(P::NAME, Path::new("/nowhere"), Services::default());
+    let arguments = syntax::decode_str(source, scope).unwrap();
+    (Pushing::build(arguments, &setup).unwrap().0, setup)
+}
+
+/// The capacity of a [`MockQueue`] in bytes.
+const CAPACITY: usize = 5 << 20;
+
+/// A queue with the rules of the real one: it reports that it is full at half of its capacity, and drops what
+/// exceeds the capacity.
+#[derive(Clone, Default)]
+pub struct MockQueue(pub Arc<Mutex<QueueState>>);
+
+#[derive(Default)]
+pub struct QueueState {
+    pub is_durable: bool,
+    /// Reports that it is full, as with a disk queue at 90 % of its limit.
+    pub is_stalled: bool,
+    /// Drops receipts instead of settling them.
+    pub never_confirms: bool,
+    pub bytes: usize,
+    pub accepted: usize,
+    pub dropped: usize,
+}
+
+impl MockQueue {
+    pub fn durable() -> Self {
+        Self(Arc::new(Mutex::new(QueueState { is_durable: true, ..QueueState::default() })))
+    }
+
+    pub fn input(&self) -> Consumer {
+        let input = Consumer::new("queue");
+        input.fill(self.clone());
+        input
+    }
+
+    /// Empties the queue repeatedly until `items` have arrived. Fails if the queue dropped any.
+    pub async fn drain(&self, items: usize) {
+        testkit::until("all items arrive", || {
+            let mut state = self.0.lock();
+            assert_eq!(state.dropped, 0, "the queue overflowed");
+            state.bytes = 0;
+            state.accepted == items
+        })
+        .await;
+    }
+}
+
+impl Consume<Otlp> for MockQueue {
+    fn consume(&self, telemetry: Telemetry) {
+        let mut state = self.0.lock();
+        if state.bytes + telemetry.len() > CAPACITY {
+            state.dropped += telemetry.items();
+            return;
+        }
+        state.bytes += telemetry.len();
+        state.accepted += telemetry.items();
+        if !state.never_confirms {
+            Otlp::settle(telemetry);
+        }
+    }
+
+    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+        visit(self);
+    }
+}
+
+impl QueueControl for MockQueue {
+    fn room(&self) -> Room {
+        let state = self.0.lock();
+        if state.is_stalled || state.bytes > CAPACITY / 2 { Room::Full } else { Room::Free }
+    }
+
+    fn is_durable(&self) -> bool {
+        self.0.lock().is_durable
+    }
+
+    fn flush(&self) {}
+
+    fn pause(&self, _: u64) {}
+
+    fn resume(&self, _: u64) {}
+
+    fn is_acknowledged(&self, _: u64) -> bool {
+        true
+    }
+}
+
+/// A length-delimited protobuf field.
+pub fn field(number: u32, content: &[u8]) -> Vec<u8> {
+    let mut out = Vec::new();
+    write::bytes(number, content, &mut out);
+    out
+}
+
+/// An OTLP attribute with a string value.
+pub fn attribute(number: u32, key: &str, value: &str) -> Vec<u8> {
+    field(number, &[field(1, key.as_bytes()), field(2, &field(1, value.as_bytes()))].concat())
+}
+
+/// An export request with one resource and one scope. `items` are encoded spans, metrics or log records.
+pub fn export_request(resource: &[u8], items: impl IntoIterator<Item = Vec<u8>>) -> Bytes {
+    let items: Vec<Vec<u8>> = items.into_iter().map(|item| field(2, &item)).collect();
+    field(1, &[field(1, resource), field(2, &items.concat())].concat()).into()
+}
+
+pub const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
+pub const JSON: (&str, &str) = ("content-type", "application/json");
+pub const GRPC_TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+pub const GRPC_JAEGER: &str = "/jaeger.api_v2.CollectorService/PostSpans";
+
+/// Sends a POST request and returns the HTTP status.
+pub async fn post(to: SocketAddr, path: &str, headers: &[(&str, &str)], body: impl Into<Bytes>) -> u16 {
+    let request = build(to, path, headers, body.into());
+    client(Http2Use::Never).send(request).await.unwrap().status().as_u16()
+}
+
+/// Makes a gRPC call and returns the gRPC status.
+pub async fn call(to: SocketAddr, path: &str, headers: &[(&str, &str)], message: &[u8]) -> u16 {
+    let body = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
+    let headers = [headers, &[("content-type", "application/grpc")]].concat();
+    let client = client(Http2Use::Always);
+    let response = client.send(build(to, path, &headers, body.into())).await.unwrap();
+    let (mut head, body) = response.into_parts();
+    head.headers.extend(body.collect().await.unwrap().trailers().cloned().unwrap_or_default());
+    head.headers["grpc-status"].to_str().unwrap().parse().unwrap()
+}
+
+fn build(to: SocketAddr, path: &str, headers: &[(&str, &str)], body: Bytes) -> Request<Full<Bytes>> {
+    let request = Request::post(format!("http://{to}{path}"));
+    let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+    request.body(Full::new(body)).unwrap()
+}
+
+/// The value of the first series whose line starts with `prefix`.
+pub fn metric(setup: &Setup, prefix: &str) -> Option<u64> {
+    setup.metrics().text().lines().find(|line| line.starts_with(prefix))?.rsplit(' ').next()?.parse().ok()
+}
