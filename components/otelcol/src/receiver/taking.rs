@@ -271,10 +271,7 @@ impl Way {
             }
             match outcome.wait(within).await {
                 Some(Ok(())) => {}
-                Some(Err(rejection)) => {
-                    door.refused[kind as usize].with_label_values(&[self.transport]).inc_by(items);
-                    return Err(rejection.map_or(Fault::Lost, Fault::Rejected));
-                }
+                Some(Err(rejection)) => return Err(rejection.map_or(Fault::Lost, Fault::Rejected)),
                 None => return Err(Fault::Late),
             }
         } else {
