@@ -1,7 +1,7 @@
 //! The text of a file, from any place on; unpacked if it is compressed.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufReader, Read};
 use std::ops::Deref;
 use std::os::unix::fs::FileExt as _;
 #[cfg(target_os = "linux")]
@@ -10,10 +10,15 @@ use std::path::Path;
 
 use bzip2::read::MultiBzDecoder;
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use lzma_rust2::XzReader;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Bytes at the beginning that tell files apart.
 pub(crate) const HEAD: usize = 1024;
+/// The length of the longest signature of a compressed file.
+pub(crate) const SIGNATURE: u64 = 6;
+/// The memory limit of the xz decoder in KiB. Files of `xz -9` need 65 MiB.
+const XZ_MEMORY: u32 = 128 << 10;
 
 /// How a file is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +31,8 @@ pub enum Format {
     Bzip2,
     /// As zstd does.
     Zstd,
+    /// The xz format.
+    Xz,
 }
 
 impl Format {
@@ -35,6 +42,7 @@ impl Format {
             [0x1f, 0x8b, 8, ..] => Self::Gzip,
             [b'B', b'Z', b'h', b'1'..=b'9', 0x31, 0x41, ..] => Self::Bzip2,
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Self::Zstd,
+            [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Self::Xz,
             _ => return None,
         })
     }
@@ -45,8 +53,22 @@ impl Format {
             Self::Zlib => Box::new(ZlibDecoder::new(file)),
             Self::Bzip2 => Box::new(MultiBzDecoder::new(file)),
             Self::Zstd => Box::new(zstd::Decoder::new(file)?),
+            Self::Xz => Box::new(XzReader::new_mem_limit(BufReader::new(file), true, XZ_MEMORY)),
         })
     }
+}
+
+/// The name of a file's compression format, if it is one that cannot be decompressed.
+pub(crate) fn unsupported_format(start: &[u8]) -> Option<&'static str> {
+    Some(match start {
+        [b'P', b'K', 3, 4, ..] => "zip",
+        [4, 0x22, 0x4d, 0x18, ..] => "lz4",
+        [b'L', b'Z', b'I', b'P', 1, ..] => "lzip",
+        [0x89, b'L', b'Z', b'O', 0, ..] => "lzop",
+        [b'7', b'z', 0xbc, 0xaf, 0x27, 0x1c, ..] => "7z",
+        [0x1f, 0x9d, ..] => "compress",
+        _ => return None,
+    })
 }
 
 /// What tells a file apart from others: the hash of its first bytes, and how many these are.
@@ -140,6 +162,14 @@ impl Content {
         }
     }
 
+    /// The size of an uncompressed file.
+    pub fn size(&self) -> io::Result<Option<u64>> {
+        match self {
+            Self::Plain(file) => Ok(Some(file.metadata()?.len())),
+            Self::Packed(_) => Ok(None),
+        }
+    }
+
     /// The first bytes.
     pub fn head(&mut self) -> io::Result<Vec<u8>> {
         let mut head = Buffer::default();
@@ -207,6 +237,8 @@ mod tests {
         let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         let mut bzip2 = bzip2::write::BzEncoder::new(Vec::new(), bzip2::Compression::fast());
         let mut zlib = flate2::write::ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
+        let mut xz = lzma_rust2::XzWriter::new(Vec::new(), lzma_rust2::XzOptions::with_preset(0)).unwrap();
+        xz.write_all(&text).unwrap();
         gzip.write_all(&text).unwrap();
         bzip2.write_all(&text).unwrap();
         zlib.write_all(&text).unwrap();
@@ -215,6 +247,7 @@ mod tests {
             (Format::Bzip2, bzip2.finish().unwrap()),
             (Format::Zlib, zlib.finish().unwrap()),
             (Format::Zstd, zstd::encode_all(&*text, 1).unwrap()),
+            (Format::Xz, xz.finish().unwrap()),
         ] {
             let path = folder.path().join("packed");
             std::fs::write(&path, &packed).unwrap();

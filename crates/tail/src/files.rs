@@ -15,6 +15,7 @@ use crate::bundle::Bundle;
 use crate::content::Buffer;
 use crate::follow::{Follower, Kind, Trouble, nanoseconds};
 use crate::known::Known;
+use crate::lines::TextProblem;
 use crate::options::Options;
 use crate::positions::Positions;
 use crate::reader::Round;
@@ -59,6 +60,8 @@ pub struct FileState<'a> {
     pub offset: Option<u64>,
     /// Why not.
     pub trouble: Option<&'a Trouble>,
+    /// Why its lines may not be what its author intended.
+    pub text_problem: Option<TextProblem>,
 }
 
 /// Somebody whose target is no longer wanted.
@@ -264,6 +267,7 @@ impl Files {
             labels: &follower.kind.labels,
             offset: follower.readers.back().map(|reader| reader.offset),
             trouble: follower.trouble.as_deref(),
+            text_problem: follower.text_problem,
         })
     }
 

@@ -11,10 +11,11 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use model::Labels;
 
-use crate::content::{Buffer, Content, Format, Head};
-use crate::generations::{self, Generation, Id};
+use crate::content::{Buffer, Content, Format, Head, SIGNATURE, unsupported_format};
+use crate::generations::{self, Id};
+use crate::identity::{Checkpoint, Current, Match, Rotated, is_prefix};
 use crate::known::{Found, Hold, Known};
-use crate::lines::Writing;
+use crate::lines::{TextProblem, Writing};
 use crate::mark::Mark;
 use crate::options::{Options, Start};
 use crate::reader::{Reader, Round, open_files};
@@ -56,7 +57,11 @@ pub(crate) struct Follower {
     /// From the oldest file to the one that the path leads to.
     pub readers: VecDeque<Reader>,
     pub trouble: Option<Box<Trouble>>,
+    /// Why the lines of the current file may not be what its author intended.
+    pub text_problem: Option<TextProblem>,
     refused: Option<Box<Refused>>,
+    /// Since when the file has not been read because it may be a copy of another target.
+    deferred: Option<Instant>,
     /// When the file was last seen to grow.
     active: Instant,
     pub next_look: Instant,
@@ -88,7 +93,9 @@ impl Follower {
             kind,
             readers: VecDeque::with_capacity(1),
             trouble: None,
+            text_problem: None,
             refused: None,
+            deferred: None,
             active: now,
             next_look: now,
             has_more: false,
@@ -154,7 +161,7 @@ impl Follower {
             return self.replaced(found, known, options, now);
         }
         last.left = None;
-        let seen = (found.size(), found.modified().map_or(0, nanoseconds));
+        let seen = (found.size(), modified(found));
         if options.format.is_some() || last.seen == seen {
             return Ok(());
         }
@@ -165,6 +172,7 @@ impl Follower {
         if is_shorter || !last.is_same()? {
             return self.truncated(found, known, options, now);
         }
+        last.mark.modified = seen.1;
         if !last.mark.head.is_full() {
             last.learn_head()?;
             last.note(&mut known.positions);
@@ -181,12 +189,23 @@ impl Follower {
         now: Instant,
     ) -> io::Result<()> {
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
-        let mut content = Content::open(Path::new(&*self.path), options.format)?;
-        // Editors write a file anew as a whole, with what was there before at the beginning.
-        if last.left.is_none() && last.mark.continues(&content.head()?, found.size()) {
-            last.replace(content, found.ino());
-            known.moved(last.hold.slot, &self.kind.about, Id::of(found));
-            return Ok(());
+        let path = Path::new(&*self.path);
+        let mut content = Content::open(path, options.format)?;
+        // Editors and rsync replace a file with one that starts with all of its content. After a rotation,
+        // the new file is a separate one even if it starts the same way.
+        if last.left.is_none() && last.mark.head.is_full() {
+            let mut current = Current { id: Id::of(found), head: content.head()?, content };
+            if current.matches(&last.mark)?
+                && (options.format.is_some() || is_prefix(&mut last.content, &mut current.content)?)
+                && !generations::of(path)
+                    .iter()
+                    .any(|file| file.modified >= last.mark.modified && file.is(&last.mark))
+            {
+                last.replace(current.content, found.ino());
+                known.moved(last.hold.slot, &self.kind.about, current.id);
+                last.note(&mut known.positions);
+                return Ok(());
+            }
         }
         self.catch_up(Vec::new(), found.ino(), known, options, now);
         self.begin(found, known, options, now)
@@ -209,38 +228,50 @@ impl Follower {
         }
         let path = self.path.clone();
         let is_young = |at: SystemTime| at.elapsed().is_ok_and(|age| age < options.initial_delay);
-        if found.modified().is_ok_and(is_young) {
+        // A compressor creates its file before it writes the signature.
+        let is_incomplete = found.size() < SIGNATURE && generations::has_compressed_name(&path);
+        if is_incomplete || found.modified().is_ok_and(is_young) {
             return Ok(());
         }
         self.active = now;
         let mut content = Content::open(Path::new(&*path), options.format)?;
         let head = content.head()?;
-        if options.format.is_none() && Format::of(&head).is_some() {
-            self.refuse(found, Some(packed()));
+        if let Some(trouble) = packed(&head).filter(|_| options.format.is_none()) {
+            self.refuse(found, Some(trouble));
             return Ok(());
         }
-        let current = known.find(&self.kind.about, &path, Id::of(found), &head);
+        let mut current = Current { id: Id::of(found), head, content };
+        let position = current.find(known, &self.kind.about, &path)?;
+        let is_unknown = matches!(position, Found::Nothing);
         if self.readers.is_empty() {
-            let unfinished = known.unfinished(&self.kind.about, &path, found.ino(), &head);
+            let unfinished = known.unfinished(&self.kind.about, &path);
             // The last file that was known may be finished, and another one have come and gone since.
-            let is_another =
-                matches!(current, Found::Nothing) && !known.marks(&self.kind.about, &path).is_empty();
+            let is_another = is_unknown && !known.marks(&self.kind.about, &path).is_empty();
             if is_another || !unfinished.is_empty() {
                 self.catch_up(unfinished, found.ino(), known, options, now);
             }
         }
-        match current {
+        // A copy is made before its file is emptied. Whoever reads that claims the copy then.
+        if is_unknown
+            && is_fresh(found)
+            && current.may_be_copy(known, &self.kind.about, &path)
+            && now < *self.deferred.get_or_insert(now) + LATE
+        {
+            return Ok(());
+        }
+        self.deferred = None;
+        let Current { id, head, mut content } = current;
+        match position {
             Found::Taken => self.refuse(found, None),
-            Found::Idle(hold, mark) if options.format.is_some() || mark.safe <= found.size() => {
+            Found::Idle(hold, mut mark) => {
+                if options.format.is_none() {
+                    // A copy can end before the offset that was read in its original.
+                    mark.safe = mark.safe.min(found.size());
+                    mark.is_done &= hold.path != path;
+                }
                 self.take_up(content, hold, mark, options);
             }
-            // A copy is made before its file is emptied. Whoever reads that claims the copy then.
-            _ if is_fresh(found)
-                && known.is_read(&self.kind.about, &generations::origins(Path::new(&*path)), &head) =>
-            {
-                self.refuse(found, None);
-            }
-            _ => {
+            Found::Nothing => {
                 let is_first = self.readers.is_empty() && known.marks(&self.kind.about, &path).is_empty();
                 let start = if is_first { self.start(found, options) } else { Start::At(0) };
                 let safe = match start {
@@ -251,7 +282,7 @@ impl Follower {
                         return Ok(());
                     }
                 };
-                self.read_new(content, Id::of(found), &head, safe, known, options);
+                self.read_new(content, id, new_mark(id, &head, safe, modified(found)), known, options);
             }
         }
         // A packed file is not unpacked again while it has this size.
@@ -278,16 +309,7 @@ impl Follower {
     }
 
     /// Reads a file that nobody knows.
-    fn read_new(
-        &mut self,
-        content: Content,
-        id: Id,
-        head: &[u8],
-        safe: u64,
-        known: &mut Known,
-        options: &Options,
-    ) {
-        let mark = Mark::new(id.inode, Head::of(head), safe, nanoseconds(SystemTime::now()));
+    fn read_new(&mut self, content: Content, id: Id, mark: Mark, known: &mut Known, options: &Options) {
         let hold = known.add(&self.path, &self.kind.about, &mark, id);
         self.take_up(content, hold, mark, options);
     }
@@ -323,32 +345,32 @@ impl Follower {
             return;
         }
         let path = self.path.clone();
-        let mut older = generations::of(Path::new(&*path));
-        older.retain(|file| file.id.inode != current);
-        let marks = known.marks(&self.kind.about, &path);
-        for (hold, mark) in unfinished {
-            let same = older.iter().find(|file| file.is(&mark) && file.id.inode == mark.inode);
+        let kind = self.kind.clone();
+        let rotated = Rotated::list(Path::new(&*path), current, known.marks(&kind.about, &path));
+        let mut missed = rotated.missed(known, &kind.about, &path);
+        for (hold, mut mark) in unfinished {
             let elsewhere;
-            let file = match same.or_else(|| older.iter().rfind(|file| file.is(&mark))) {
-                Some(file) => file,
+            let (file, found) = match rotated.locate(&mark, known, &kind.about, &path) {
+                Some(located) => located,
                 None => {
                     elsewhere = generations::with(Path::new(&*path), &mark);
                     let Some(file) = &elsewhere else { continue };
-                    file
+                    (file, Match::Same)
                 }
             };
-            if let Ok(content) = Content::open(&file.path, file.format) {
-                known.moved(hold.slot, &self.kind.about, file.id);
-                self.take_up(content, hold, mark.moved(file.id.inode), options);
+            missed.retain(|other| other.id != file.id);
+            if let Ok(mut content) = Content::open(&file.path, file.format) {
+                move_to_copy(&mut mark, &mut content, file.id, found);
+                known.moved(hold.slot, &kind.about, file.id);
+                known.positions.set(hold.slot, &mark.text());
+                self.take_up(content, hold, mark, options);
                 self.leave(now);
             }
         }
-        let home = generations::home(Path::new(&*path));
-        for file in newer(&older, &marks, &home.to_string_lossy()) {
-            if matches!(known.find(&self.kind.about, &path, file.id, &file.head), Found::Nothing)
-                && let Ok(content) = Content::open(&file.path, file.format)
-            {
-                self.read_new(content, file.id, &file.head, 0, known, options);
+        for file in missed {
+            if let Ok(content) = Content::open(&file.path, file.format) {
+                // Its modification time is not one at which it is known to have been at the path.
+                self.read_new(content, file.id, new_mark(file.id, &file.head, 0, 0), known, options);
                 self.leave(now);
             }
         }
@@ -363,21 +385,24 @@ impl Follower {
         now: Instant,
     ) -> io::Result<()> {
         let Some(mut last) = self.readers.pop_back() else { return Ok(()) };
-        let copies = generations::of(Path::new(&*self.path)).into_iter().rev();
-        let mut copies = copies.filter(|copy| copy.id != Id::of(found) && last.mark.head.length > 0);
-        let copy = copies.find(|copy| last.mark.head.begins(&copy.head));
-        match copy.and_then(|copy| Some((Content::open(&copy.path, copy.format).ok()?, copy.id))) {
-            Some((content, id)) => {
+        let marks = known.marks(&self.kind.about, &self.path);
+        let rotated = Rotated::list(Path::new(&*self.path), found.ino(), marks);
+        let copy = rotated.locate(&last.mark, known, &self.kind.about, &self.path);
+        match copy.and_then(|(copy, how)| Some((Content::open(&copy.path, copy.format).ok()?, copy.id, how)))
+        {
+            Some((mut content, id, how)) => {
+                move_to_copy(&mut last.mark, &mut content, id, how);
                 last.replace(content, id.inode);
                 last.left = Some(now);
                 known.moved(last.hold.slot, &self.kind.about, id);
+                last.note(&mut known.positions);
                 self.readers.push_back(last);
             }
             None => known.forget(last.hold.slot),
         }
         let mut content = Content::open(Path::new(&*self.path), None)?;
-        let head = content.head()?;
-        self.read_new(content, Id::of(found), &head, 0, known, options);
+        let mark = new_mark(Id::of(found), &content.head()?, 0, modified(found));
+        self.read_new(content, Id::of(found), mark, known, options);
         Ok(())
     }
 
@@ -412,6 +437,7 @@ impl Follower {
                 self.refused = Some(Refused::of(reader, Some(trouble)));
                 reader.at_end = true;
             }
+            self.text_problem = reader.text_problem;
             if reader.offset > before {
                 self.active = now;
             }
@@ -438,17 +464,24 @@ impl Follower {
     }
 }
 
-/// Which of the older files came after all that are known.
-fn newer<'a>(older: &'a [Generation], marks: &[Mark], path: &str) -> Vec<&'a Generation> {
-    let is_known = |file: &Generation| marks.iter().any(|mark| file.is(mark));
-    if let Some(last) = older.iter().rposition(is_known) {
-        return older[last + 1..].iter().filter(|file| file.scheme == older[last].scheme).collect();
+/// The position of a file that has none yet.
+fn new_mark(id: Id, head: &[u8], safe: u64, modified: i64) -> Mark {
+    let mut mark = Mark::new(id.inode, Head::of(head), safe, nanoseconds(SystemTime::now()));
+    mark.modified = modified;
+    mark
+}
+
+/// Transfers a position to the rotated file that was found for it.
+fn move_to_copy(mark: &mut Mark, copy: &mut Content, id: Id, found: Match) {
+    mark.inode = id.inode;
+    if found == Match::Shorter {
+        let end = copy.size().ok().flatten();
+        mark.checkpoint = end.and_then(|end| Checkpoint::read(copy, end).ok()?).unwrap_or_default();
     }
-    let newest = marks.iter().map(|mark| mark.newest).max().unwrap_or(i64::MAX);
-    let since = UNIX_EPOCH + Duration::from_nanos(newest.max(0) as u64);
-    let is_newer =
-        |file: &&Generation| file.modified > since && file.path.to_string_lossy().starts_with(path);
-    older.iter().filter(is_newer).collect()
+}
+
+fn modified(found: &Metadata) -> i64 {
+    found.modified().map_or(0, nanoseconds)
 }
 
 /// Whether a file was made a moment ago.
@@ -464,9 +497,20 @@ fn last_line(content: &mut Content, size: u64, head: &[u8], options: &Options) -
     Ok(from + Writing::of(head, options.encoding).whole(&last) as u64)
 }
 
-fn packed() -> Trouble {
-    let text = "it is compressed: set `decompression`, or leave it out by `__path_exclude__`".to_owned();
-    Trouble { text, is_fault: false }
+/// Why a file that starts with `head` is not read, if it is compressed.
+fn packed(head: &[u8]) -> Option<Trouble> {
+    let text = match (Format::of(head), unsupported_format(head)) {
+        (Some(_), _) => {
+            "it is compressed: set `decompression`, or leave it out by `__path_exclude__`".to_owned()
+        }
+        (None, Some(name)) => {
+            format!(
+                "it is compressed with {name}, which is not supported: exclude it with `__path_exclude__`"
+            )
+        }
+        (None, None) => return None,
+    };
+    Some(Trouble { text, is_fault: false })
 }
 
 pub(crate) fn nanoseconds(time: SystemTime) -> i64 {

@@ -1,16 +1,20 @@
 //! What a log file was before: files beside it with its name and a number or a date in it, compressed or not.
 
+use std::collections::HashSet;
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use crate::content::{Content, Format};
+use crate::follow::nanoseconds;
+use crate::identity::{Match, compare};
 use crate::mark::Mark;
 
 /// What packers add to a file's name.
-const PACKED: [&str; 4] = [".gz", ".bz2", ".zst", ".z"];
+const PACKED: [&str; 5] = [".gz", ".bz2", ".zst", ".xz", ".z"];
+/// The minimum number of digits of a date in a file name.
+const DATE: usize = 6;
 
 /// Which file it is, on this machine and until it is mounted again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +38,12 @@ pub(crate) fn home(path: &Path) -> PathBuf {
 pub(crate) struct Generation {
     pub path: PathBuf,
     pub id: Id,
-    pub modified: SystemTime,
+    /// Nanoseconds since the epoch.
+    pub modified: i64,
+    /// `None` if the file system does not record it.
+    created: Option<i64>,
+    /// Its name is the log's name with a counter or a date appended, which separate logs rarely have.
+    pub has_rotated_name: bool,
     pub format: Option<Format>,
     /// Its first bytes, unpacked.
     pub head: Vec<u8>,
@@ -45,7 +54,21 @@ pub(crate) struct Generation {
 impl Generation {
     /// Whether it is the file with this mark, or a copy of it. Of an empty file nothing is known.
     pub fn is(&self, mark: &Mark) -> bool {
-        mark.head.length > 0 && mark.head.begins(&self.head)
+        self.compare(mark) == Match::Same
+    }
+
+    /// Compares the content with a position. A file that cannot be read matches no position.
+    pub fn compare(&self, mark: &Mark) -> Match {
+        if mark.head.length == 0 || !mark.head.begins(&self.head) {
+            return Match::Different;
+        }
+        let content = Content::open(&self.path, self.format);
+        content.and_then(|mut content| compare(mark, &self.head, &mut content)).unwrap_or(Match::Different)
+    }
+
+    /// Whether the file is known to have existed before `time`.
+    pub fn is_created_before(&self, time: i64) -> bool {
+        self.created.is_some_and(|created| created < time)
     }
 }
 
@@ -62,6 +85,14 @@ pub(crate) fn of(path: &Path) -> Vec<Generation> {
             break;
         }
     }
+    let sources: HashSet<PathBuf> = all.iter().map(|file| file.path.clone()).collect();
+    // A compressed file is incomplete, or a duplicate, as long as its source exists.
+    let has_source = |file: &Generation| {
+        file.path
+            .to_str()
+            .is_some_and(|path| unpacked(path) != path && sources.contains(Path::new(unpacked(path))))
+    };
+    all.retain(|file| !has_source(file));
     all.sort_by_key(|file| (file.modified, age(&file.path)));
     all
 }
@@ -72,9 +103,21 @@ pub(crate) fn with(path: &Path, mark: &Mark) -> Option<Generation> {
     listed(&home(path), &|name, other| name != other).0.into_iter().find(is_it)
 }
 
+/// Whether the file of a position is in the directory of `path` under another name.
+pub(crate) fn is_renamed(path: &Path, mark: &Mark) -> bool {
+    // The directory entries rule most cases out without opening each file.
+    let entries = home(path).parent().and_then(|directory| fs::read_dir(directory).ok());
+    entries.into_iter().flatten().flatten().any(|entry| entry.ino() == mark.inode)
+        && with(path, mark).is_some()
+}
+
+/// Whether a name ends with the extension of a compressed file.
+pub(crate) fn has_compressed_name(name: &str) -> bool {
+    unpacked(name) != name
+}
+
 /// Of files with the same time: numbers grow with age, dates don't.
 fn age(path: &Path) -> i128 {
-    const DATE: usize = 6;
     let name = path.file_name().and_then(|name| name.to_str()).map(unpacked).unwrap_or_default();
     let digits: String = name.chars().filter(char::is_ascii_digit).collect();
     let number: i128 = digits.parse().unwrap_or_default();
@@ -91,7 +134,7 @@ fn listed(path: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> (Vec<Generatio
     let Ok(entries) = fs::read_dir(folder) else { return (all, is_settled) };
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     for other in names.filter(|other| is_wanted(name, other)) {
-        match open(folder.join(other)) {
+        match open(folder.join(other), name) {
             Ok(found) => all.extend(found),
             Err(error) => is_settled &= error.kind() != io::ErrorKind::NotFound,
         }
@@ -100,7 +143,7 @@ fn listed(path: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> (Vec<Generatio
 }
 
 /// None if it is no file, or is being packed.
-fn open(path: PathBuf) -> io::Result<Option<Generation>> {
+fn open(path: PathBuf, log: &str) -> io::Result<Option<Generation>> {
     let found = fs::metadata(&path)?;
     let Some(name) = path.file_name().and_then(|name| name.to_str()).filter(|_| found.is_file()) else {
         return Ok(None);
@@ -111,8 +154,18 @@ fn open(path: PathBuf) -> io::Result<Option<Generation>> {
         return Ok(None);
     }
     let head = if format.is_some() { Content::open(&path, format)?.head()? } else { start };
-    let (scheme, modified) = (scheme(unpacked(name)), found.modified()?);
-    Ok(Some(Generation { id: Id::of(&found), modified, format, head, scheme, path }))
+    let (scheme, modified) = (scheme(unpacked(name)), nanoseconds(found.modified()?));
+    let (created, has_rotated_name) = (found.created().ok().map(nanoseconds), is_rotated_name(log, name));
+    Ok(Some(Generation {
+        id: Id::of(&found),
+        modified,
+        created,
+        has_rotated_name,
+        format,
+        head,
+        scheme,
+        path,
+    }))
 }
 
 fn unpacked(name: &str) -> &str {
@@ -160,6 +213,18 @@ fn is_older(name: &str, other: &str) -> bool {
     other.strip_prefix(name).is_some_and(is_number) || in_the_middle.is_some_and(is_number)
 }
 
+/// Whether `other` is `name` followed by a counter (`.1`) or a date (`-20260131`, `.2026-01-31`).
+fn is_rotated_name(name: &str, other: &str) -> bool {
+    let Some(suffix) = unpacked(other).strip_prefix(name) else { return false };
+    let numbers: Vec<&str> = suffix.split(|char: char| !char.is_ascii_digit()).skip(1).collect();
+    match numbers[..] {
+        [date, ..] if date.len() >= DATE => true,
+        [counter] => suffix.starts_with('.') && (1..=3).contains(&counter.len()),
+        [year, month, ..] => year.len() == 4 && year.starts_with("20") && month.len() == 2,
+        [] => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -174,6 +239,16 @@ mod tests {
         assert_eq!(sorted(["app.log.9", "app.log.10"]), ["app.log.10", "app.log.9"]);
         let days = ["app.log.20261222-140500", "app.log.20261222-140501"];
         assert_eq!(sorted([days[1], days[0]]), days);
+    }
+
+    #[test]
+    fn only_counters_and_dates_are_rotated_names() {
+        for other in ["log.1", "log.12.xz", "log-20260131", "log.2026-01-31T10:00.zst", "log.1769817600"] {
+            assert!(is_rotated_name("log", other), "{other}");
+        }
+        for other in ["log", "log_2", "log.8443", "log_8443", "log_8443.1", "log_8443-20260131.gz"] {
+            assert!(!is_rotated_name("log", other), "{other}");
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -49,6 +50,16 @@ pub(crate) enum Found {
     Taken,
     Idle(Hold, Mark),
     Nothing,
+}
+
+/// A position that was created under a path.
+pub(crate) struct Stored {
+    pub slot: Slot,
+    pub mark: Mark,
+    /// A reader holds it.
+    pub is_taken: bool,
+    /// It was loaded at startup, and its file has not been seen since.
+    pub is_from_disk: bool,
 }
 
 fn key(labels: &str, what: impl std::hash::Hash) -> u64 {
@@ -98,7 +109,8 @@ impl Known {
         (record.inode, record.device) = (id.inode, Some(id.device));
     }
 
-    fn hold(&mut self, slot: Slot) -> Hold {
+    /// Reserves a position for a reader.
+    pub fn hold(&mut self, slot: Slot) -> Hold {
         let reader = Arc::new(());
         if let Some(record) = self.records.get_mut(slot) {
             record.reader = Arc::downgrade(&reader);
@@ -125,28 +137,34 @@ impl Known {
         self.records.get(slot).is_some_and(|record| record.reader.strong_count() > 0)
     }
 
-    /// What is known of a file that begins with `head`. An inode is used again for other files, and on other
-    /// devices.
-    pub fn find(&mut self, labels: &str, path: &str, id: Id, head: &[u8]) -> Found {
+    /// Finds the position of a file by its inode. Inodes are reused, so `is_match` checks the content.
+    pub fn find(
+        &mut self,
+        labels: &str,
+        path: &str,
+        id: Id,
+        is_match: &mut dyn FnMut(&Mark) -> io::Result<bool>,
+    ) -> io::Result<Found> {
         let mut slots: Vec<Slot> =
             self.slots(key(labels, id.inode)).filter(|slot| self.can_be(*slot, path, id)).collect();
         slots.sort_by_key(|slot| self.path(*slot) != path);
         for slot in slots {
             // An inode that somebody holds open is surely his; another one may be used again, and an empty
             // file does not tell.
-            let is_it = |mark: &Mark| {
-                if mark.head.length == 0 { self.is_taken(slot) } else { mark.head.begins(head) }
-            };
-            let Some(mark) = self.mark(slot).filter(is_it) else { continue };
+            let Some(mark) = self.mark(slot) else { continue };
+            let is_it = if mark.head.length == 0 { self.is_taken(slot) } else { is_match(&mark)? };
+            if !is_it {
+                continue;
+            }
             if self.is_taken(slot) {
-                return Found::Taken;
+                return Ok(Found::Taken);
             }
             if let Some(record) = self.records.get_mut(slot) {
                 record.device = Some(id.device);
-                return Found::Idle(self.hold(slot), mark);
+                return Ok(Found::Idle(self.hold(slot), mark));
             }
         }
-        Found::Nothing
+        Ok(Found::Nothing)
     }
 
     /// Whether a record with this inode can be of this file. If its device is not known, and its own path
@@ -158,26 +176,25 @@ impl Known {
     }
 
     /// Files that were read under a path and not to their end, if nobody reads them now: from the oldest to
-    /// the newest. All but the one with this inode and head.
-    pub fn unfinished(&mut self, labels: &str, path: &str, inode: u64, head: &[u8]) -> Vec<(Hold, Mark)> {
+    /// the newest.
+    pub fn unfinished(&mut self, labels: &str, path: &str) -> Vec<(Hold, Mark)> {
         let mut unfinished = Vec::new();
         for slot in self.slots(key(labels, path)) {
             let is_open = |mark: &Mark| !mark.is_done && mark.head.length > 0 && !self.is_taken(slot);
             let Some(mark) = self.mark(slot).filter(is_open) else { continue };
-            let is_current = mark.inode == inode && mark.head.begins(head);
-            if !is_current {
-                unfinished.push((self.hold(slot), mark));
-            }
+            unfinished.push((self.hold(slot), mark));
         }
         unfinished.reverse();
         unfinished
     }
 
-    /// Whether somebody reads a file with this beginning under one of these paths.
-    pub fn is_read(&self, labels: &str, paths: &[String], head: &[u8]) -> bool {
-        let mut slots = paths.iter().flat_map(|path| self.slots(key(labels, &**path)));
-        let is_it = |mark: Mark| mark.head.is_full() && mark.head.begins(head);
-        slots.any(|slot| self.is_taken(slot) && self.mark(slot).is_some_and(is_it))
+    /// The positions that were created under a path, from the newest to the oldest.
+    pub fn stored(&self, labels: &str, path: &str) -> Vec<Stored> {
+        let stored = |slot| {
+            let is_from_disk = self.records.get(slot)?.device.is_none();
+            Some(Stored { slot, mark: self.mark(slot)?, is_taken: self.is_taken(slot), is_from_disk })
+        };
+        self.slots(key(labels, path)).filter_map(stored).collect()
     }
 
     /// What is known of the files that were read under this path.
@@ -218,17 +235,21 @@ mod tests {
 
     use super::*;
 
+    fn find(known: &mut Known, path: &str, id: Id) -> Found {
+        known.find("l", path, id, &mut |mark| Ok(mark.head.begins(b"text"))).unwrap()
+    }
+
     #[test]
     fn an_inode_that_was_another_file_s_says_nothing_of_this_one() {
         let folder = tempfile::tempdir().unwrap();
         let mut known = Known::new(Positions::open(folder.path()).unwrap());
         let id = |device| Id { device, inode: 7 };
         let hold = known.add("/a", "l", &Mark::new(7, Head::of(b""), 0, 0), id(1));
-        assert!(matches!(known.find("l", "/b", id(1), b"text"), Found::Taken), "it is held open");
-        assert!(matches!(known.find("l", "/b", id(2), b"text"), Found::Nothing), "on another device");
+        assert!(matches!(find(&mut known, "/b", id(1)), Found::Taken), "it is held open");
+        assert!(matches!(find(&mut known, "/b", id(2)), Found::Nothing), "on another device");
         drop(hold);
-        assert!(matches!(known.find("l", "/a", id(1), b"text"), Found::Nothing), "it was empty");
-        assert!(known.unfinished("l", "/a", 8, b"").is_empty());
+        assert!(matches!(find(&mut known, "/a", id(1)), Found::Nothing), "it was empty");
+        assert!(known.unfinished("l", "/a").is_empty());
     }
 
     #[test]
@@ -239,7 +260,7 @@ mod tests {
         drop(known.add("/a\nb", "l", &Mark::new(7, Head::of(b"text"), 4, 0), id));
         known.positions.save().unwrap();
         let mut known = Known::new(Positions::open(folder.path()).unwrap());
-        assert!(matches!(known.find("l", "/a\nb", id, b"text"), Found::Idle(_, Mark { safe: 4, .. })));
+        assert!(matches!(find(&mut known, "/a\nb", id), Found::Idle(_, Mark { safe: 4, .. })));
     }
 
     #[test]

@@ -3,8 +3,39 @@
 use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
-use memchr::{memchr_iter, memrchr};
+use memchr::{memchr, memchr_iter, memrchr};
 use model::logs::Entry;
+
+/// Why the lines of a file may not be what its author intended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TextProblem {
+    /// The file contains CR but no LF, so all of it is one unfinished line.
+    CarriageReturns,
+    /// The file contains bytes that are invalid in its encoding.
+    InvalidBytes,
+    /// The file appears to be UTF-16 without a byte-order mark, but is read in another encoding.
+    Utf16,
+}
+
+impl TextProblem {
+    /// The cause and its remedy.
+    #[must_use]
+    pub fn description(self) -> &'static str {
+        match self {
+            Self::CarriageReturns => {
+                "the file has CR line endings, and only LF or CRLF ends a line; convert the line endings"
+            }
+            Self::InvalidBytes => {
+                "bytes that are invalid in the file's encoding are replaced with U+FFFD; set `encoding`, \
+                 for example to \"ISO-8859-1\""
+            }
+            Self::Utf16 => {
+                "the file appears to be UTF-16 without a byte-order mark; set `encoding` to \"UTF-16LE\" or \
+                 \"UTF-16BE\""
+            }
+        }
+    }
+}
 
 /// How the text of a file is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +79,16 @@ impl Writing {
             width => bytes.chunks(width).rposition(|unit| unit == self.end()),
         };
         last.map_or(0, |at| (at + 1) * self.end().len())
+    }
+
+    /// Whether `bytes`, which contain no LF, contain a CR that is not the first half of a CRLF.
+    pub fn has_carriage_return(self, bytes: &[u8]) -> bool {
+        memchr(b'\r', bytes).is_some_and(|at| at + 2 * usize::from(self.width) <= bytes.len())
+    }
+
+    /// Whether a file that is read byte by byte starts with two ASCII characters in UTF-16.
+    pub fn is_unmarked_utf16(self, head: &[u8]) -> bool {
+        self.width == 1 && matches!(head, [1..0x80, 0, 1..0x80, 0, ..] | [0, 1..0x80, 0, 1..0x80, ..])
     }
 
     /// A place near the end of a line that is too long, at which it can be cut.
@@ -110,6 +151,14 @@ pub(crate) enum Text<'a> {
 }
 
 impl Text<'_> {
+    /// Whether decoding has replaced invalid bytes.
+    pub fn has_invalid_bytes(&self) -> bool {
+        let Text::Decoded(lines) = self else { return false };
+        lines
+            .iter()
+            .any(|(_, line)| matches!(line, Cow::Owned(line) if line.contains(char::REPLACEMENT_CHARACTER)))
+    }
+
     /// The lines as entries. A byte is a nanosecond, so that equal lines differ for Loki, which takes two
     /// entries with the same time and text for one.
     pub fn entries(&self, time: i64) -> Vec<Entry<'_>> {

@@ -4,6 +4,7 @@
 use std::fmt::Write as _;
 
 use crate::content::Head;
+use crate::identity::Checkpoint;
 
 /// Reads that follow each other within this time share a span: nanoseconds.
 const TOGETHER: i64 = 100_000_000;
@@ -24,6 +25,10 @@ struct Span {
 pub(crate) struct Mark {
     pub inode: u64,
     pub head: Head,
+    /// At the furthest offset that was read.
+    pub checkpoint: Checkpoint,
+    /// The file's modification time when it was last seen at its path, in nanoseconds; 0 if unknown.
+    pub modified: i64,
     pub safe: u64,
     /// Without spare room: there is mostly one or none, in each of ten thousand files.
     spans: Box<[Span]>,
@@ -41,11 +46,6 @@ impl Mark {
     /// The same text in another file.
     pub fn moved(self, inode: u64) -> Self {
         Self { inode, ..self }
-    }
-
-    /// Whether a file with another inode has the same text, and perhaps more.
-    pub fn continues(&self, head: &[u8], size: u64) -> bool {
-        self.head.is_full() && self.head.begins(head) && size >= self.safe
     }
 
     /// Up to where a read that begins at `offset` may go, if its lines were handed on before.
@@ -88,8 +88,16 @@ impl Mark {
 
     pub fn text(&self) -> String {
         let Head { length, hash } = self.head;
-        let mut text = String::with_capacity(96 + 48 * self.spans.len());
+        let mut text = String::with_capacity(144 + 48 * self.spans.len());
         let _ = write!(text, "{} {length} {hash:x} {} {}", self.inode, self.safe, self.newest);
+        // These two are written as spans that end at 0. Versions without them discard such spans, so the
+        // position survives a downgrade.
+        if self.checkpoint.end > 0 {
+            let _ = write!(text, " {}-0@{}", self.checkpoint.end, self.checkpoint.hash.cast_signed());
+        }
+        if self.modified > 0 {
+            let _ = write!(text, " 0-0@{}", self.modified);
+        }
         for Span { from, to, time } in &self.spans {
             let _ = write!(text, " {from}-{to}@{time}"); // can't fail
         }
@@ -112,7 +120,17 @@ impl Mark {
             let (from, to) = range.split_once('-')?;
             Some(Span { from: from.parse().ok()?, to: to.parse().ok()?, time: time.parse().ok()? })
         };
-        mark.spans = words.map(span).collect::<Option<_>>()?;
+        let mut spans = Vec::new();
+        for word in words {
+            match span(word)? {
+                Span { from: 0, to: 0, time } => mark.modified = time,
+                Span { from, to: 0, time } => {
+                    mark.checkpoint = Checkpoint { end: from, hash: time.cast_unsigned() };
+                }
+                span => spans.push(span),
+            }
+        }
+        mark.spans = spans.into();
         Some(mark)
     }
 }
@@ -128,6 +146,7 @@ mod tests {
         assert_eq!(mark.time(0, 100, 1_000), 1_000);
         assert_eq!(mark.time(100, 200, 2_000_000_000), 2_000_000_000);
         mark.settle(50);
+        (mark.checkpoint, mark.modified) = (Checkpoint { end: 200, hash: u64::MAX - 1 }, 5);
         let mut again = Mark::parse(&mark.text()).unwrap();
         assert_eq!(again, mark);
         assert_eq!((again.limit(50), again.limit(200)), (Some(100), None));

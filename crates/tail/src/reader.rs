@@ -9,12 +9,14 @@ use encoding_rs::Encoding;
 use model::flow::Consume;
 use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bundle::{Bundle, SMALL};
 use crate::content::{Buffer, Content, HEAD, Head, fill};
+use crate::identity::{Checkpoint, WINDOW};
 use crate::known::Hold;
 use crate::ledger::Ledger;
-use crate::lines::Writing;
+use crate::lines::{TextProblem, Writing};
 use crate::mark::Mark;
 use crate::positions::Positions;
 
@@ -80,7 +82,7 @@ impl Drop for Reader {
 }
 
 pub(crate) struct Reader {
-    content: Content,
+    pub content: Content,
     pub hold: Hold,
     pub mark: Mark,
     /// Up to here lines were handed on.
@@ -95,6 +97,7 @@ pub(crate) struct Reader {
     pub left: Option<Instant>,
     /// Size and time of the file when it was last looked at.
     pub seen: (u64, i64),
+    pub text_problem: Option<TextProblem>,
 }
 
 impl Reader {
@@ -111,6 +114,7 @@ impl Reader {
             at_end: false,
             left: None,
             seen: (0, 0),
+            text_problem: None,
         }
     }
 
@@ -144,16 +148,19 @@ impl Reader {
                 self.at_end = true;
                 return Ok(());
             };
+            self.learn_checkpoint(positions)?;
             let length = self.piece(writing, finish, round)?;
             if length == 0 {
                 return Ok(());
             }
             // It may have been emptied and written again, even to the same length.
-            if !self.is_same()? {
+            let mut window = [0; WINDOW];
+            let Some(window) = self.verified_window(&mut window)? else {
                 self.at_end = true;
                 self.seen = (0, 0); // so that it is looked at again
                 return Ok(());
-            }
+            };
+            self.mark.checkpoint.advance(window, &round.buffer[..length], self.offset + length as u64);
             self.hand_on(writing, length, labels, positions, round)?;
             turn += length;
             if self.at_end && !finish {
@@ -169,7 +176,9 @@ impl Reader {
         if self.writing.is_none() {
             self.content.read(0, 4, buffer)?;
             if !buffer.is_empty() {
-                self.writing = Some(Writing::of(buffer, self.configured));
+                let writing = Writing::of(buffer, self.configured);
+                self.text_problem = writing.is_unmarked_utf16(buffer).then_some(TextProblem::Utf16);
+                self.writing = Some(writing);
                 self.offset = self.offset.max(Writing::mark(buffer) as u64);
             }
         }
@@ -187,7 +196,12 @@ impl Reader {
             self.at_end = round.buffer.len() < want || rest == Some(want);
             let whole = writing.whole(round.buffer);
             if whole > 0 {
+                self.text_problem.take_if(|problem| *problem == TextProblem::CarriageReturns);
                 return Ok(whole);
+            }
+            // Only in the first line: later ones with a CR are usually progress bars.
+            if self.offset <= LINE_END as u64 && writing.has_carriage_return(round.buffer) {
+                self.text_problem.get_or_insert(TextProblem::CarriageReturns);
             }
             if self.at_end || limit == Some(want) {
                 return Ok(if finish || limit.is_some() { round.buffer.len() } else { 0 });
@@ -220,6 +234,9 @@ impl Reader {
         }
         self.note(positions);
         let text = writing.split(&round.buffer[..length]);
+        if self.text_problem.is_none() && text.has_invalid_bytes() {
+            self.text_problem = Some(TextProblem::InvalidBytes);
+        }
         let entries = text.entries(time);
         // Lines keep the name under which their file was first read.
         let mut stream = labels.to_builder();
@@ -252,6 +269,33 @@ impl Reader {
         Ok(())
     }
 
+    /// Sets the checkpoint if reading starts beyond it: at a position from elsewhere, or after a byte-order
+    /// mark.
+    fn learn_checkpoint(&mut self, positions: &mut Positions) -> io::Result<()> {
+        if self.mark.checkpoint.end < self.offset
+            && matches!(self.content, Content::Plain(_))
+            && self.is_same()?
+            && let Some(checkpoint) = Checkpoint::read(&mut self.content, self.offset)?
+        {
+            self.mark.checkpoint = checkpoint;
+            self.note(positions);
+        }
+        Ok(())
+    }
+
+    /// The bytes that the checkpoint covers, or `None` if they have changed. A compressed file does not
+    /// change, and yields no bytes because it cannot be read backwards.
+    fn verified_window<'a>(&self, window: &'a mut [u8; WINDOW]) -> io::Result<Option<&'a [u8]>> {
+        let Content::Plain(file) = &self.content else { return Ok(Some(&[])) };
+        let Checkpoint { end, hash } = self.mark.checkpoint;
+        if end == 0 {
+            return Ok(self.has_same_head()?.then_some(&[]));
+        }
+        let window = &mut window[..end.min(WINDOW as u64) as usize];
+        let is_complete = fill(file, end - window.len() as u64, window)? == window.len();
+        Ok((is_complete && xxh3_64(window) == hash).then_some(window))
+    }
+
     /// Writes down up to where everything is safe; it is saved with the next change.
     pub fn note(&mut self, positions: &mut Positions) {
         if let Some(ledger) = &self.ledger {
@@ -281,8 +325,13 @@ impl Reader {
         self.ledger.as_ref().is_none_or(Ledger::is_settled)
     }
 
+    /// Whether the file still contains the bytes that were read.
+    pub fn is_same(&self) -> io::Result<bool> {
+        Ok(self.has_same_head()? && self.verified_window(&mut [0; WINDOW])?.is_some())
+    }
+
     /// Whether the file still begins as it did. What is packed does not change.
-    pub fn is_same(&mut self) -> io::Result<bool> {
+    fn has_same_head(&self) -> io::Result<bool> {
         let Content::Plain(file) = &self.content else { return Ok(true) };
         let mut head = [0; HEAD];
         let length = fill(file, 0, &mut head[..self.mark.head.length.min(HEAD)])?;

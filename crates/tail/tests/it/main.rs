@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod identity;
 mod pace;
 mod rotation;
 mod schedule;
 mod support;
+mod text;

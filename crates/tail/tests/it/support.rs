@@ -1,6 +1,6 @@
 //! What takes the lines, and a folder with a log file that is rotated.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use model::flow::{Consume, QueueControl, Room};
 use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
-use tail::{Files, Observer, Options, Target};
+use tail::{Files, Observer, Options, Target, TextProblem};
 
 /// Takes lines, and settles them when it is told to.
 #[derive(Clone, Default)]
@@ -80,16 +80,30 @@ impl Sink {
         self.0.lock().unwrap().lines.iter().map(|(line, ..)| line.clone()).collect()
     }
 
+    /// How many distinct copies of the [`header`] have arrived. A repeated line keeps its timestamp.
+    pub fn headers(&self) -> usize {
+        let taken = self.0.lock().unwrap();
+        let first = taken.lines.iter().filter(|(line, ..)| line.starts_with("#setting-00"));
+        first.map(|(_, time, _)| *time).collect::<BTreeSet<_>>().len()
+    }
+
     /// Each line with its time; a line that came again must have come with the same time and name.
     pub fn unique(&self) -> BTreeMap<String, i64> {
         let mut unique = BTreeMap::new();
-        for (line, time, name) in &self.0.lock().unwrap().lines {
+        let taken = self.0.lock().unwrap();
+        // Header lines occur in every file.
+        for (line, time, name) in taken.lines.iter().filter(|(line, ..)| !line.starts_with('#')) {
             let before = unique.insert(line.clone(), (*time, name.clone()));
             let now = (*time, name.clone());
             assert!(before.as_ref().is_none_or(|before| *before == now), "{line}: {before:?}, then {now:?}");
         }
         unique.into_iter().map(|(line, (time, _))| (line, time)).collect()
     }
+}
+
+/// A header of 1.5 KB, which is longer than the start of a file that its position stores a hash of.
+pub fn header() -> String {
+    (0..20).map(|number| format!("#setting-{number:02}={}\n", "default,".repeat(8))).collect()
 }
 
 /// Hears nothing.
@@ -108,6 +122,11 @@ pub struct Scene {
     pub options: Options,
     /// The pattern takes older parts of the log too.
     pub with_older: bool,
+    /// Text that [`Scene::write`] puts at the start of each file.
+    pub header: String,
+    pub headers_written: usize,
+    /// The names of further targets in the log's directory.
+    pub others: Vec<&'static str>,
     files: Option<Files>,
     writer: Option<File>,
     now: Instant,
@@ -120,11 +139,69 @@ impl Scene {
         fs::create_dir(folder.path().join("logs")).unwrap();
         let options = Options::default();
         let (sink, now) = (Sink::default(), Instant::now());
-        Self { folder, sink, options, with_older: false, files: None, writer: None, now, written: 0 }
+        let (header, others) = (String::new(), Vec::new());
+        Self {
+            folder,
+            sink,
+            options,
+            with_older: false,
+            header,
+            headers_written: 0,
+            others,
+            files: None,
+            writer: None,
+            now,
+            written: 0,
+        }
     }
 
     pub fn log(&self) -> PathBuf {
         self.folder.path().join("logs/app.log")
+    }
+
+    /// A file in the log's directory.
+    pub fn file(&self, name: &str) -> PathBuf {
+        self.log().with_file_name(name)
+    }
+
+    /// Appends to a file in the log's directory.
+    pub fn append_to(&self, name: &str, text: &str) {
+        let mut file = OpenOptions::new().append(true).create(true).open(self.file(name)).unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+    }
+
+    /// Waits until the file system's clock, which advances in steps of milliseconds, has a new value.
+    pub fn tick(&self) {
+        let now =
+            || tempfile::tempfile_in(self.folder.path()).unwrap().metadata().unwrap().modified().unwrap();
+        let before = now();
+        while now() == before {
+            std::thread::yield_now();
+        }
+    }
+
+    /// Gives every file a new inode and keeps its name, content and modification time, as a restore does.
+    pub fn restore(&mut self) {
+        self.writer = None;
+        let (old, new) = (self.folder.path().join("logs"), self.folder.path().join("restored"));
+        fs::create_dir(&new).unwrap();
+        for entry in fs::read_dir(&old).unwrap().map(Result::unwrap) {
+            let copy = new.join(entry.file_name());
+            fs::copy(entry.path(), &copy).unwrap();
+            File::open(copy).unwrap().set_modified(entry.metadata().unwrap().modified().unwrap()).unwrap();
+        }
+        fs::remove_dir_all(&old).unwrap();
+        fs::rename(new, old).unwrap();
+    }
+
+    /// Deletes the log file.
+    pub fn delete(&mut self) {
+        self.writer = None;
+        fs::remove_file(self.log()).unwrap();
+    }
+
+    pub fn text_problem(&self) -> Option<TextProblem> {
+        self.files.as_ref()?.states().next()?.text_problem
     }
 
     fn older(&self, number: usize) -> PathBuf {
@@ -133,7 +210,9 @@ impl Scene {
 
     /// Writes so many lines; each has a number.
     pub fn write(&mut self, count: usize) {
-        let mut text = String::new();
+        let is_empty = !fs::metadata(self.log()).is_ok_and(|found| found.len() > 0);
+        let mut text = if is_empty { self.header.clone() } else { String::new() };
+        self.headers_written += usize::from(!text.is_empty());
         for number in self.written..self.written + count {
             text.push_str(&format!("line {number:06} {}\n", "x".repeat(number % 60)));
         }
@@ -152,7 +231,7 @@ impl Scene {
     /// The file gets another name, and older ones the next number.
     pub fn rename(&mut self) {
         for number in (1..20).rev() {
-            for end in ["", ".gz"] {
+            for end in ["", ".gz", ".xz"] {
                 let from = format!("{}{end}", self.older(number).display());
                 let to = format!("{}{end}", self.older(number + 1).display());
                 if Path::new(&from).exists() {
@@ -200,10 +279,25 @@ impl Scene {
         fs::remove_file(path).unwrap();
     }
 
+    /// Compresses a rotated file with xz.
+    pub fn compress_xz(&self, number: usize) {
+        let path = self.older(number);
+        let Ok(text) = fs::read(&path) else { return };
+        let modified = fs::metadata(&path).unwrap().modified().unwrap();
+        let file = File::create(format!("{}.xz", path.display())).unwrap();
+        let mut encoder = lzma_rust2::XzWriter::new(file, lzma_rust2::XzOptions::with_preset(0)).unwrap();
+        encoder.write_all(&text).unwrap();
+        encoder.finish().unwrap().set_modified(modified).unwrap();
+        fs::remove_file(path).unwrap();
+    }
+
     fn targets(&self) -> Vec<Target> {
         let labels = [("app", "a")].into_iter().collect::<Labels>();
         let older = (1..20).filter(|_| self.with_older).map(|number| self.older(number));
-        let paths = older.chain([self.log()]).filter(|path| path.exists());
+        let paths = older
+            .chain([self.log()])
+            .chain(self.others.iter().map(|name| self.file(name)))
+            .filter(|path| path.exists());
         paths.map(|path| Target { path: path.to_str().unwrap().into(), labels: labels.clone() }).collect()
     }
 

@@ -63,6 +63,8 @@ syntax::text_enum! {
         Bz2 = "bz2",
         /// zstd
         Zst = "zst",
+        /// xz
+        Xz = "xz",
     }
 }
 
@@ -74,7 +76,7 @@ pub struct Decompression {
     pub enabled: bool,
     /// A file is read when it has not changed for so long: before, it may not be complete.
     pub initial_delay: Duration,
-    /// `gz`, `z` (zlib), `bz2` or `zst`.
+    /// `gz`, `z` (zlib), `bz2`, `zst` or `xz`.
     #[syntax(required)]
     pub format: CompressionFormat,
 }
@@ -130,6 +132,7 @@ impl Arguments {
             CompressionFormat::Z => Format::Zlib,
             CompressionFormat::Bz2 => Format::Bzip2,
             CompressionFormat::Zst => Format::Zstd,
+            CompressionFormat::Xz => Format::Xz,
         })
     }
 }

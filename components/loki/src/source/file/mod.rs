@@ -17,7 +17,7 @@ use model::Labels;
 use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
-use tail::{Files, Options, Search, Trouble};
+use tail::{Files, Options, Search, TextProblem, Trouble};
 use tokio::task::spawn_blocking;
 
 pub use arguments::Arguments;
@@ -50,6 +50,8 @@ struct Reading {
     health: HealthCell,
     /// Files that are not read, and why, so that each is logged once.
     troubles: HashMap<Arc<str>, Trouble>,
+    /// Files whose text cannot be decoded or split into lines, so that each is logged once.
+    text_problems: HashMap<Arc<str>, TextProblem>,
     /// What is wrong with targets or patterns.
     wrong: BTreeSet<String>,
     /// What was wrong with the positions at the start, and until when health says so.
@@ -147,6 +149,7 @@ impl Reading {
             told: Told::default(),
             health: setup.health().clone(),
             troubles: HashMap::new(),
+            text_problems: HashMap::new(),
             wrong: BTreeSet::new(),
             damage: damage.map(|damage| (damage, Instant::now() + DAMAGE_SHOWN)),
             has_cut: false,
@@ -204,9 +207,20 @@ impl Reading {
     fn report(&mut self) {
         self.reported = Some(Instant::now());
         let (mut active, mut faults, mut missing) = (0, Vec::new(), Vec::new());
-        let mut troubles = HashMap::new();
+        let (mut troubles, mut text_problems) = (HashMap::new(), HashMap::new());
         for file in self.files.states() {
             active += i64::from(file.offset.is_some());
+            if let Some(problem) = file.text_problem {
+                if self.text_problems.get(file.path) != Some(&problem) {
+                    tracing::warn!(
+                        component_id = &*self.id,
+                        path = file.path,
+                        cause = problem.description(),
+                        "unexpected text format in log file"
+                    );
+                }
+                text_problems.insert(file.path.into(), problem);
+            }
             let Some(trouble) = file.trouble else {
                 missing.extend(file.offset.is_none().then(|| file.path.to_owned()));
                 continue;
@@ -220,7 +234,7 @@ impl Reading {
                 faults.push(text);
             }
         }
-        self.troubles = troubles;
+        (self.troubles, self.text_problems) = (troubles, text_problems);
         faults.extend(self.wrong.iter().cloned());
         let unsaved = self.files.unsaved().map(|error| {
             format!(
@@ -233,9 +247,14 @@ impl Reading {
         self.metrics.active.set(active);
         self.count_cut_lines();
         self.damage.take_if(|(_, until)| *until < Instant::now());
-        match (&faults[..], &self.damage) {
+        // Unlike the other text problems, this one prevents all lines of a file from being sent.
+        let unsplit =
+            self.text_problems.iter().filter(|(_, problem)| **problem == TextProblem::CarriageReturns);
+        let unsplit = unsplit.min_by_key(|(path, _)| *path);
+        let unsplit = unsplit.map(|(path, problem)| format!("{path}: {}", problem.description()));
+        match (&faults[..], self.damage.as_ref().map(|(damage, _)| damage).or(unsplit.as_ref())) {
             ([], None) => self.health.healthy(format!("reading {active} files{}", without(&missing))),
-            ([], Some((damage, _))) => self.health.flawed(damage),
+            ([], Some(flaw)) => self.health.flawed(flaw),
             ([first, others @ ..], _) => {
                 let more =
                     if others.is_empty() { String::new() } else { format!(", and {} more", others.len()) };

@@ -1,8 +1,11 @@
 //! `loki.source.journal`: the journals of systemd.
 
-mod left_out;
+#[cfg(test)]
+mod fixture;
+mod format;
+mod position;
 mod reader;
-mod recent;
+mod scan;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -71,7 +74,7 @@ impl Arguments {
 pub struct Journal {
     id: String,
     errors: IntCounterVec,
-    /// Files that were left out when the journal was last opened.
+    /// Files that could not be read in the last scan.
     left_out: Arc<Mutex<Vec<String>>>,
 }
 

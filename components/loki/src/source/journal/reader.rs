@@ -1,6 +1,7 @@
 //! Reading journals: entries that are there, and then those that come.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,11 +10,12 @@ use component::RelabelRules;
 use model::Labels;
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
-use sdjournal::{EntryRef, JournalConfig, SdJournalError};
 use tokio::sync::mpsc::Sender;
 
-use super::recent::Recent;
-use super::{Arguments, Journal, left_out};
+use super::format::{Fields, JournalFile, Record, Stamp};
+use super::position::Position;
+use super::scan::{Scan, Scanner, problem};
+use super::{Arguments, Journal};
 use crate::labels::ruled;
 use crate::source::remote::{Batch, Cursor, Line};
 
@@ -22,15 +24,8 @@ const FOLDERS: [&str; 2] = ["/run/log/journal", "/var/log/journal"];
 /// Lines that are handed on at a time, and bytes after which no more are added.
 const LINES: usize = 1000;
 const BYTES: usize = 256 << 10;
-/// journald takes fields of up to 768 MB, for core dumps of long ago (`DATA_SIZE_MAX` in
-/// `src/journal/journald-native.c`). What is longer than this is no log.
-const MAX_FIELD: usize = 16 << 20;
-/// How long it may take until it is noticed that nobody reads any more.
-const LOOK: Duration = Duration::from_millis(250);
-const MICROS: u64 = 1_000_000;
-/// Deliveries after a change of the files that a query follows too: the library may find a new file only when
-/// something is written to it.
-const DOUBTED: u8 = 2;
+/// How often the files are checked for new entries.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Entries that are wanted: each field with its alternatives.
 #[derive(Debug, Default, PartialEq)]
@@ -52,11 +47,9 @@ impl Matches {
         Ok(matches)
     }
 
-    fn fit(&self, entry: &EntryRef) -> bool {
+    fn fit(&self, entry: &Fields) -> bool {
         let has = |field: &str, wanted: &[Vec<u8>]| {
-            entry
-                .iter_fields()
-                .any(|(name, value)| name == field && wanted.iter().any(|known| known == value))
+            entry.iter().any(|(name, value)| name == field && wanted.iter().any(|known| known == value))
         };
         self.0.iter().all(|(field, values)| has(field, values))
     }
@@ -64,7 +57,7 @@ impl Matches {
 
 /// How a journal is read.
 pub(super) struct Reader {
-    folders: Vec<PathBuf>,
+    pub folders: Vec<PathBuf>,
     matches: Matches,
     max_age: Duration,
     as_json: bool,
@@ -101,109 +94,64 @@ impl Reader {
     /// Reads until nobody wants more.
     pub fn read(&self, from: &Cursor, batches: &Sender<Result<Batch, String>>) -> Result<(), String> {
         self.left_out.lock().clear();
-        let (mut files, began) = (left_out::listing(&self.folders), now());
-        // It tells what comes from now on. Files that a crash has left get nothing more, and one of them with
-        // a damaged end would keep it from starting.
-        let mut live = self.open(false)?.live().map_err(|error| self.explained(&error))?;
-        let entries = live.subscribe(live.filter()).map_err(|error| error.to_string())?;
-        let mut pending =
-            Pending { reader: self, batch: Batch::default(), bytes: 0, batches, recent: self.start(from) };
-        let mut is_wanted = self.catch_up(&mut pending, began)?;
-        let mut doubted = 0;
-        while is_wanted && pending.send() && !batches.is_closed() {
-            let polled = now();
-            live.poll_once().map_err(|error| self.explained(&error))?;
-            let mut newest = None;
-            while let Ok(entry) = entries.try_recv() {
-                let entry = entry.map_err(|error| error.to_string())?;
-                newest = Some(entry.realtime_usec());
-                if !pending.add(&entry) {
-                    return Ok(());
-                }
+        let max_age = u64::try_from(self.max_age.as_micros()).unwrap_or(u64::MAX);
+        let mut pending = Pending {
+            reader: self,
+            batch: Batch::default(),
+            bytes: 0,
+            batches,
+            position: Position::new(from, max_age, now()),
+            has_advanced: false,
+            previous: None,
+            volatile: None,
+        };
+        let mut scanner = Scanner::default();
+        while !batches.is_closed() {
+            let scan = scanner.scan(&self.folders, &mut pending.position, now())?;
+            if !self.merge(scan, &mut pending) || !pending.send() {
+                break;
             }
-            // When files come or go, sdjournal 0.1.15 reads them and then goes to their ends, past what was
-            // written meanwhile (`refresh_topology_and_dispatch` in its `src/live/mod.rs`).
-            let before = std::mem::replace(&mut files, left_out::listing(&self.folders));
-            match newest {
-                _ if files != before => doubted = DOUBTED,
-                Some(_) if doubted > 0 => doubted -= 1,
-                _ => {
-                    pending.recent.reach(newest.unwrap_or_default());
-                    continue;
-                }
-            }
-            is_wanted = self.catch_up(&mut pending, polled)?;
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    /// `with_unclean`: also the files of a machine that was switched off, whose names end in `~`.
-    fn open(&self, with_unclean: bool) -> Result<sdjournal::Journal, String> {
-        let config = JournalConfig {
-            max_object_size_bytes: MAX_FIELD as u64,
-            max_decompressed_bytes: MAX_FIELD,
-            max_fields_per_entry: 4096,
-            max_journal_files: 1 << 16,
-            include_journal_tilde: with_unclean,
-            poll_interval: LOOK,
-            ..JournalConfig::default()
-        };
-        sdjournal::Journal::open_dirs_with_config(&self.folders, config)
-            .map_err(|error| self.explained(&error))
-    }
-
-    /// Where to begin.
-    fn start(&self, from: &Cursor) -> Recent {
-        let last = sdjournal::Cursor::parse(&from.mark).ok();
-        let since = match (&last, from.since()) {
-            (None, 0) => now().saturating_sub(self.max_age.as_micros() as u64),
-            (_, second) => second.cast_unsigned() * MICROS,
-        };
-        Recent::new(since, last)
-    }
-
-    /// Takes what is there and was not taken yet; false if nobody wants more. `polled`: when the library last
-    /// looked for new entries, which is long ago if those had to wait for room.
-    fn catch_up(&self, pending: &mut Pending<'_>, polled: u64) -> Result<bool, String> {
-        let journal = self.open(true)?;
-        *self.left_out.lock() =
-            left_out::files(&self.folders).into_iter().chain(ahead(&journal, now())).collect();
-        let mut query = journal.query();
-        pending.recent.bound(&mut query);
-        for entry in query.iter().map_err(|error| error.to_string())? {
-            let Ok(entry) = entry else {
-                self.errors.with_label_values(&["unreadable"]).inc();
-                continue;
-            };
-            if !pending.add(&entry) {
-                return Ok(false);
-            }
-            // What was written since then will be told once more.
-            pending.recent.reach(entry.realtime_usec().min(polled));
+    /// Reads the unread entries of all files, the earliest first. Returns false if the receiver is gone.
+    fn merge(&self, Scan { unread, mut problems }: Scan, pending: &mut Pending<'_>) -> bool {
+        let mut sources = Vec::new();
+        for (path, file) in unread {
+            let index = pending.position.get(&file.header).unwrap_or_default();
+            let is_volatile = matches!(&self.folders[..], [volatile, _] if path.starts_with(volatile));
+            let mut source = Source { path, file, index, is_volatile };
+            let record = source.next(pending, &mut problems);
+            sources.extend(record.map(|record| (record, source)));
         }
-        Ok(true)
-    }
-
-    fn explained(&self, error: &SdJournalError) -> String {
-        let folders: Vec<String> = self.folders.iter().map(|path| path.display().to_string()).collect();
-        let folders = folders.join(" and ");
-        match error {
-            SdJournalError::NotFound => {
-                format!("there is no journal in {folders}; in a container they have to be mounted")
+        self.left_out.lock().clone_from(&problems);
+        // Entries of different boots have no total order, so this cannot be a heap.
+        while let Some(earliest) = (0..sources.len())
+            .reduce(|a, b| if sources[b].0.stamp.is_before(&sources[a].0.stamp) { b } else { a })
+        {
+            let (record, source) = &mut sources[earliest];
+            source.advance(pending);
+            if !pending.is_duplicate(&record.stamp, source.is_volatile)
+                && !pending.add(&record.stamp, &source.file.fields(record))
+            {
+                return false;
             }
-            SdJournalError::PermissionDenied { path } => format!("{} {}", path.display(), left_out::RIGHTS),
-            SdJournalError::Corrupt { .. } => {
-                format!("{error}; if that lasts, move the file out of its folder")
+            match source.next(pending, &mut problems) {
+                Some(next) => *record = next,
+                None => drop(sources.remove(earliest)),
             }
-            error => format!("the journal in {folders} can't be read: {error}"),
         }
+        *self.left_out.lock() = problems;
+        true
     }
 
     /// A line with its labels; what is wrong with the entry if there is none.
-    fn line(&self, entry: &EntryRef) -> Result<(String, Labels), &'static str> {
+    fn line(&self, entry: &Fields) -> Result<(String, Labels), &'static str> {
         let mut labels = self.labels.to_builder();
         if self.rules.is_some() {
-            for (name, value) in entry.iter_fields() {
+            for (name, value) in entry.iter() {
                 let value = String::from_utf8_lossy(value);
                 if name == "PRIORITY" {
                     labels.set("__journal_priority_keyword", keyword(&value));
@@ -212,7 +160,7 @@ impl Reader {
             }
         }
         let text = if self.as_json {
-            let fields = entry.iter_fields().map(|(name, value)| (name, String::from_utf8_lossy(value)));
+            let fields = entry.iter().map(|(name, value)| (name, String::from_utf8_lossy(value)));
             serde_json::to_string(&fields.collect::<BTreeMap<_, _>>()).unwrap_or_default()
         } else {
             String::from_utf8_lossy(entry.get("MESSAGE").unwrap_or_default()).into_owned()
@@ -225,26 +173,74 @@ impl Reader {
     }
 }
 
+/// A file with unread entries.
+struct Source {
+    path: PathBuf,
+    file: JournalFile,
+    /// The index of the next entry.
+    index: u64,
+    /// Whether it is in the directory that does not survive a reboot.
+    is_volatile: bool,
+}
+
+impl Source {
+    /// The next readable entry. Corrupt entries before it are counted and skipped.
+    fn next(&mut self, pending: &mut Pending<'_>, problems: &mut Vec<String>) -> Option<Record> {
+        loop {
+            let offset = self.file.offset(self.index);
+            let offset = offset.inspect_err(|error| problems.extend(problem(&self.path, error))).ok()??;
+            match self.file.record(offset) {
+                Ok(record) => return Some(record),
+                Err(_) => pending.reader.errors.with_label_values(&["unreadable"]).inc(),
+            }
+            self.advance(pending);
+        }
+    }
+
+    fn advance(&mut self, pending: &mut Pending<'_>) {
+        self.index += 1;
+        pending.position.set(&self.file.header, self.index);
+        pending.has_advanced = true;
+    }
+}
+
 /// Lines that are to be handed on.
 struct Pending<'a> {
     reader: &'a Reader,
     batch: Batch,
     bytes: usize,
     batches: &'a Sender<Result<Batch, String>>,
-    recent: Recent,
+    position: Position,
+    /// The position has changed since the last batch.
+    has_advanced: bool,
+    previous: Option<Stamp>,
+    /// The boot and the monotonic times of the entries that were read from volatile files.
+    volatile: Option<([u8; 16], RangeInclusive<u64>)>,
 }
 
 impl Pending<'_> {
-    /// Takes an entry; false if nobody wants more.
-    fn add(&mut self, entry: &EntryRef) -> bool {
-        if !self.recent.take(entry) {
+    /// Whether an entry has been read from another file. journald copies the volatile files to the
+    /// persistent directory when that becomes available.
+    fn is_duplicate(&mut self, stamp: &Stamp, is_volatile: bool) -> bool {
+        let read = self.volatile.as_ref().filter(|(boot_id, _)| *boot_id == stamp.boot_id);
+        if is_volatile {
+            let first = read.map_or(stamp.monotonic, |(_, times)| *times.start());
+            self.volatile = Some((stamp.boot_id, first..=stamp.monotonic));
+        } else if read.is_some_and(|(_, times)| times.contains(&stamp.monotonic)) {
             return true;
         }
-        self.batch.mark = entry.cursor().ok().map(|cursor| cursor.to_string().into());
+        self.previous.replace(*stamp) == Some(*stamp)
+    }
+
+    /// Takes an entry; false if nobody wants more.
+    fn add(&mut self, stamp: &Stamp, entry: &Fields) -> bool {
+        if entry.is_incomplete {
+            self.reader.errors.with_label_values(&["unreadable"]).inc();
+        }
         if self.reader.matches.fit(entry) {
             match self.reader.line(entry) {
                 Ok((text, labels)) => {
-                    let time = (entry.realtime_usec() * 1000).cast_signed();
+                    let time = i64::try_from(stamp.realtime.saturating_mul(1000)).unwrap_or(i64::MAX);
                     self.bytes += text.len();
                     let stream = self.batch.stream(labels);
                     self.batch.lines.push(Line { time, text, stream });
@@ -257,22 +253,13 @@ impl Pending<'_> {
     }
 
     fn send(&mut self) -> bool {
+        if !std::mem::take(&mut self.has_advanced) {
+            return true;
+        }
         self.bytes = 0;
-        let batch = std::mem::take(&mut self.batch);
-        batch.mark.is_none() || self.batches.blocking_send(Ok(batch)).is_ok()
+        let batch = Batch { mark: Some(self.position.text().into()), ..std::mem::take(&mut self.batch) };
+        self.batches.blocking_send(Ok(batch)).is_ok()
     }
-}
-
-/// The library orders entries by their times, and tells none that is older than the newest it has seen.
-pub(super) fn ahead(journal: &sdjournal::Journal, now: u64) -> Option<String> {
-    let mut query = journal.query();
-    query.reverse(true);
-    let newest = query.iter().ok()?.find_map(Result::ok)?.realtime_usec();
-    let seconds = Some(newest.checked_sub(now)? / MICROS).filter(|seconds| *seconds > 60)?;
-    Some(format!(
-        "one has an entry that is {seconds} s ahead of the clock, and new entries are not read until then: \
-         run journalctl --rotate, remove that file, and delete the component's positions.v1 while the collector is stopped"
-    ))
 }
 
 /// In microseconds, as journals have times.

@@ -6,6 +6,8 @@ use std::path::Path;
 use component::Services;
 use tokio::time::timeout;
 
+use super::fixture::{Compression, Fixture};
+use super::format::JournalFile;
 use super::*;
 
 const BEFORE: &[u8] = include_bytes!("test-1.gz");
@@ -85,15 +87,6 @@ async fn a_file_of_a_newer_format_is_named_and_the_others_are_read() {
     assert!(trouble.contains("user.journal is of a newer format"), "{trouble}");
 }
 
-#[test]
-fn entries_of_a_clock_that_was_ahead_are_named() {
-    let folder = tempfile::tempdir().unwrap();
-    write(folder.path(), BEFORE);
-    let journal = sdjournal::Journal::open_dir(folder.path()).unwrap();
-    assert!(reader::ahead(&journal, 0).unwrap().contains("ahead of the clock"));
-    assert_eq!(reader::ahead(&journal, u64::MAX / 2), None);
-}
-
 #[tokio::test]
 async fn what_can_not_be_read_is_told_with_its_remedy() {
     let folder = tempfile::tempdir().unwrap();
@@ -130,4 +123,121 @@ async fn entries_come_once_when_the_files_change() {
     std::fs::rename(aside.path().join("system.journal"), folder.path().join("system.journal")).unwrap();
     let lines = next().await;
     assert_eq!((lines.len(), lines[0].text.as_str()), (22, "line 40."));
+}
+
+/// Reads `count` messages from an open journal, and returns them with the position after them.
+async fn messages(open: &mut <JournalLog as Log>::Open, count: usize) -> (Vec<String>, Cursor) {
+    let (mut messages, mut mark) = (Vec::new(), Cursor::default());
+    while messages.len() < count {
+        let batch = timeout(Duration::from_secs(20), JournalLog::read(open)).await.unwrap().unwrap().unwrap();
+        messages.extend(batch.lines.into_iter().map(|line| line.text));
+        mark = Cursor::marked(&batch.mark.unwrap());
+    }
+    (messages, mark)
+}
+
+async fn open(folder: &Path, from: &Cursor) -> <JournalLog as Log>::Open {
+    log(folder, "").open(from).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn an_entry_from_the_future_does_not_hide_later_entries() {
+    let folder = tempfile::tempdir().unwrap();
+    Fixture::new(1).add(3600, "future").write(folder.path(), "system@1.journal");
+    let mut running = open(folder.path(), &Cursor::default()).await;
+    assert_eq!(messages(&mut running, 1).await.0, ["future"]);
+    let mut present = Fixture::new(2);
+    present.add(0, "a").write(folder.path(), "system.journal");
+    let (read, mark) = messages(&mut running, 1).await;
+    assert_eq!(read, ["a"]);
+    present.add(-600, "the clock was set back").add(0, "b").write(folder.path(), "system.journal");
+    let mut restarted = open(folder.path(), &mark).await;
+    for open in [&mut running, &mut restarted] {
+        assert_eq!(messages(open, 2).await.0, ["the clock was set back", "b"]);
+    }
+}
+
+#[tokio::test]
+async fn max_age_applies_to_old_archives_but_not_to_a_boot_whose_clock_is_behind() {
+    let folder = tempfile::tempdir().unwrap();
+    let day = 24 * 3600;
+    Fixture::new(1).add(-day, "too old").add(0, "a").write(folder.path(), "system@1.journal");
+    let (mut journal, _) = source(folder.path(), "");
+    let text = format!("forward_to = []\npath = {:?}", folder.path());
+    let arguments = syntax::decode_str(&text, &syntax::Scope::new()).unwrap();
+    let mut log = journal.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log;
+    let (read, mark) = messages(&mut log.open(&Cursor::default()).await.unwrap().unwrap(), 1).await;
+    assert_eq!(read, ["a"]);
+    Fixture { is_archived: true, ..Fixture::new(2) }
+        .add(-2 * day, "restored")
+        .write(folder.path(), "a@2.journal");
+    Fixture::new(3).add(-day, "behind").write(folder.path(), "system.journal");
+    assert_eq!(messages(&mut log.open(&mark).await.unwrap().unwrap(), 1).await.0, ["behind"]);
+}
+
+#[tokio::test]
+async fn a_position_that_names_one_entry_resumes_after_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut earlier = Fixture::new(1);
+    earlier.add(-30, "a").add(-10, "c").add(3600, "future").write(folder.path(), "system@1.journal");
+    Fixture::new(2).add(-20, "b").add(-5, "d").write(folder.path(), "system.journal");
+    let hex = |number: u64| format!("{:016x}", number.swap_bytes());
+    let id = "01".repeat(16);
+    for (seqnum, expected) in [(2, ["d", "future"]), (3, ["b", "d"])] {
+        let time = earlier.entries[seqnum as usize - 1].0;
+        let stored = format!("SJ1:04{id}{}{}{}", hex(0), hex(seqnum), hex(time));
+        for mark in [stored, format!("s={id};i={seqnum:x};b={id};m=1;t={time:x};x=0")] {
+            let mut open = open(folder.path(), &Cursor::marked(&mark)).await;
+            assert_eq!(messages(&mut open, 2).await.0, expected, "{mark}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn compressed_fields_are_read() {
+    let long = "trace ".repeat(200);
+    for compression in [Compression::Xz, Compression::Lz4, Compression::Zstd] {
+        let folder = tempfile::tempdir().unwrap();
+        Fixture { compression, ..Fixture::new(1) }.add(0, &long).write(folder.path(), "system.journal");
+        let mut open = open(folder.path(), &Cursor::default()).await;
+        assert_eq!(messages(&mut open, 1).await.0, [long.as_str()], "{compression:?}");
+    }
+}
+
+#[tokio::test]
+async fn entries_are_not_repeated_when_the_volatile_journal_is_flushed() {
+    let (volatile, persistent) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let mut file = Fixture::new(1);
+    file.add(0, "a").add(0, "b").write(volatile.path(), "system.journal");
+    let (_, mut log) = source(volatile.path(), "");
+    Arc::get_mut(&mut log.0).unwrap().folders.push(persistent.path().to_owned());
+    let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
+    assert_eq!(messages(&mut open, 2).await.0, ["a", "b"]);
+    file.id = 2;
+    file.add(0, "c").write(persistent.path(), "system.journal");
+    assert_eq!(messages(&mut open, 1).await.0, ["c"]);
+}
+
+proptest::proptest! {
+    #[test]
+    fn no_corruption_panics_or_hangs(
+        changes in proptest::collection::vec((0_usize..4096, proptest::num::u8::ANY), 1..20),
+        compression in proptest::sample::select(vec![Compression::None, Compression::Lz4, Compression::Zstd]),
+    ) {
+        let mut bytes = Fixture { compression, ..Fixture::new(1) }.add(0, "a").add(0, "b").add(0, "c").bytes();
+        let length = bytes.len();
+        changes.into_iter().for_each(|(at, byte)| bytes[at % length] = byte);
+        let stored = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(stored.path(), bytes).unwrap();
+        if let Ok(mut file) = JournalFile::open(stored.path()) {
+            proptest::prop_assert!(file.partition_point(|stamp| stamp.seqnum > 1) <= file.header.entries);
+            let mut index = 0;
+            while let Ok(Some(offset)) = file.offset(index) {
+                if let Ok(record) = file.record(offset) {
+                    proptest::prop_assert!(file.fields(&record).iter().count() < length);
+                }
+                index += 1;
+            }
+        }
+    }
 }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::cursor::{Cursor, Skipping};
 use super::share::Consent;
+use super::watchdog::Watchdog;
 use super::{Batch, Log, Shared};
 
 /// How soon to ask again for room.
@@ -63,11 +64,12 @@ impl<L: Log> Follower<L> {
         }
         let mut cursor = self.ledger.end();
         let (mut pause, mut farewell) = (PAUSES.0, FAREWELL);
+        let mut watchdog = Watchdog::default();
         loop {
             let end = match self.log.open(&cursor).await {
                 Ok(Some(open)) => {
                     let opened = Instant::now();
-                    let end = self.read(open, &mut cursor).await;
+                    let end = self.read(open, &mut cursor, &mut watchdog).await;
                     if opened.elapsed() > PAUSES.1 {
                         pause = PAUSES.0;
                     }
@@ -104,15 +106,16 @@ impl<L: Log> Follower<L> {
         }
     }
 
-    async fn read(&mut self, mut open: L::Open, cursor: &mut Cursor) -> End {
+    async fn read(&mut self, mut open: L::Open, cursor: &mut Cursor, watchdog: &mut Watchdog) -> End {
+        watchdog.opened(cursor);
         let mut skipping = Skipping::new(cursor);
         let mut has_left = false;
         loop {
             while self.shared.next().room(()) != Room::Free {
                 sleep(FULL).await;
             }
-            let has_error = !self.error.lock().is_empty();
-            let patience = if skipping.is_open() || has_error { QUIET } else { Duration::MAX };
+            let has_error = !watchdog.is_failing() && !self.error.lock().is_empty();
+            let patience = if skipping.is_open() || has_error { QUIET } else { watchdog.timeout() };
             let read = tokio::select! {
                 read = timeout(patience, L::read(&mut open)) => Some(read),
                 () = left(&mut self.is_left), if !has_left => None,
@@ -123,12 +126,23 @@ impl<L: Log> Follower<L> {
                 if self.log.is_over().await { continue } else { return End::Left }
             };
             let (batch, is_over) = match read {
+                Err(_) if !skipping.is_open() && !has_error => {
+                    let Err(error) = watchdog.check(&mut self.log, L::received(&open)).await else {
+                        continue;
+                    };
+                    let labels = self.streams.first().map(Labels::to_string);
+                    tracing::info!(labels, "reopening stalled log stream");
+                    return End::Again(error);
+                }
                 Err(_) if !skipping.is_open() => {
                     self.error.lock().clear(); // it works, and has nothing to tell
                     continue;
                 }
                 Err(_) => (skipping.give_up().into(), false),
-                Ok(Ok(Some(batch))) => (Batch { lines: skipping.take(batch.lines), ..batch }, false),
+                Ok(Ok(Some(batch))) => {
+                    watchdog.received(batch.lines.len());
+                    (Batch { lines: skipping.take(batch.lines), ..batch }, false)
+                }
                 Ok(Ok(None)) => (skipping.give_up().into(), true),
                 Ok(Err(error)) => return End::Again(error),
             };

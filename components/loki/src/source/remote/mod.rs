@@ -5,6 +5,9 @@ mod cursor;
 mod follower;
 mod following;
 mod share;
+#[cfg(test)]
+mod tests;
+mod watchdog;
 
 use std::collections::HashMap;
 use std::future::{Future, pending, ready};
@@ -87,6 +90,17 @@ pub trait Log: Clone + Send + Sync + Sized + 'static {
 
     /// Waits for lines; none at the end. Cancel-safe.
     fn read(open: &mut Self::Open) -> impl Future<Output = Result<Option<Batch>, String>> + Send;
+
+    /// The time of the newest line that the stream has yielded or filtered out.
+    fn received(_open: &Self::Open) -> Option<i64> {
+        None
+    }
+
+    /// Requests the time of the log's newest line, to detect a stalled stream. `None` if it is unknown; an
+    /// error if the server is unreachable.
+    fn newest(&mut self) -> impl Future<Output = Result<Option<i64>, String>> + Send {
+        ready(Ok(None))
+    }
 
     /// After its end: waits until there may be more; false if there never will be.
     fn goes_on(&mut self) -> impl Future<Output = bool> + Send {

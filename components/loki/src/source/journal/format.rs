@@ -1,0 +1,293 @@
+//! Reads the entries of one journal file in the order in which they were written
+//! (<https://systemd.io/JOURNAL_FILE_FORMAT/>). The hash tables of the file are not needed for this.
+
+use std::collections::{HashMap, VecDeque};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::rc::Rc;
+
+const SIGNATURE: &[u8] = b"LPKSHHRH";
+/// The part of the header that all versions of systemd write.
+const HEADER: usize = 208;
+/// Flags that a reader must support: xz, LZ4, keyed hashes, zstd and the compact layout.
+const KNOWN_FLAGS: u64 = 0x1f;
+const COMPACT: u64 = 0x10;
+const ARCHIVED: u8 = 2;
+
+/// Object types.
+const DATA: u8 = 1;
+const ENTRY: u8 = 3;
+const ENTRY_ARRAY: u8 = 6;
+/// Flags of a data object.
+const XZ: u8 = 1;
+const LZ4: u8 = 2;
+const ZSTD: u8 = 4;
+/// The sizes of the fixed parts of objects. That of a compact data object is 8 bytes longer.
+const DATA_HEADER: usize = 64;
+const ENTRY_HEADER: usize = 64;
+const ARRAY_HEADER: usize = 24;
+
+/// The limit for all fields of an entry together. journald accepts up to 768 MB, for core dumps.
+const MAX_ENTRY: usize = 16 << 20;
+/// The limit for an entry's list of fields: 4,096 fields in the regular layout. journald allows about 1,100.
+const MAX_ITEMS: usize = 64 << 10;
+/// The memory limit of the xz decoder in KiB.
+const XZ_MEMORY: u32 = 128 << 10;
+/// Most objects are shorter than this, and need only one read.
+const FIRST_READ: usize = 512;
+/// The number of entry offsets that are read at a time.
+const OFFSETS: u64 = 512;
+/// Entries share most of their fields. The cache holds this many, each of at most [`FIRST_READ`] bytes.
+const CACHED_FIELDS: usize = 512;
+
+/// What the header of a file says.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Header {
+    /// It stays the same when the file is renamed or copied.
+    pub file_id: [u8; 16],
+    /// The series of sequence numbers that the entries belong to.
+    pub seqnum_id: [u8; 16],
+    pub entries: u64,
+    /// No more entries will be written.
+    pub is_archived: bool,
+    is_compact: bool,
+    first_array: u64,
+}
+
+/// The metadata of an entry, which identifies it across files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stamp {
+    pub seqnum: u64,
+    /// Microseconds since the epoch.
+    pub realtime: u64,
+    /// Microseconds since the boot.
+    pub monotonic: u64,
+    pub boot_id: [u8; 16],
+    hash: u64,
+}
+
+impl Stamp {
+    /// Whether this entry was written before `other`. Within a boot, this does not depend on the wall clock.
+    pub fn is_before(&self, other: &Self) -> bool {
+        if self.boot_id == other.boot_id {
+            (self.monotonic, self.seqnum) < (other.monotonic, other.seqnum)
+        } else {
+            (self.realtime, self.seqnum) < (other.realtime, other.seqnum)
+        }
+    }
+}
+
+/// An entry whose fields have not been read yet.
+pub(super) struct Record {
+    pub stamp: Stamp,
+    object: Vec<u8>,
+}
+
+/// The fields of an entry.
+pub(super) struct Fields {
+    /// Each as `NAME=value`.
+    payloads: Vec<Rc<[u8]>>,
+    /// Some fields are missing because they are corrupt or too large.
+    pub is_incomplete: bool,
+}
+
+impl Fields {
+    /// Names and values. A name may occur more than once.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.payloads.iter().filter_map(|payload| {
+            let at = memchr::memchr(b'=', payload)?;
+            Some((std::str::from_utf8(&payload[..at]).ok()?, &payload[at + 1..]))
+        })
+    }
+
+    /// The first value of a field.
+    pub fn get(&self, name: &str) -> Option<&[u8]> {
+        self.iter().find(|(other, _)| *other == name).map(|(_, value)| value)
+    }
+}
+
+/// An open journal file, with the entries that it had when it was opened.
+pub(super) struct JournalFile {
+    file: File,
+    pub header: Header,
+    /// The offsets of the entries from index `first` on.
+    offsets: VecDeque<u64>,
+    first: u64,
+    cache: HashMap<u64, Rc<[u8]>>,
+}
+
+impl JournalFile {
+    /// Opens a file. The error kind is `UnexpectedEof` if it has no header yet, `InvalidData` if it is not a
+    /// journal, and `Unsupported` if it has a newer format.
+    pub fn open(path: &Path) -> io::Result<Self> {
+        let file = File::open(path)?;
+        let mut bytes = [0; HEADER];
+        file.read_exact_at(&mut bytes, 0)?;
+        if !bytes.starts_with(SIGNATURE) {
+            return Err(corrupt("the signature is missing"));
+        }
+        let flags = number(&bytes[12..16]);
+        if flags & !KNOWN_FLAGS != 0 {
+            return Err(ErrorKind::Unsupported.into());
+        }
+        let header = Header {
+            file_id: id(&bytes[24..]),
+            seqnum_id: id(&bytes[72..]),
+            entries: number(&bytes[152..160]),
+            is_archived: bytes[16] == ARCHIVED,
+            is_compact: flags & COMPACT != 0,
+            first_array: number(&bytes[176..184]),
+        };
+        Ok(Self { file, header, offsets: VecDeque::new(), first: 0, cache: HashMap::new() })
+    }
+
+    /// The offset of the entry with this index, or `None` if it has not been written.
+    pub fn offset(&mut self, index: u64) -> io::Result<Option<u64>> {
+        if index >= self.header.entries {
+            return Ok(None);
+        }
+        if !(self.first..self.first + self.offsets.len() as u64).contains(&index) {
+            self.offsets = self.read_offsets(index)?;
+            self.first = index;
+        }
+        Ok(self.offsets.get((index - self.first) as usize).copied().filter(|offset| *offset != 0))
+    }
+
+    /// Reads offsets from the chain of entry arrays, starting with the entry at `index`.
+    fn read_offsets(&self, mut index: u64) -> io::Result<VecDeque<u64>> {
+        let width = if self.header.is_compact { 4 } else { 8 };
+        let mut array = self.header.first_array;
+        while array != 0 {
+            let mut header = [0; ARRAY_HEADER];
+            self.file.read_exact_at(&mut header, array)?;
+            let (size, next) = (number(&header[8..16]), number(&header[16..24]));
+            // Objects are only appended, so a chain that does not move forward is corrupt.
+            let is_valid = header[0] == ENTRY_ARRAY && (next == 0 || next > array);
+            let items = size.checked_sub(ARRAY_HEADER as u64).filter(|_| is_valid);
+            let capacity = items.ok_or_else(|| corrupt("an entry array is invalid"))? / width;
+            if index < capacity {
+                let mut bytes = vec![0; ((capacity - index).min(OFFSETS) * width) as usize];
+                let start = array.saturating_add(ARRAY_HEADER as u64 + index * width);
+                self.file.read_exact_at(&mut bytes, start)?;
+                return Ok(bytes.chunks(width as usize).map(number).collect());
+            }
+            (index, array) = (index - capacity, next);
+        }
+        Ok(VecDeque::new())
+    }
+
+    /// The index of the first entry for which `is_wanted` holds, assuming that it holds for all later ones.
+    /// An unreadable entry counts as wanted, so that corruption hides no other entries.
+    pub fn partition_point(&mut self, is_wanted: impl Fn(&Stamp) -> bool) -> u64 {
+        let (mut low, mut high) = (0, self.header.entries);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            let record = self.offset(middle).ok().flatten().and_then(|offset| self.record(offset).ok());
+            if record.is_none_or(|record| is_wanted(&record.stamp)) {
+                high = middle;
+            } else {
+                low = middle + 1;
+            }
+        }
+        low
+    }
+
+    /// Reads the entry at `offset`.
+    pub fn record(&self, offset: u64) -> io::Result<Record> {
+        let object = self.object(offset, ENTRY, ENTRY_HEADER, MAX_ITEMS)?;
+        let stamp = Stamp {
+            seqnum: number(&object[16..24]),
+            realtime: number(&object[24..32]),
+            monotonic: number(&object[32..40]),
+            boot_id: id(&object[40..]),
+            hash: number(&object[56..64]),
+        };
+        Ok(Record { stamp, object })
+    }
+
+    /// Reads the fields of an entry. Like `journalctl`, it skips those that cannot be read.
+    pub fn fields(&mut self, record: &Record) -> Fields {
+        let (item, width) = if self.header.is_compact { (4, 4) } else { (16, 8) };
+        let items = record.object[ENTRY_HEADER..].chunks_exact(item);
+        let mut fields = Fields { payloads: Vec::with_capacity(items.len()), is_incomplete: false };
+        let mut remaining = MAX_ENTRY;
+        for item in items {
+            match self.payload(number(&item[..width]), remaining) {
+                Ok(payload) => {
+                    remaining = remaining.saturating_sub(payload.len());
+                    fields.payloads.push(payload);
+                }
+                Err(_) => fields.is_incomplete = true,
+            }
+        }
+        fields
+    }
+
+    fn payload(&mut self, offset: u64, limit: usize) -> io::Result<Rc<[u8]>> {
+        if let Some(cached) = self.cache.get(&offset) {
+            return Ok(cached.clone());
+        }
+        let start = DATA_HEADER + if self.header.is_compact { 8 } else { 0 };
+        let object = self.object(offset, DATA, start, limit)?;
+        let stored = &object[start..];
+        let payload: Rc<[u8]> = match object[1] & (XZ | LZ4 | ZSTD) {
+            0 => stored.into(),
+            XZ => read_limited(lzma_rust2::XzReader::new_mem_limit(stored, false, XZ_MEMORY), limit)?.into(),
+            LZ4 => decompress_lz4(stored, limit)?.into(),
+            ZSTD => read_limited(zstd::Decoder::with_buffer(stored)?, limit)?.into(),
+            _ => return Err(corrupt("a field has more than one compression flag")),
+        };
+        if payload.len() <= FIRST_READ {
+            if self.cache.len() >= CACHED_FIELDS {
+                self.cache.clear();
+            }
+            self.cache.insert(offset, payload.clone());
+        }
+        Ok(payload)
+    }
+
+    /// Reads a whole object that has `header` fixed bytes and at most `limit` more.
+    fn object(&self, offset: u64, kind: u8, header: usize, limit: usize) -> io::Result<Vec<u8>> {
+        let mut object = vec![0; FIRST_READ];
+        let read = self.file.read_at(&mut object, offset)?;
+        let size = usize::try_from(number(&object[8..16])).unwrap_or(usize::MAX);
+        if object[0] != kind || !(header..=header + limit).contains(&size) {
+            return Err(corrupt("an object has an invalid type or size"));
+        }
+        object.resize(size, 0);
+        if read < size {
+            self.file.read_exact_at(&mut object[read..], offset + read as u64)?;
+        }
+        Ok(object)
+    }
+}
+
+/// journald stores the decompressed size in 8 bytes, followed by an LZ4 block.
+fn decompress_lz4(stored: &[u8], limit: usize) -> io::Result<Vec<u8>> {
+    let (size, block) = stored.split_at_checked(8).ok_or_else(|| corrupt("an LZ4 field is too short"))?;
+    let size = usize::try_from(number(size)).ok().filter(|size| *size <= limit);
+    let size = size.ok_or_else(|| corrupt("a field is too large"))?;
+    lz4_flex::block::decompress(block, size).map_err(io::Error::other)
+}
+
+fn read_limited(decoder: impl Read, limit: usize) -> io::Result<Vec<u8>> {
+    let mut payload = Vec::new();
+    decoder.take(limit as u64 + 1).read_to_end(&mut payload)?;
+    if payload.len() > limit { Err(corrupt("a field is too large")) } else { Ok(payload) }
+}
+
+fn corrupt(cause: &'static str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, cause)
+}
+
+/// A little-endian number of up to 8 bytes.
+pub(super) fn number(bytes: &[u8]) -> u64 {
+    bytes.iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+/// The ID that `bytes` start with.
+pub(super) fn id(bytes: &[u8]) -> [u8; 16] {
+    bytes.first_chunk().copied().unwrap_or_default()
+}

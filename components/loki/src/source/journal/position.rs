@@ -1,0 +1,157 @@
+//! The position in a journal: how many entries of each file have been read.
+//!
+//! A single timestamp cannot serve as the position, because the clock that stamps the entries can jump in
+//! either direction.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use super::format::{Header, JournalFile, id, number};
+use crate::source::remote::Cursor;
+
+const PREFIX: &str = "files:";
+pub(super) const MICROS: u64 = 1_000_000;
+/// How many scans a file must be missing from before it is forgotten: about a minute. A single scan can miss
+/// a file that is being renamed.
+const MISSED_SCANS: u32 = 240;
+
+/// Identifies a file: the last 48 bits of its random ID, which keeps the stored position short.
+pub(super) fn key(header: &Header) -> u64 {
+    number(&header.file_id[10..])
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Progress {
+    entries: u64,
+    missed_scans: u32,
+}
+
+/// An entry after which another program, or a version that stored a single entry, stopped reading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct LastEntry {
+    /// The ID of its file, or of its series of sequence numbers.
+    scope: [u8; 16],
+    seqnum: u64,
+    realtime: u64,
+}
+
+impl LastEntry {
+    /// Parses a cursor of systemd (`s=…;i=…;t=…`), or `SJ1:04` followed by the hexadecimal file ID, offset,
+    /// sequence number and time.
+    fn parse(mark: &str) -> Option<Self> {
+        if let Some(digits) = mark.strip_prefix("SJ1:04") {
+            let bytes = unhex(digits).filter(|bytes| bytes.len() == 40)?;
+            return Some(Self {
+                scope: id(&bytes),
+                seqnum: number(&bytes[24..32]),
+                realtime: number(&bytes[32..]),
+            });
+        }
+        let field = |name| mark.trim().split(';').find_map(|part| part.strip_prefix(name));
+        let integer = |name| u64::from_str_radix(field(name)?, 16).ok();
+        let scope = field("s=").and_then(unhex).map(|bytes| id(&bytes)).unwrap_or_default();
+        Some(Self { scope, seqnum: integer("i=").unwrap_or_default(), realtime: integer("t=")? })
+    }
+}
+
+fn unhex(digits: &str) -> Option<Vec<u8>> {
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+}
+
+/// Where reading starts in a file that has no position.
+#[derive(Clone, Copy, Debug)]
+enum Start {
+    /// There is no position at all: at this time.
+    Since(u64),
+    /// After this entry.
+    After(LastEntry),
+    /// The file has appeared since the scan at this time.
+    Scanned(u64),
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Position {
+    files: BTreeMap<u64, Progress>,
+    start: Start,
+    /// In microseconds.
+    max_age: u64,
+}
+
+impl Position {
+    /// Restores the position. Times are in microseconds.
+    pub fn new(from: &Cursor, max_age: u64, now: u64) -> Self {
+        if let Some((files, scanned)) = parse(&from.mark) {
+            return Self { files, start: Start::Scanned(scanned), max_age };
+        }
+        let start = match (LastEntry::parse(&from.mark), from.since().max(0).cast_unsigned() * MICROS) {
+            (Some(last), _) => Start::After(last),
+            (None, since) if since > 0 && since <= now => Start::Since(since),
+            (None, _) => Start::Since(now.saturating_sub(max_age)),
+        };
+        Self { files: BTreeMap::new(), start, max_age }
+    }
+
+    /// The number of entries that have been read from a file, if it has a position.
+    pub fn get(&self, header: &Header) -> Option<u64> {
+        self.files.get(&key(header)).map(|progress| progress.entries)
+    }
+
+    pub fn set(&mut self, header: &Header, entries: u64) {
+        self.files.insert(key(header), Progress { entries, missed_scans: 0 });
+    }
+
+    /// The index of the first entry to read from a file that has no position.
+    pub fn first_entry(&self, file: &mut JournalFile, now: u64) -> u64 {
+        let header = file.header;
+        let since = match self.start {
+            Start::Since(since) => since,
+            Start::After(last) if last.scope == header.file_id || last.scope == header.seqnum_id => {
+                return file.partition_point(|stamp| stamp.seqnum > last.seqnum);
+            }
+            Start::After(last) if last.realtime <= now => {
+                let last = (last.realtime, last.seqnum);
+                return file.partition_point(|stamp| (stamp.realtime, stamp.seqnum) > last);
+            }
+            // An entry from the future does not show which entries of other files have been read.
+            Start::After(_) => now.saturating_sub(self.max_age),
+            // The entries of a new active file are new, whatever their timestamps are.
+            Start::Scanned(_) if !header.is_archived => return 0,
+            // An archive may be an old one that was copied here or has become readable.
+            Start::Scanned(scanned) => scanned.min(now).saturating_sub(self.max_age),
+        };
+        file.partition_point(|stamp| stamp.realtime >= since)
+    }
+
+    /// Completes a scan, in which all files that are `present` have been given a position.
+    pub fn scanned(&mut self, now: u64, is_present: impl Fn(u64) -> bool) {
+        self.start = Start::Scanned(now);
+        self.files.retain(|key, progress| {
+            progress.missed_scans = if is_present(*key) { 0 } else { progress.missed_scans + 1 };
+            progress.missed_scans < MISSED_SCANS
+        });
+    }
+
+    /// The stored form: `files:<second of the last scan>,<file>=<entries>,…`.
+    pub fn text(&self) -> String {
+        let scanned = if let Start::Scanned(scanned) = self.start { scanned / MICROS } else { 0 };
+        let mut text = format!("{PREFIX}{scanned}");
+        for (key, progress) in &self.files {
+            let _ = write!(text, ",{key:x}={}", progress.entries); // writing to a string cannot fail
+        }
+        text
+    }
+}
+
+fn parse(mark: &str) -> Option<(BTreeMap<u64, Progress>, u64)> {
+    let mut parts = mark.strip_prefix(PREFIX)?.split(',');
+    let scanned = parts.next()?.parse::<u64>().ok()?.saturating_mul(MICROS);
+    let file = |part: &str| {
+        let (key, entries) = part.split_once('=')?;
+        Some((
+            u64::from_str_radix(key, 16).ok()?,
+            Progress { entries: entries.parse().ok()?, missed_scans: 0 },
+        ))
+    };
+    Some((parts.map(file).collect::<Option<_>>()?, scanned))
+}

@@ -1,0 +1,160 @@
+//! A follower on a mock log whose streams stall, in virtual time.
+
+use std::future::pending;
+use std::path::Path;
+use std::time::Duration;
+
+use component::Services;
+use parking_lot::Mutex;
+use tail::Ledger;
+use testkit::CollectedLines;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::follower::Follower;
+use super::*;
+
+const SECOND: i64 = 1_000_000_000;
+
+#[derive(Default)]
+struct Server {
+    lines: Vec<Line>,
+    /// The time of the newest record, if that is not a whole line.
+    partial: Option<i64>,
+    /// Streams deliver nothing at all.
+    is_mute: bool,
+    /// Checks get no response.
+    is_hung: bool,
+    opened: usize,
+    checks: usize,
+}
+
+/// Each stream delivers the lines that exist when it is opened, and then stalls.
+#[derive(Clone, Default)]
+struct Stalling(Arc<Mutex<Server>>);
+
+impl Log for Stalling {
+    type Open = (Vec<Line>, Option<i64>);
+
+    async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
+        let mut server = self.0.lock();
+        server.opened += 1;
+        let lines = server.lines.iter().filter(|line| !server.is_mute && line.time >= from.since() * SECOND);
+        Ok(Some((lines.cloned().collect(), None)))
+    }
+
+    async fn read((lines, received): &mut Self::Open) -> Result<Option<Batch>, String> {
+        let Some(last) = lines.last() else { return pending().await };
+        *received = Some(last.time);
+        Ok(Some(std::mem::take(lines).into()))
+    }
+
+    fn received(open: &Self::Open) -> Option<i64> {
+        open.1
+    }
+
+    async fn newest(&mut self) -> Result<Option<i64>, String> {
+        self.0.lock().checks += 1;
+        if self.0.lock().is_hung {
+            return pending().await;
+        }
+        let server = self.0.lock();
+        Ok(server.partial.or(server.lines.last().map(|line| line.time)))
+    }
+}
+
+struct Followed {
+    log: Stalling,
+    lines: CollectedLines,
+    error: Arc<Mutex<String>>,
+    _wanted: watch::Sender<bool>,
+}
+
+impl Followed {
+    /// Follows a log with two lines, and waits for them.
+    async fn start() -> Self {
+        let (lines, to) = (CollectedLines::default(), LogsReceiver::new("to"));
+        to.fill(lines.clone());
+        let setup = Setup::detached("source", Path::new("/nowhere"), Services::default());
+        let next = ArcSwap::from_pointee(Fanout::new(vec![to], &setup).unwrap());
+        let wanted = watch::Sender::new(false);
+        let follower = Follower {
+            log: Stalling::default(),
+            streams: vec![[("job", "a")].into_iter().collect()],
+            shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
+            ledger: Arc::new(Ledger::new(Cursor::default())),
+            error: Arc::default(),
+            is_left: wanted.subscribe(),
+            consent: None,
+            last: None,
+        };
+        let followed =
+            Self { log: follower.log.clone(), lines, error: follower.error.clone(), _wanted: wanted };
+        followed.write();
+        followed.write();
+        tokio::spawn(follower.run());
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(followed.lines.len(), 2);
+        followed
+    }
+
+    fn write(&self) {
+        let lines = &mut self.log.0.lock().lines;
+        lines.push(Line {
+            time: (100 + lines.len() as i64) * SECOND,
+            text: lines.len().to_string(),
+            stream: 0,
+        });
+    }
+
+    fn texts(&self) -> String {
+        self.lines.take().into_iter().map(|line| line.text).collect()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_stream_is_reopened_without_loss_or_duplicates() {
+    let followed = Followed::start().await;
+    for _ in 0..3 {
+        followed.write();
+        sleep(Duration::from_secs(60)).await;
+    }
+    assert_eq!((followed.texts(), followed.log.0.lock().opened), ("01234".to_owned(), 4));
+    assert_eq!(*followed.error.lock(), "");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quiet_stream_stays_open_and_is_checked_with_backoff() {
+    let followed = Followed::start().await;
+    sleep(Duration::from_secs(1200)).await;
+    let server = followed.log.0.lock();
+    assert_eq!(server.opened, 1);
+    assert!((5..20).contains(&server.checks), "{} checks", server.checks);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unfinished_line_reopens_the_stream_only_once() {
+    let followed = Followed::start().await;
+    followed.log.0.lock().partial = Some(200 * SECOND);
+    sleep(Duration::from_secs(1200)).await;
+    assert_eq!((followed.texts(), followed.log.0.lock().opened), ("01".to_owned(), 2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_does_not_recover_is_reported_until_it_does() {
+    for (is_hung, message) in [(false, "delivers no lines"), (true, "did not respond")] {
+        let followed = Followed::start().await;
+        followed.write();
+        followed.log.0.lock().is_mute = true;
+        followed.log.0.lock().is_hung = is_hung;
+        sleep(Duration::from_secs(60)).await;
+        for _ in 0..100 {
+            sleep(Duration::from_secs(1)).await;
+            assert!(followed.error.lock().contains(message), "{message}");
+        }
+        followed.log.0.lock().is_mute = false;
+        followed.log.0.lock().is_hung = false;
+        sleep(Duration::from_secs(60)).await;
+        assert_eq!((followed.texts(), followed.error.lock().clone()), ("012".to_owned(), String::new()));
+    }
+}

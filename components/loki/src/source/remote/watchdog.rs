@@ -1,0 +1,96 @@
+//! Detects a log stream that is open but no longer delivers lines.
+//!
+//! Kubelets before 1.29 and some versions of Docker Engine stop sending when they rotate a log, and a dead
+//! connection looks the same. A silent stream is therefore compared with the newest line that the server
+//! has. Reopening every silent stream would cost more, because the server then searches the whole log file.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::{Cursor, Log};
+
+/// How long a stream may be silent before it is checked. The interval doubles after each check that finds
+/// no stall, and shrinks with each line, so that quiet logs cause few requests.
+const MIN_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_INTERVAL: Duration = Duration::from_secs(120);
+/// The timeout of a check.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a line that a check has found may take to arrive on the stream.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// The state of the checks of one log. Times are in nanoseconds since the epoch.
+#[derive(Debug)]
+pub(super) struct Watchdog {
+    interval: Duration,
+    /// The time from which the stream was requested.
+    since: i64,
+    /// The time of a line that the server has and the stream has not delivered.
+    expected: Option<i64>,
+    /// The expected line for which the stream was last reopened.
+    reopened_for: Option<i64>,
+    /// The reopened stream has stalled too, or the server has not responded.
+    is_failing: bool,
+}
+
+impl Default for Watchdog {
+    fn default() -> Self {
+        Self { interval: MIN_INTERVAL, since: 0, expected: None, reopened_for: None, is_failing: false }
+    }
+}
+
+impl Watchdog {
+    /// A stream was opened at `from`.
+    pub fn opened(&mut self, from: &Cursor) {
+        self.since = from.since().saturating_mul(1_000_000_000);
+        self.expected = None;
+    }
+
+    /// The stream has delivered lines.
+    pub fn received(&mut self, lines: usize) {
+        (self.expected, self.is_failing) = (None, false);
+        self.interval = self.interval.mul_f64(0.9_f64.powi(lines.min(64) as i32)).max(MIN_INTERVAL);
+    }
+
+    /// How long to wait for lines before calling [`Self::check`].
+    pub fn timeout(&self) -> Duration {
+        // The jitter spreads the checks of streams that were opened together.
+        if self.expected.is_some() { GRACE } else { self.interval.mul_f64(rand::random_range(0.8..1.0)) }
+    }
+
+    /// Whether a stream that is merely open does not prove that the log works.
+    pub fn is_failing(&self) -> bool {
+        self.is_failing
+    }
+
+    /// Checks a silent stream. `received` is the time of its newest line.
+    ///
+    /// # Errors
+    /// The stream must be reopened. The message is empty unless the component's health should show it.
+    pub async fn check<L: Log>(&mut self, log: &mut L, received: Option<i64>) -> Result<(), String> {
+        let since = self.since;
+        let is_missing = |time: &i64| *time >= since && received.is_none_or(|received| received < *time);
+        if let Some(expected) = self.expected.take() {
+            if !is_missing(&expected) {
+                return Ok(());
+            }
+            self.is_failing = self.reopened_for.replace(expected).is_some() && received.is_none();
+            self.interval = MIN_INTERVAL;
+            let message = "the log stream delivers no lines although the server has newer ones; reconnecting";
+            return Err(if self.is_failing { message.to_owned() } else { String::new() });
+        }
+        // Boxed, so that the task of each followed log does not reserve memory for a request.
+        let newest = timeout(TIMEOUT, Box::pin(log.newest())).await;
+        let newest = newest.unwrap_or_else(|_| Err(format!("the server did not respond within {TIMEOUT:?}")));
+        self.is_failing = newest.is_err() || (self.is_failing && received.is_none());
+        // The last part of an unfinished or split line can be newer than every line that a stream yields.
+        // Reopening does not change that, so it is tried only once.
+        let is_futile = |time: &i64| received.is_some() && self.reopened_for == Some(*time);
+        self.expected = newest?.filter(|time| is_missing(time) && !is_futile(time));
+        if self.expected.is_none() {
+            self.is_failing = false;
+            self.interval = (self.interval * 2).min(MAX_INTERVAL);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,326 @@
+//! File identity: which file a stored position belongs to.
+//!
+//! A position belongs to the file that contains the bytes that were read. Two hashes check this: one of the
+//! start of the file ([`Head`](crate::content::Head)), and one of the bytes just before the furthest offset
+//! that was read ([`Checkpoint`]). Inodes, names and file times never replace this check. They only select
+//! among files that pass it, and identify rotated files that have no position yet.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::content::{Buffer, Content};
+use crate::generations::{self, Generation, Id};
+use crate::known::{Found, Hold, Known};
+use crate::mark::Mark;
+
+/// The number of bytes that a checkpoint covers.
+pub(crate) const WINDOW: usize = 1024;
+/// Unrelated logs can share a header, but not one of this size.
+const MAX_HEADER: u64 = 64 << 10;
+/// How long a file may still be written after it was copied, in nanoseconds.
+const COPY_LAG: i64 = Duration::from_secs(10).as_nanos() as i64;
+/// Late writes can reorder only the most recent rotated files.
+const RECENT: usize = 4;
+
+/// A hash of the [`WINDOW`] bytes before an offset, or of all bytes before it if there are fewer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checkpoint {
+    /// The offset; 0 if there is no checkpoint.
+    pub end: u64,
+    pub hash: u64,
+}
+
+impl Checkpoint {
+    /// Reads the checkpoint at `end`. Returns `None` if the file is shorter.
+    pub fn read(content: &mut Content, end: u64) -> io::Result<Option<Self>> {
+        let length = end.min(WINDOW as u64);
+        let mut window = Buffer::default();
+        content.read(end - length, length as usize, &mut window)?;
+        Ok((window.len() as u64 == length).then(|| Self { end, hash: xxh3_64(&window) }))
+    }
+
+    /// Moves the checkpoint to `end`, the end of `piece`. `window` holds the bytes that it covers now.
+    /// The checkpoint stays where it is if the two do not cover the new window.
+    pub fn advance(&mut self, window: &[u8], piece: &[u8], end: u64) {
+        let Some(added) = end.checked_sub(self.end).filter(|added| *added > 0) else { return };
+        let length = end.min(WINDOW as u64) as usize;
+        if piece.len() >= length {
+            *self = Self { end, hash: xxh3_64(&piece[piece.len() - length..]) };
+        } else if added <= piece.len() as u64 && window.len() + added as usize >= length {
+            let (added, mut bytes) = (added as usize, [0; WINDOW]);
+            let kept = length - added;
+            bytes[..kept].copy_from_slice(&window[window.len() - kept..]);
+            bytes[kept..length].copy_from_slice(&piece[piece.len() - added..]);
+            *self = Self { end, hash: xxh3_64(&bytes[..length]) };
+        }
+    }
+}
+
+/// How the content of a file relates to a position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Match {
+    /// The file contains the bytes that were read.
+    Same,
+    /// The file has the same start, but ends before the position.
+    Shorter,
+    Different,
+}
+
+/// Compares a file, whose first bytes are `head`, with a position.
+pub(crate) fn compare(mark: &Mark, head: &[u8], content: &mut Content) -> io::Result<Match> {
+    if !mark.head.begins(head) {
+        return Ok(Match::Different);
+    }
+    // Positions that were stored without a checkpoint allow only a check of the length.
+    let is_stored = mark.checkpoint.end > 0;
+    let end = if is_stored { mark.checkpoint.end } else { mark.safe };
+    Ok(match Checkpoint::read(content, end)? {
+        None => Match::Shorter,
+        Some(found) if is_stored && found != mark.checkpoint => Match::Different,
+        Some(_) => Match::Same,
+    })
+}
+
+/// Whether `other` starts with the whole content of the uncompressed file `part`.
+pub(crate) fn is_prefix(part: &mut Content, other: &mut Content) -> io::Result<bool> {
+    let Some(size) = part.size()? else { return Ok(false) };
+    Ok(other.head()?.starts_with(&part.head()?)
+        && Checkpoint::read(part, size)? == Checkpoint::read(other, size)?)
+}
+
+/// The file that a target's path currently refers to.
+pub(crate) struct Current {
+    pub id: Id,
+    pub head: Vec<u8>,
+    pub content: Content,
+}
+
+impl Current {
+    pub fn matches(&mut self, mark: &Mark) -> io::Result<bool> {
+        Ok(compare(mark, &self.head, &mut self.content)? == Match::Same)
+    }
+
+    /// Finds the file's position: by inode, or else by path if the file has a new inode, as after a restore.
+    pub fn find(&mut self, known: &mut Known, labels: &str, path: &str) -> io::Result<Found> {
+        let found = known.find(labels, path, self.id, &mut |mark| self.matches(mark))?;
+        if !matches!(found, Found::Nothing) {
+            return Ok(found);
+        }
+        let restored = match self.restored(known, labels, path)? {
+            None => self.restored_after_rotation(known, labels, path)?,
+            restored => restored,
+        };
+        let Some((hold, mark)) = restored else { return Ok(Found::Nothing) };
+        let mark = mark.moved(self.id.inode);
+        known.moved(hold.slot, labels, self.id);
+        known.positions.set(hold.slot, &mark.text());
+        Ok(Found::Idle(hold, mark))
+    }
+
+    /// The latest position of this path, if this file matches it and the original no longer exists.
+    fn restored(&mut self, known: &mut Known, labels: &str, path: &str) -> io::Result<Option<(Hold, Mark)>> {
+        let Some(stored) = known.stored(labels, path).into_iter().next() else { return Ok(None) };
+        let mark = &stored.mark;
+        // A short match is common among the runs of one job. It counts only where the inode says nothing:
+        // across a restart, or if only the device number has changed.
+        let is_conclusive =
+            mark.head.is_full() || mark.inode == self.id.inode || (stored.is_from_disk && !mark.is_done);
+        if stored.is_taken || mark.head.length == 0 || !is_conclusive || !self.matches(mark)? {
+            return Ok(None);
+        }
+        let mut rotated = Rotated::list(Path::new(path), self.id.inode, known.marks(labels, path));
+        rotated.files.retain(|file| file.modified >= mark.modified);
+        let is_rotated = rotated.locate(mark, known, labels, path).is_some();
+        if is_rotated || generations::is_renamed(Path::new(path), mark) {
+            return Ok(None);
+        }
+        Ok(Some((known.hold(stored.slot), stored.mark)))
+    }
+
+    /// The position that this file got under the name it had before its rotation.
+    fn restored_after_rotation(
+        &mut self,
+        known: &mut Known,
+        labels: &str,
+        path: &str,
+    ) -> io::Result<Option<(Hold, Mark)>> {
+        for origin in generations::origins(Path::new(path)) {
+            let mut rotated = None;
+            for stored in known.stored(labels, &origin) {
+                let is_candidate = stored.is_from_disk && !stored.is_taken && stored.mark.head.length > 0;
+                if !is_candidate || !self.matches(&stored.mark)? {
+                    continue;
+                }
+                let rotated = rotated.get_or_insert_with(|| {
+                    Rotated::list(Path::new(&origin), 0, known.marks(labels, &origin))
+                });
+                let located = rotated.locate(&stored.mark, known, labels, &origin);
+                // A separate log with a numbered name may start with all that was read from a short file.
+                let is_conclusive = |file: &Generation| {
+                    file.has_rotated_name
+                        || file.modified == stored.mark.modified
+                        || stored.mark.checkpoint.end > MAX_HEADER
+                };
+                if located.is_some_and(|(file, _)| file.id == self.id && is_conclusive(file)) {
+                    return Ok(Some((known.hold(stored.slot), stored.mark)));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether this file can be the copy that `copytruncate` makes of a file that is being read. The reader
+    /// of the original takes the copy over when it detects the truncation.
+    pub fn may_be_copy(&mut self, known: &Known, labels: &str, path: &str) -> bool {
+        generations::origins(Path::new(path)).iter().any(|origin| {
+            let Some(stored) = known.stored(labels, origin).into_iter().find(|stored| stored.is_taken) else {
+                return false;
+            };
+            let mut check = || -> io::Result<bool> {
+                let mut original = Content::open(Path::new(origin), None)?;
+                Ok(is_prefix(&mut self.content, &mut original)?
+                    || compare(&stored.mark, &original.head()?, &mut original)? != Match::Same)
+            };
+            check().unwrap_or(false)
+        })
+    }
+}
+
+/// The files next to a log file whose names suggest that they are rotated parts of it.
+pub(crate) struct Rotated {
+    /// From the oldest to the newest.
+    files: Vec<Generation>,
+    /// The positions of the log's path, from the newest to the oldest.
+    marks: Vec<Mark>,
+}
+
+impl Rotated {
+    /// Lists the files, except the one with the inode `current`.
+    pub fn list(path: &Path, current: u64, marks: Vec<Mark>) -> Self {
+        let mut files = generations::of(path);
+        files.retain(|file| file.id.inode != current);
+        Self { files, marks }
+    }
+
+    /// Finds the file of a position: the original under its new name, or else a copy of it.
+    pub fn locate(
+        &self,
+        mark: &Mark,
+        known: &mut Known,
+        labels: &str,
+        path: &str,
+    ) -> Option<(&Generation, Match)> {
+        let is_original = |file: &&Generation| file.id.inode == mark.inode && file.is(mark);
+        if let Some(original) = self.files.iter().find(is_original) {
+            return Some((original, Match::Same));
+        }
+        let (mut same, mut shorter) = (None, None);
+        for file in &self.files {
+            // A file with an ambiguous name, such as `app-2.log`, may just share a header with the original.
+            let is_plausible = file.modified >= mark.modified.saturating_sub(COPY_LAG)
+                && (file.has_rotated_name
+                    || mark.checkpoint.end > MAX_HEADER
+                    || !file.is_created_before(mark.modified));
+            let found = if is_plausible { file.compare(mark) } else { Match::Different };
+            if found == Match::Different || file.is_known(known, labels, path) {
+                continue;
+            }
+            // Of several positions that match a file, the one that covers the most bytes owns it.
+            let is_better = |other: &Mark| {
+                let is_longer = other.checkpoint.end > mark.checkpoint.end;
+                (is_longer || found == Match::Shorter) && file.is(other)
+            };
+            if self.marks.iter().any(is_better) {
+                continue;
+            }
+            match found {
+                Match::Same if mark.modified > 0 && file.modified >= mark.modified => {
+                    return Some((file, found));
+                }
+                Match::Same => same = Some((file, found)),
+                _ if file.may_be_early_copy(mark) => shorter = Some((file, found)),
+                _ => {}
+            }
+        }
+        same.or(shorter)
+    }
+
+    /// The files that were at the path after all files with a position, from the oldest to the newest.
+    pub fn missed(&self, known: &mut Known, labels: &str, path: &str) -> Vec<&Generation> {
+        let Some(seen) = self.marks.iter().map(|mark| mark.modified).max() else { return Vec::new() };
+        let last = self.marks.iter().find_map(|mark| self.locate(mark, known, labels, path));
+        let mut missed: Vec<&Generation> = match last {
+            // A file that is known to be a rotated part shows how the rotation names files.
+            Some((last, _)) => {
+                let later = self.files.iter().skip_while(|file| file.id != last.id).skip(1);
+                let is_alike = |file: &&Generation| {
+                    file.scheme == last.scheme && file.has_rotated_name == last.has_rotated_name
+                };
+                later.filter(is_alike).collect()
+            }
+            None => {
+                let read = self.marks.iter().map(|mark| mark.newest).max().unwrap_or(i64::MAX);
+                self.files.iter().filter(|file| file.has_rotated_name && file.modified > read).collect()
+            }
+        };
+        // A file that existed while another one was at the path is a separate log. The exception is a file
+        // that was empty when it was last seen at the path.
+        let was_empty = |file: &Generation| {
+            self.marks.iter().any(|mark| (mark.inode, mark.head.length) == (file.id.inode, 0))
+        };
+        missed.retain(|file| {
+            (!file.is_created_before(seen) || was_empty(file)) && !file.is_known(known, labels, path)
+        });
+        for mark in self.marks.iter().take(RECENT) {
+            if missed.iter().any(|file| file.is(mark))
+                && let Some((owned, _)) = self.locate(mark, known, labels, path)
+            {
+                missed.retain(|file| file.id != owned.id);
+            }
+        }
+        missed
+    }
+}
+
+impl Generation {
+    /// Whether a file that ends before a position can be a copy whose original was written again before its
+    /// truncation. The checkpoint cannot confirm this, so the name and the times must.
+    fn may_be_early_copy(&self, mark: &Mark) -> bool {
+        let is_recent = !self.is_created_before(mark.modified.saturating_sub(COPY_LAG));
+        self.modified <= mark.modified
+            && (self.has_rotated_name || (is_recent && mark.checkpoint.end > MAX_HEADER))
+    }
+
+    /// Whether the file has a position under its own inode.
+    fn is_known(&self, known: &mut Known, labels: &str, path: &str) -> bool {
+        let found = known.find(labels, path, self.id, &mut |mark| Ok(self.is(mark)));
+        !matches!(found, Ok(Found::Nothing))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn an_advanced_checkpoint_equals_one_that_is_read(
+            pieces in proptest::collection::vec((1_usize..1500, 0_usize..300), 1..12),
+        ) {
+            let text: Vec<u8> = (0..5000_u32).flat_map(u32::to_le_bytes).collect();
+            let window = |end: usize| &text[end.saturating_sub(WINDOW)..end];
+            let (mut checkpoint, mut end) = (Checkpoint::default(), 0_usize);
+            for (length, overlap) in pieces {
+                let piece = &text[end.saturating_sub(overlap)..end + length];
+                checkpoint.advance(window(end), piece, (end + length) as u64);
+                end += length;
+                prop_assert_eq!(checkpoint, Checkpoint { end: end as u64, hash: xxh3_64(window(end)) });
+            }
+        }
+    }
+}

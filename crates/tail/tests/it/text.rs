@@ -1,0 +1,43 @@
+//! Files whose line endings or encoding differ from the configuration.
+
+use tail::TextProblem;
+
+use crate::support::Scene;
+
+#[test]
+fn unexpected_line_endings_and_encodings_are_reported() {
+    for (bytes, expected) in [
+        (&b"one\rtwo\r"[..], Some(TextProblem::CarriageReturns)),
+        (b"\xff\xfea\0\r\0b\0\r\0", Some(TextProblem::CarriageReturns)),
+        (b"gr\xfc\xdfe\n", Some(TextProblem::InvalidBytes)),
+        (b"o\0n\0e\0\n\0", Some(TextProblem::Utf16)),
+        (b"half of a CRLF\r", None),
+        (b"\xff\xfea\0\r\0", None),
+        (b"one\r\n10%\r20%", None),
+        ("grüße \u{fffd}\n".as_bytes(), None),
+    ] {
+        let mut scene = Scene::new();
+        std::fs::write(scene.log(), bytes).unwrap();
+        scene.round();
+        assert_eq!(scene.text_problem(), expected, "{}", bytes.escape_ascii());
+    }
+}
+
+#[test]
+fn the_configured_encoding_is_not_a_problem() {
+    let mut scene = Scene::new();
+    scene.options.encoding = encoding_rs::WINDOWS_1252;
+    std::fs::write(scene.log(), b"gr\xfc\xdfe\n").unwrap();
+    scene.round();
+    assert_eq!((scene.sink.lines(), scene.text_problem()), (vec!["grüße".to_owned()], None));
+}
+
+#[test]
+fn a_progress_bar_is_no_longer_reported_when_its_line_ends() {
+    let mut scene = Scene::new();
+    scene.append("10%\r20%");
+    scene.round();
+    scene.append("\n");
+    scene.round();
+    assert_eq!(scene.text_problem(), None);
+}
