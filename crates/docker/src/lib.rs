@@ -132,6 +132,22 @@ impl Engine {
         })
     }
 
+    /// The last line of a container's log. `None` if the container is gone.
+    ///
+    /// # Errors
+    /// See [`Engine::containers`].
+    pub fn last_log_line<'a>(
+        &'a self,
+        id: &'a str,
+        has_terminal: bool,
+    ) -> BoxFuture<'a, Result<Option<Frames>, String>> {
+        Box::pin(async move {
+            let parameters = [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("tail", "1")];
+            let response = self.ask(&["containers", id, "logs"], &parameters).await?;
+            Ok(response.map(|response| Frames::new(response.into_body(), has_terminal)))
+        })
+    }
+
     async fn get<T: DeserializeOwned>(
         &self,
         path: &[&str],

@@ -116,6 +116,7 @@ impl Remote for Docker {
                 engine: engine.clone(),
                 id: id.to_owned(),
                 seen: State::default(),
+                has_terminal: false,
                 drops: streams.each_ref().map(Option::is_none),
                 errors: self.errors.clone(),
             };
@@ -137,6 +138,7 @@ pub struct ContainerLog {
     id: String,
     /// How the container was when its log was opened.
     seen: State,
+    has_terminal: bool,
     /// Whether the lines of its standard output and error are unwanted.
     drops: [bool; 2],
     errors: IntCounter,
@@ -147,7 +149,7 @@ impl Log for ContainerLog {
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<Reading>, String> {
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
-        self.seen = container.state;
+        (self.seen, self.has_terminal) = (container.state, container.config.tty);
         let frames = match self.engine.logs(&self.id, container.config.tty, from.since()).await {
             Err(error) if error.contains(NO_LOG) => {
                 let name = container.name.trim_start_matches('/');
@@ -171,6 +173,20 @@ impl Log for ContainerLog {
                 return Ok(Some(lines.into()));
             }
         }
+    }
+
+    fn received(open: &Reading) -> Option<i64> {
+        open.joining.received
+    }
+
+    async fn newest(&mut self) -> Result<Option<i64>, String> {
+        let Some(frames) = self.engine.last_log_line(&self.id, self.has_terminal).await? else {
+            return Ok(None);
+        };
+        // Both streams are dropped, because only the time is needed.
+        let joining = Joining::new(self.has_terminal, [true; 2], self.errors.clone());
+        let mut last = Reading { frames, joining };
+        Ok(Self::read(&mut last).await.ok().and(last.joining.received))
     }
 
     async fn goes_on(&mut self) -> bool {
@@ -204,13 +220,15 @@ struct Joining {
     open: [Option<(i64, Vec<u8>)>; 2],
     /// Of a log with a terminal: bytes without a line end.
     rest: Vec<u8>,
+    /// The time of the newest line, including empty and dropped ones.
+    received: Option<i64>,
     drops: [bool; 2],
     errors: IntCounter,
 }
 
 impl Joining {
     fn new(has_terminal: bool, drops: [bool; 2], errors: IntCounter) -> Self {
-        Self { has_terminal, open: [None, None], rest: Vec::new(), drops, errors }
+        Self { has_terminal, open: [None, None], rest: Vec::new(), received: None, drops, errors }
     }
 
     fn lines(&mut self, pieces: &[Piece]) -> Vec<Line> {
@@ -248,6 +266,7 @@ impl Joining {
             self.errors.inc_by(u64::from(!head.is_empty()));
             return None;
         };
+        self.received = self.received.max(Some(time));
         let mut from = 0;
         if self.has_terminal && text.len() > PIECE {
             // There are no frames, but each part begins with the time of the first.
@@ -278,7 +297,32 @@ impl Joining {
 
 #[cfg(test)]
 mod tests {
+    use testkit::server::{Server, answer};
+
     use super::*;
+
+    #[tokio::test]
+    async fn the_newest_line_is_requested_without_following() {
+        let server = Server::start(|request| match request.uri().query().unwrap_or_default() {
+            "" => answer(200, r#"{"Config":{"Tty":true}}"#),
+            query if query.contains("follow") => answer(200, "1970-01-01T00:00:01Z old\r\n"),
+            query if query.contains("tail=1") => answer(200, "1970-01-01T00:00:02Z new\r\n"),
+            _ => answer(400, ""),
+        })
+        .await;
+        let mut log = ContainerLog {
+            engine: Engine::new(&server.url(""), &HttpClientConfig::default()).unwrap(),
+            id: "a".to_owned(),
+            seen: State::default(),
+            has_terminal: false,
+            drops: [true; 2],
+            errors: IntCounter::new("a", "a").unwrap(),
+        };
+        let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
+        ContainerLog::read(&mut open).await.unwrap();
+        assert_eq!(ContainerLog::received(&open), Some(1_000_000_000), "dropped lines count too");
+        assert_eq!(log.newest().await, Ok(Some(2_000_000_000)));
+    }
 
     #[test]
     fn long_lines_are_joined_as_they_were_written() {

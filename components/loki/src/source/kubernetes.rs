@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use component::{BuildError, Permission, Place, Setup, Target};
 use kubernetes::object::{Object as _, Pod};
-use kubernetes::{Api, ClientArguments, End, Lines, Watches};
+use kubernetes::{Api, ClientArguments, End, Lines, Refusal, Watches};
 use model::Labels;
 use syntax::Block;
 
@@ -15,8 +15,8 @@ use super::remote::{Batch, Cursor, Line, Log, Remote, Wanted};
 use crate::LogsReceiver;
 use stages::rfc3339;
 
-/// A connection on which nothing comes is not always seen to be dead, so that it is opened again after some
-/// seconds between these: an hour at most, as in Alloy, and not all at once.
+/// A stream is reopened after a random number of seconds in this range, even if no stall was detected: at
+/// most an hour, as in Alloy.
 const LASTS: std::ops::Range<u64> = 2700..3600;
 /// What is longer comes in parts.
 const MAX_LINE: usize = 1 << 20;
@@ -157,6 +157,16 @@ impl ContainerLog {
         Wanted { key: self.key(), streams: vec![labels.build()], log: self }
     }
 
+    /// Requests the log with timestamps and with the given parameters.
+    async fn request(&self, parameters: &[(&str, &str)]) -> Result<Reading, Refusal> {
+        let path = ["api", "v1", "namespaces", &self.namespace, "pods", &self.pod, "log"];
+        let parameters = [&[("container", &*self.container), ("timestamps", "true")], parameters].concat();
+        let response = self.api.get(&path, &parameters, "*/*").await?;
+        let lasts = Duration::from_secs(rand::random_range(LASTS));
+        let lines = Lines::new(response.into_body(), lasts).cut_at(MAX_LINE);
+        Ok(Reading { lines, goes_on: None, received: None })
+    }
+
     /// The pod, if it is still the same. None if it is gone.
     async fn pod(&self) -> Result<Option<Pod>, String> {
         match self.api.object::<Pod>(&self.namespace, &self.pod).await {
@@ -190,22 +200,14 @@ impl Log for ContainerLog {
     type Open = Reading;
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<Reading>, String> {
-        let path = ["api", "v1", "namespaces", &self.namespace, "pods", &self.pod, "log"];
         let since = from.since();
         let time = jiff::Timestamp::from_second(since).unwrap_or_default().to_string();
-        let mut parameters =
-            vec![("container", &*self.container), ("follow", "true"), ("timestamps", "true")];
+        let mut parameters = vec![("follow", "true")];
         if since > 0 {
             parameters.push(("sinceTime", &time));
         }
-        match self.api.get(&path, &parameters, "*/*").await {
-            Ok(response) => {
-                let lasts = Duration::from_secs(rand::random_range(LASTS));
-                Ok(Some(Reading {
-                    lines: Lines::new(response.into_body(), lasts).cut_at(MAX_LINE),
-                    goes_on: None,
-                }))
-            }
+        match self.request(&parameters).await {
+            Ok(reading) => Ok(Some(reading)),
             // So says the API server of a pod without a node, and the kubelet of a container that has not
             // begun.
             Err(refusal)
@@ -247,6 +249,21 @@ impl Log for ContainerLog {
         Ok(Some(lines.into()))
     }
 
+    fn received(open: &Reading) -> Option<i64> {
+        open.received
+    }
+
+    async fn newest(&mut self) -> Result<Option<i64>, String> {
+        let mut last = match self.request(&[("tailLines", "1")]).await {
+            Ok(last) => last,
+            // A rejection, such as a rate limit, is no reason to close a stream that may work.
+            Err(refusal) if refusal.status.is_some() => return Ok(None),
+            Err(refusal) => return Err(refusal.to_string()),
+        };
+        while let Ok(Some(_)) = Self::read(&mut last).await {}
+        Ok(last.received)
+    }
+
     async fn goes_on(&mut self) -> bool {
         tokio::time::sleep(PAUSE).await;
         // While nobody knows it is tried again.
@@ -263,6 +280,8 @@ pub struct Reading {
     lines: Lines,
     /// The time of a line that goes on.
     goes_on: Option<i64>,
+    /// The time of the newest line.
+    received: Option<i64>,
 }
 
 impl Reading {
@@ -280,6 +299,7 @@ impl Reading {
             return Err(format!("instead of a line came: {}", text.chars().take(300).collect::<String>()));
         };
         self.goes_on = self.lines.is_cut().then_some(time);
+        self.received = self.received.max(Some(time));
         Ok(Line { time, text: rest.strip_suffix('\r').unwrap_or(rest).to_owned(), stream: 0 })
     }
 }
@@ -319,6 +339,27 @@ mod tests {
         assert_eq!((lines.len(), &*lines[3].text, lines[1].text.len()), (4, "b", MAX_LINE));
         assert_eq!(lines[..3].iter().map(|line| &*line.text).collect::<String>(), long);
         assert_eq!(read().await, lines);
+    }
+
+    #[tokio::test]
+    async fn the_newest_line_is_requested_without_following() {
+        let server = Server::start(|request| match (request.uri().path(), request.uri().query().unwrap()) {
+            (path, _) if path.contains("limited") => answer(429, "{}"),
+            (_, query) if query.contains("follow") => answer(200, "1970-01-01T00:00:01Z old\n"),
+            (_, query) if query.contains("tailLines=1") => answer(200, "1970-01-01T00:00:02Z new\n"),
+            _ => answer(400, "{}"),
+        })
+        .await;
+        let client = Box::default();
+        let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
+        let [namespace, pod, container, uid] = ["x"; 4].map(str::to_owned);
+        let mut log = ContainerLog { api, namespace, pod, container, uid };
+        let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
+        ContainerLog::read(&mut open).await.unwrap();
+        assert_eq!(ContainerLog::received(&open), Some(1_000_000_000));
+        assert_eq!(log.newest().await, Ok(Some(2_000_000_000)));
+        log.pod = "limited".to_owned();
+        assert_eq!(log.newest().await, Ok(None));
     }
 
     #[tokio::test]
