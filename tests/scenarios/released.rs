@@ -1,9 +1,13 @@
-//! What a released version let users rely on, version by version in `tests/released/`: flags, metrics with
-//! their labels, fields of the API and exit codes, each of which must still be there beside new ones; and a
-//! queue on disk, which must still be delivered.
+//! The public names of each released version, recorded in `tests/released/`, must still exist: commands,
+//! flags, variables, exit codes, routes, JSON fields, metrics with their labels, and components with their
+//! arguments and exports. The data that these versions stored must still be delivered.
 //!
-//! `RELEASED=<its binary> cargo test --test released` writes down what another binary has, into
+//! `RELEASED=<binary> cargo test --test scenarios released` records the names of another binary in
 //! `tests/released/new.txt`.
+
+mod components;
+mod pipelines;
+mod stored;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,21 +19,7 @@ use loadtest::receiver::{Receiver, Sink};
 use serde_json::Value;
 use tokio::process::Command;
 
-const COMMANDS: [&str; 12] = [
-    "run",
-    "join",
-    "validate",
-    "fmt",
-    "demo",
-    "loadtest",
-    "loadtest targets",
-    "loadtest receiver",
-    "cluster nodes",
-    "cluster targets",
-    "cluster explain",
-    "cluster simulate",
-];
-const PATHS: [&str; 8] = [
+const PATHS: [&str; 16] = [
     "/api/v0/web/components",
     "/api/v0/web/components/prometheus.scrape.own",
     "/api/v0/web/components/prometheus.remote_write.out",
@@ -38,11 +28,19 @@ const PATHS: [&str; 8] = [
     "/api/v1/targets?scope=cluster",
     "/api/v1/cluster/explain?target=metrics",
     "/api/v1/cluster/simulate?add=1",
+    "/api/v1/cluster/delivery",
+    "/api/v1/cluster/flows",
+    "/api/v1/cluster/moves",
+    "/api/v1/cluster/nodes",
+    "/api/v1/cluster/scale",
+    "/api/v1/dropped",
+    "/api/v1/value/discovery.relabel.own/exports/output",
+    "/-/log-level",
 ];
 /// Objects whose keys are the user's.
 const MAPS: [&str; 4] = ["labels", "discoveredLabels", "droppedTargetCounts", "external_labels"];
 /// Command lines that end by themselves.
-const ENDS: [&str; 7] = [
+const ENDS: [&str; 20] = [
     "validate good.alloy",
     "validate broken.alloy",
     "run --server.http.listen-addr=127.0.0.1:0 broken.alloy",
@@ -50,6 +48,33 @@ const ENDS: [&str; 7] = [
     "fmt good.alloy",
     "fmt --test good.alloy",
     "cluster nodes --server=127.0.0.1:1",
+    "log-level --server=127.0.0.1:1",
+    "check good.alloy",
+    "format good.alloy",
+    "fmt broken.alloy",
+    "validate missing.alloy",
+    "rbac good.alloy",
+    "rbac broken.alloy",
+    "convert --source-format=prometheus prometheus.yml",
+    "convert --source-format=prometheus missing.yml",
+    "completion bash",
+    "version",
+    "--version",
+    "no-such-command",
+];
+/// Flags of Alloy that `run` accepts but does not list.
+const HIDDEN_FLAGS: [&str; 11] = [
+    "--server.http.enable-graphql",
+    "--server.http.enable-graphql-playground",
+    "--disable-reporting",
+    "--feature.community-components.enabled",
+    "--feature.prometheus.direct-fanout.enabled",
+    "--feature.prometheus.metric-validation-scheme=legacy",
+    "--config.format=alloy",
+    "--config.bypass-conversion-errors",
+    "--config.extra-args=x",
+    "--cluster.use-discovery-v1",
+    "--windows.priority=normal",
 ];
 
 /// Everything that a binary has.
@@ -57,18 +82,34 @@ async fn surface(binary: &Path) -> BTreeSet<String> {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("good.alloy"), "prometheus.exporter.self \"own\" { }\n").unwrap();
     std::fs::write(folder.path().join("broken.alloy"), "prometheus.exporter.self \"own\" {\n").unwrap();
+    std::fs::write(folder.path().join("prometheus.yml"), "scrape_configs: []\n").unwrap();
     let mut found = BTreeSet::new();
-    for command in COMMANDS {
-        let help = run(binary, folder.path(), &format!("{command} --help")).await;
-        found.extend(
-            flags(&String::from_utf8_lossy(&help.stdout)).map(|flag| format!("flag {command} {flag}")),
-        );
+    let mut commands = vec![String::new()];
+    while let Some(command) = commands.pop() {
+        let help = run(binary, folder.path(), format!("{command} --help").trim_start()).await;
+        let help = String::from_utf8_lossy(&help.stdout);
+        commands.extend(subcommands(&help).map(|name| format!("{command} {name}").trim_start().to_owned()));
+        if !command.is_empty() {
+            found.insert(format!("command {command}"));
+            found.extend(flags(&help).map(|flag| format!("flag {command} {flag}")));
+            found.extend(variables(&help).map(|name| format!("variable {command} {name}")));
+        }
     }
+    for flag in HIDDEN_FLAGS {
+        if run(binary, folder.path(), &format!("run {flag} --help")).await.status.success() {
+            found.insert(format!("flag run {flag}"));
+        }
+    }
+    // Bound but not listening, so that connections are refused.
+    let closed = tokio::net::TcpSocket::new_v4().unwrap();
+    closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     for line in ENDS {
-        let code = run(binary, folder.path(), line).await.status.code().unwrap();
+        let arguments = line.replace("127.0.0.1:1", &closed.local_addr().unwrap().to_string());
+        let code = run(binary, folder.path(), &arguments).await.status.code().unwrap();
         found.insert(format!("exit {code} {line}"));
     }
     at_work(binary, folder.path(), &mut found).await;
+    pipelines::names(binary, &mut found).await;
     found
 }
 
@@ -78,12 +119,26 @@ async fn run(binary: &Path, folder: &Path, line: &str) -> std::process::Output {
     tokio::time::timeout(PATIENCE, command.output()).await.expect("it ends").unwrap()
 }
 
-/// The long flags that a help text lists.
+/// The commands that a help text lists.
+fn subcommands(help: &str) -> impl Iterator<Item = &str> {
+    let section = help.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
+    let names = section.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    names.filter(|name| !["", "help"].contains(name))
+}
+
+/// The environment variables that a help text lists.
+fn variables(help: &str) -> impl Iterator<Item = &str> {
+    help.split("[env:").skip(1).filter_map(|rest| rest.trim_start().split(['=', ']']).next())
+}
+
+/// The long and short flags that a help text lists.
 fn flags(help: &str) -> impl Iterator<Item = &str> {
     let listed = help.lines().map(str::trim_start).filter(|line| line.starts_with('-'));
-    let names =
-        listed.filter_map(|line| line.split([' ', '=', '[', ',']).find(|word| word.starts_with("--")));
-    names.filter(|name| *name != "--help")
+    let names = listed.flat_map(|line| {
+        let words = line.split([' ', '=', '[', ',']).filter(|word| !word.is_empty());
+        words.take_while(|word| word.starts_with('-') && word.len() > 1)
+    });
+    names.filter(|name| !["-h", "--help"].contains(name))
 }
 
 /// What a node shows that scrapes itself and sends on.
@@ -156,15 +211,15 @@ fn fields(value: &Value, path: &str, found: &mut BTreeSet<String>) {
 async fn what_released_versions_had_is_still_there() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     if let Some(other) = std::env::var_os("RELEASED") {
-        let text: String =
-            surface(&PathBuf::from(other)).await.iter().map(|line| format!("{line}\n")).collect();
+        let text = components::grouped(&surface(&PathBuf::from(other)).await);
         return std::fs::write(folder.join("new.txt"), text).unwrap();
     }
     let now = surface(&collector()).await;
     let files = std::fs::read_dir(folder).unwrap().map(|file| file.unwrap().path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
         let text = std::fs::read_to_string(&path).unwrap();
-        let gone: Vec<&str> = text.lines().filter(|line| !now.contains(*line)).collect();
+        let gone: Vec<String> =
+            text.lines().flat_map(components::ungrouped).filter(|name| !now.contains(name)).collect();
         assert!(gone.is_empty(), "{} had these, and users rely on them: {gone:#?}", path.display());
     }
 }
