@@ -82,3 +82,30 @@ async fn a_server_says_what_runs_and_a_bad_text_of_it_changes_nothing() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_altered_module_cache_is_logged_and_does_not_run() {
+    let directory = tempfile::tempdir().unwrap();
+    let library = "declare \"own\" {\n\texport \"word\" { value = \"original\" }\n}\n";
+    let is_up = std::sync::atomic::AtomicBool::new(true);
+    let server = Server::start(move |_| match is_up.swap(false, std::sync::atomic::Ordering::Relaxed) {
+        true => answer(200, library),
+        false => answer(503, ""),
+    })
+    .await;
+    let config =
+        format!("import.http \"lib\" {{\n\turl = {:?}\n}}\n\nlib.own \"a\" {{ }}\n", server.url("/"));
+    let (first, _) = start(directory.path(), "importing", &config);
+    let cache = directory.path().join("importing/import.http.lib/definitions.json");
+    until("the module is cached", PATIENCE, async || cache.exists()).await;
+    first.stop(PATIENCE).await.unwrap();
+    std::fs::write(&cache, std::fs::read_to_string(&cache).unwrap().replace("original", "modified")).unwrap();
+    let (second, api) = start(directory.path(), "importing", &config);
+    let warnings =
+        || std::fs::read_to_string(second.log()).unwrap().matches("cached configuration is corrupt").count();
+    until("the corruption is logged", PATIENCE, async || warnings() > 0).await;
+    until("the import is loaded", PATIENCE, async || !components(&api, "components").await.is_empty()).await;
+    let (_, component) = get(&format!("http://{api}/api/v0/web/components/lib.own.a")).await;
+    assert!(!component.contains("modified"), "{component}");
+    assert_eq!(warnings(), 1);
+}

@@ -1,6 +1,7 @@
 //! `import.git`: definitions in a repository. Git's protocol is spoken here ([`fetch`]), so that it works
 //! without the program `git`: over the HTTP client of every component, or through the machine's `ssh`.
 
+mod checksum;
 mod fetch;
 mod http;
 mod pack;
@@ -172,6 +173,11 @@ impl Git {
             }
         }
         let folder = self.folder.join(&found.commit);
+        let cached = folder.clone();
+        let verified = tokio::task::spawn_blocking(move || checksum::remove_if_corrupt(&cached)).await;
+        verified
+            .map_err(|error| error.to_string())?
+            .map_err(|error| format!("{}: {error}", folder.display()))?;
         if !folder.is_dir() {
             let objects = self.repository.fetch(&found).await?;
             // Others may be in use as long as it is not known which one is.

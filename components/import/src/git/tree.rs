@@ -34,6 +34,7 @@ pub(super) fn check_out(
     }
     let next = folder.with_extension("next");
     write(objects, &tree.ok_or("the commit has no tree")?, &next, 0)?;
+    super::checksum::write(&next).map_err(at)?;
     fs::rename(next, folder).map_err(at)
 }
 

@@ -1,4 +1,7 @@
 //! Keeps the text that was adopted last, so that a start without network runs what ran before.
+//!
+//! The file is a JSON object with the fields `arguments` (see [`key`]), `directory`, `files` (pairs of name
+//! and text) and `sha256`, the hash of the JSON array of the other three. Earlier versions omit `sha256`.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
@@ -10,6 +13,8 @@ use serde_json::{Value as Json, json};
 
 /// In the folder of the component that brought the text.
 const FILE: &str = "definitions.json";
+/// The name of the last file that was found to be corrupt.
+const CORRUPT: &str = "definitions.corrupt";
 
 /// By which one sees whether arguments are those of before, without the secrets in them.
 pub(crate) fn key(arguments: &dyn ErasedArguments) -> String {
@@ -23,16 +28,47 @@ pub(crate) fn write(folder: &Path, offered: &Offered, key: &str) -> io::Result<(
     fs::create_dir_all(folder)?;
     let next = folder.join("definitions.next");
     let text =
-        json!({ "directory": offered.directory, "files": offered.files, "arguments": key }).to_string();
+        json!({ "directory": offered.directory, "files": offered.files, "arguments": key, "sha256": checksum(offered, key) }).to_string();
     let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&next)?;
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     fs::rename(next, folder.join(FILE))
 }
 
-/// The text that was adopted last and its key, if they are there and whole.
+/// The text that was adopted last and its key, if they are there and intact. A corrupt file is logged and
+/// renamed, so that it is reported once and can still be inspected.
 pub(crate) fn read(folder: &Path) -> Option<(Offered, String)> {
-    let stored: Json = serde_json::from_slice(&fs::read(folder.join(FILE)).ok()?).ok()?;
+    let path = folder.join(FILE);
+    let file = path.display();
+    let bytes = match fs::read(&path) {
+        Ok(bytes) => bytes,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+        Err(error) => {
+            tracing::warn!(%file, %error, "cannot read the cached configuration; waiting for its source");
+            return None;
+        }
+    };
+    let decoded = decode(&bytes).inspect_err(|error| {
+        tracing::warn!(%file, error, "the cached configuration is corrupt; waiting for its source");
+        // If this fails, the only effect is that the next load logs the warning again.
+        let _ = fs::rename(&path, folder.join(CORRUPT));
+    });
+    decoded.ok()
+}
+
+fn decode(bytes: &[u8]) -> Result<(Offered, String), &'static str> {
+    let stored: Json =
+        serde_json::from_slice(bytes).map_err(|_| "the file is truncated or not valid JSON")?;
+    let (offered, key) = content(&stored).ok_or("a field is missing or has the wrong type")?;
+    let is_intact = match stored.get("sha256") {
+        Some(expected) => *expected == checksum(&offered, &key),
+        // Earlier versions wrote exactly three fields. A fourth is a checksum with a corrupt name.
+        None => stored.as_object().is_some_and(|fields| fields.len() == 3),
+    };
+    if is_intact { Ok((offered, key)) } else { Err("the checksum does not match") }
+}
+
+fn content(stored: &Json) -> Option<(Offered, String)> {
     let text = |value: &Json| value.as_str().map(str::to_owned);
     let files = stored["files"].as_array()?.iter().map(|file| Some((text(&file[0])?, text(&file[1])?)));
     let offered = Offered {
@@ -43,22 +79,65 @@ pub(crate) fn read(folder: &Path) -> Option<(Offered, String)> {
     Some((offered, text(&stored["arguments"])?))
 }
 
+fn checksum(offered: &Offered, key: &str) -> String {
+    crate::source::sha256(json!([key, offered.directory, offered.files]).to_string())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn what_was_written_is_read_and_what_is_broken_is_not() {
-        let folder = tempfile::tempdir().unwrap();
-        let offered = Offered {
-            files: vec![("a".to_owned(), "text\n\"".to_owned())],
+    fn offered() -> Offered {
+        Offered {
+            files: vec![("a".to_owned(), "value = 15\n\"".to_owned())],
             directory: "http://host".to_owned(),
             ..Offered::default()
-        };
-        assert_eq!(read(folder.path()), None);
-        write(folder.path(), &offered, "k").unwrap();
-        assert_eq!(read(folder.path()), Some((offered, "k".to_owned())));
-        fs::write(folder.path().join(FILE), "{\"files\": [").unwrap();
-        assert_eq!(read(folder.path()), None);
+        }
+    }
+
+    fn written() -> (tempfile::TempDir, Vec<u8>) {
+        let directory = tempfile::tempdir().unwrap();
+        write(directory.path(), &offered(), "k").unwrap();
+        let bytes = fs::read(directory.path().join(FILE)).unwrap();
+        (directory, bytes)
+    }
+
+    #[test]
+    fn what_was_written_is_read_and_what_is_broken_is_not() {
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(read(directory.path()), None);
+        write(directory.path(), &offered(), "k").unwrap();
+        assert_eq!(read(directory.path()), Some((offered(), "k".to_owned())));
+        fs::write(directory.path().join(FILE), "{\"files\": [").unwrap();
+        assert_eq!(read(directory.path()), None);
+    }
+
+    #[test]
+    fn every_flipped_bit_and_every_truncation_is_detected() {
+        let (_directory, bytes) = written();
+        for at in 0..bytes.len() {
+            assert!(decode(&bytes[..at]).is_err(), "truncated to {at} bytes");
+            for bit in 0..8 {
+                let mut flipped = bytes.clone();
+                flipped[at] ^= 1 << bit;
+                assert!(decode(&flipped).is_err(), "bit {bit} of byte {at}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_altered_cache_is_not_used_and_is_set_aside() {
+        let (directory, bytes) = written();
+        let altered = String::from_utf8(bytes).unwrap().replace("value = 15", "value = 16");
+        fs::write(directory.path().join(FILE), &altered).unwrap();
+        assert_eq!(read(directory.path()), None);
+        assert!(!directory.path().join(FILE).exists());
+        assert_eq!(fs::read_to_string(directory.path().join(CORRUPT)).unwrap(), altered);
+    }
+
+    #[test]
+    fn a_cache_without_a_checksum_is_read() {
+        let released = br#"{"arguments":"k","directory":"http://host","files":[["a","value = 15\n\""]]}"#;
+        assert_eq!(decode(released), Ok((offered(), "k".to_owned())));
     }
 }

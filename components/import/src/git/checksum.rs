@@ -1,0 +1,74 @@
+//! Detects changes to a checkout on disk, which is reused after a restart.
+//!
+//! `.git/checksum` in the checkout holds the SHA-256 of the paths and contents of all other files. No
+//! repository can contain that path. Checkouts of earlier versions have no checksum and are trusted.
+
+use std::path::Path;
+use std::{fs, io};
+
+use sha2::{Digest as _, Sha256};
+
+const DIRECTORY: &str = ".git";
+const FILE: &str = "checksum";
+
+/// Records the checksum of a new checkout.
+pub(super) fn write(checkout: &Path) -> io::Result<()> {
+    fs::create_dir_all(checkout.join(DIRECTORY))?;
+    fs::write(checkout.join(DIRECTORY).join(FILE), of(checkout)?)
+}
+
+/// Removes a checkout that does not match its checksum, so that it is fetched again.
+pub(super) fn remove_if_corrupt(checkout: &Path) -> io::Result<()> {
+    let expected = match fs::read(checkout.join(DIRECTORY).join(FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        expected => expected?,
+    };
+    if expected != of(checkout)?.as_bytes() {
+        tracing::warn!(directory = %checkout.display(), "the cached checkout is corrupt; fetching it again");
+        fs::remove_dir_all(checkout)?;
+    }
+    Ok(())
+}
+
+fn of(directory: &Path) -> io::Result<String> {
+    let mut entries = fs::read_dir(directory)?.collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    let mut hash = Sha256::new();
+    for entry in entries.iter().filter(|entry| entry.file_name() != DIRECTORY) {
+        let is_directory = entry.file_type()?.is_dir();
+        let content = if is_directory { of(&entry.path())?.into_bytes() } else { fs::read(entry.path())? };
+        hash.update(entry.file_name().as_encoded_bytes());
+        hash.update([0, u8::from(is_directory)]);
+        hash.update(Sha256::digest(content));
+    }
+    Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Whether a checkout is still there after `change` and a check.
+    fn survives(change: fn(&Path) -> io::Result<()>) -> bool {
+        let root = tempfile::tempdir().unwrap();
+        let checkout = root.path().join("commit");
+        fs::create_dir_all(checkout.join("lib")).unwrap();
+        fs::write(checkout.join("lib/a.alloy"), "value = 15").unwrap();
+        write(&checkout).unwrap();
+        change(&checkout).unwrap();
+        remove_if_corrupt(&checkout).unwrap();
+        checkout.exists()
+    }
+
+    #[test]
+    fn only_a_changed_checkout_is_removed() {
+        assert!(survives(|_| Ok(())));
+        assert!(
+            survives(|checkout| fs::remove_dir_all(checkout.join(DIRECTORY))),
+            "as of an earlier version"
+        );
+        assert!(!survives(|checkout| fs::write(checkout.join("lib/a.alloy"), "value = 16")));
+        assert!(!survives(|checkout| fs::write(checkout.join("lib/b.alloy"), "")));
+        assert!(!survives(|checkout| fs::remove_file(checkout.join("lib/a.alloy"))));
+    }
+}
