@@ -31,6 +31,7 @@ mod pod_logs;
 mod promises;
 mod real_parts;
 mod released;
+mod reload;
 mod stderr;
 mod strangers;
 mod support;

@@ -78,7 +78,9 @@ impl Component for Relabel {
                         context.export(exports);
                         self.report(&context);
                     }
-                    Err(error) => context.health().unhealthy(format!("the last good rules stay: {error}")),
+                    Err(error) => {
+                        context.health().update_failed(format!("the last good rules stay: {error}"));
+                    }
                 },
                 Event::Debug(reply) => reply.send(&self.info),
                 Event::Stop(_) => return Ok(()),

@@ -98,9 +98,10 @@ impl Component for LocalFile {
         context.health().healthy("read file");
         let mut last_read = Instant::now();
         loop {
+            let mut is_update = false;
             tokio::select! {
                 event = context.next() => match event {
-                    Event::Update(arguments) => self.arguments = arguments,
+                    Event::Update(arguments) => (self.arguments, is_update) = (arguments, true),
                     Event::Debug(_) => continue,
                     Event::Stop(_) => return Ok(()),
                 },
@@ -110,6 +111,12 @@ impl Component for LocalFile {
             last_read = Instant::now();
             watch(&mut self.watcher, &self.arguments);
             self.read_again(&mut context).await;
+            // The component keeps polling a new file that it cannot read, but a start would fail with it.
+            match &self.failure {
+                Some(error) if is_update => context.health().update_failed(error),
+                Some(_) => {}
+                None => context.health().clear_update_failure(),
+            }
         }
     }
 }

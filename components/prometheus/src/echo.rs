@@ -62,7 +62,7 @@ impl Component for Echo {
     type Exports = Exports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let receiver = MetricsReceiver::new(setup.id());
+        let receiver = setup.receiver();
         let (inbox, batches) = Inbox::new(WAITING, setup.metrics()).map_err(BuildError::new)?;
         receiver.fill_last(Entrance(inbox), setup);
         Ok((Self { receiver: receiver.clone(), batches, writer: arguments.writer() }, Exports { receiver }))

@@ -84,7 +84,7 @@ impl<B: Bridge> Component for Bridging<B> {
 
     fn build(arguments: B::Arguments, setup: &Setup) -> Result<(Self, B::Exports), BuildError> {
         let stage = Arc::new(ArcSwap::from_pointee(Stage::new(&arguments, setup)?));
-        let receiver = Receiver::new(setup.id());
+        let receiver = setup.receiver();
         receiver.fill(Entrance(stage.clone()));
         let exports = B::exports(receiver.clone());
         Ok((Self { receiver, stage }, exports))
@@ -107,9 +107,7 @@ impl<B: Bridge> Component for Bridging<B> {
                         self.stage.store(Arc::new(stage));
                         context.health().healthy("converting");
                     }
-                    Err(error) => {
-                        context.health().unhealthy(format!("the last good arguments stay: {error}"));
-                    }
+                    Err(error) => context.health().refused(error),
                 },
                 Event::Debug(_) => {}
                 Event::Stop(_) => break,

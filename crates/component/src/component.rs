@@ -33,16 +33,16 @@ pub trait Component: Sized + Send + 'static {
         Vec::new()
     }
 
-    /// Makes the component and its first exports. Called once, at the first successful evaluation, inside the
-    /// data runtime. Must not block: what takes time belongs into [`Component::run`].
+    /// Makes the component and its first exports. Called at the first successful evaluation and for each
+    /// restart, inside the data runtime. Must not block: what takes time belongs into [`Component::run`].
     ///
     /// # Errors
     /// The arguments are well-formed but can't work; the message names the argument, the cause and the
     /// remedy.
     fn build(arguments: Self::Arguments, setup: &Setup) -> Result<(Self, Self::Exports), BuildError>;
 
-    /// Runs until [`Event::Stop`] comes. Returning earlier, with or without an error, shows the component as
-    /// exited.
+    /// Runs until [`Event::Stop`] comes. After an error or a panic, the component is unhealthy and is
+    /// restarted with backoff. Returning `Ok` earlier shows the component as exited.
     fn run(self, context: Context<Self>) -> impl Future<Output = Result<(), RunError>> + Send;
 }
 

@@ -8,15 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use metrics::Metrics;
+use model::flow::Signal;
 use prometheus::Registry;
 use syntax::{Block, Statement, Value};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::component::Component;
 use crate::health::HealthCell;
-use crate::serve::{ComponentHttp, HttpCell};
+use crate::receiver::Receiver;
+use crate::serve::{ComponentHttp, HttpCell, SupervisedHttp};
 use crate::services::Services;
+use crate::supervisor::Supervisor;
 use crate::tap::Tap;
+use crate::updates::Updates;
 
 /// What a component has from its birth on.
 #[derive(Clone)]
@@ -31,6 +35,7 @@ pub struct Setup {
     pub(crate) http: HttpCell,
     pub(crate) hold: HoldCell,
     pub(crate) exports_follow: Arc<AtomicBool>,
+    pub(crate) supervisor: Supervisor,
 }
 
 /// Whether a component has let go of what a successor may need, while it is still running.
@@ -102,6 +107,19 @@ impl Setup {
         &self.health
     }
 
+    /// Where the component reports a failure that requires a restart.
+    #[must_use]
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.supervisor
+    }
+
+    /// The component's receiver for a signal, closed until it is filled. A restarted component gets the same
+    /// receiver, so the copies that other components hold keep working.
+    #[must_use]
+    pub fn receiver<S: Signal>(&self) -> Receiver<S> {
+        Receiver::supervised(&self.id, &self.supervisor)
+    }
+
     /// Where the component's data can be watched.
     #[must_use]
     pub fn tap(&self) -> &Tap {
@@ -117,7 +135,7 @@ impl Setup {
 
     /// Answers requests under `/api/v0/component/<id>/` with `handler` from now on.
     pub fn serve(&self, handler: Arc<dyn ComponentHttp>) {
-        *self.http.lock() = Some(handler);
+        *self.http.lock() = Some(Arc::new(SupervisedHttp { handler, supervisor: self.supervisor.clone() }));
     }
 
     /// What answers requests, for tests.
@@ -140,6 +158,7 @@ impl Setup {
             http: HttpCell::default(),
             hold: HoldCell::default(),
             exports_follow: Arc::default(),
+            supervisor: Supervisor::default(),
         }
     }
 }
@@ -151,12 +170,15 @@ pub enum Stop {
     Removed,
     /// The process ends: hand over and flush, somebody else may go on.
     Exit,
+    /// The component has failed: flush, and leave stored state to the instance that replaces it.
+    Restart,
 }
 
 /// What happens to a running component.
 #[derive(Debug)]
 pub enum Event<A> {
-    /// New arguments, different from the last. If several came in the meantime, only the newest is given.
+    /// New arguments. If several came in the meantime, only the newest is given. A component that cannot use
+    /// them calls [`HealthCell::refused`] before it requests the next event; each reload then retries them.
     Update(A),
     /// Somebody looks at the component: answer with its debug info.
     Debug(DebugReply),
@@ -197,7 +219,9 @@ pub(crate) type OnExport = Arc<dyn Fn(Value) + Send + Sync>;
 /// A running component's side of the contract.
 pub struct Context<C: Component> {
     setup: Setup,
-    updates: watch::Receiver<Option<Arc<C::Arguments>>>,
+    updates: Updates,
+    /// Whether the last event was an update.
+    is_updating: bool,
     debug: mpsc::Receiver<DebugReply>,
     stop: watch::Receiver<Option<Stop>>,
     /// None before others could see any.
@@ -208,13 +232,13 @@ pub struct Context<C: Component> {
 impl<C: Component> Context<C> {
     pub(crate) fn new(
         setup: Setup,
-        updates: watch::Receiver<Option<Arc<C::Arguments>>>,
+        updates: Updates,
         debug: mpsc::Receiver<DebugReply>,
         stop: watch::Receiver<Option<Stop>>,
         last_exports: Option<C::Exports>,
         on_export: OnExport,
     ) -> Self {
-        Self { setup, updates, debug, stop, last_exports, on_export }
+        Self { setup, updates, is_updating: false, debug, stop, last_exports, on_export }
     }
 
     /// What the component was built with.
@@ -240,12 +264,20 @@ impl<C: Component> Context<C> {
 
     /// The next event. Cancel-safe: may be used in `select!`. After [`Event::Stop`] it gives `Stop` again.
     pub async fn next(&mut self) -> Event<C::Arguments> {
+        let Setup { health, supervisor, .. } = &self.setup;
+        // An update during which the component failed stays unfinished, so that the reload fails too.
+        if std::mem::take(&mut self.is_updating) && !supervisor.has_failed() {
+            self.updates.finish(health.update_failure().is_none());
+        }
         loop {
             tokio::select! {
                 biased;
                 stop = stopped(&mut self.stop) => return Event::Stop(stop),
-                Ok(()) = self.updates.changed() => {
-                    if let Some(arguments) = self.updates.borrow_and_update().as_deref() {
+                () = supervisor.failed() => return Event::Stop(Stop::Restart),
+                Some(arguments) = self.updates.next() => {
+                    if let Some(arguments) = (*arguments).as_any_ref().downcast_ref::<C::Arguments>() {
+                        self.is_updating = true;
+                        health.clear_update_failure();
                         return Event::Update(arguments.clone());
                     }
                 }
@@ -274,9 +306,13 @@ impl<C: Component> Context<C> {
         }
     }
 
-    /// Waits for the stop alone, for places that can do nothing with other events.
+    /// Waits for the stop and discards all other events.
     pub async fn stopped(&mut self) -> Stop {
-        stopped(&mut self.stop).await
+        loop {
+            if let Event::Stop(stop) = self.next().await {
+                return stop;
+            }
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use prometheus::{Histogram, IntCounter, IntCounterVec};
 
 use crate::backlog::Backlog;
 use crate::context::Setup;
-use crate::receiver::Receiver;
+use crate::receiver::{Receiver, detect_rejection};
 use crate::tap::Tap;
 
 /// Gives data to several receivers; each takes it or, if it is full, drops and counts it.
@@ -89,9 +89,9 @@ impl<S: Signal> Fanout<S> {
         self.with(Watch::Notes(notes.clone()))
     }
 
-    /// Counts what a receiver does not get as it has ended.
-    fn check(&self, receiver: &Receiver<S>, count: u64) {
-        if receiver.is_closed() {
+    /// Passes data to a receiver, and counts it if the receiver has ended or fails.
+    fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) {
+        if !receiver.deliver(data) {
             self.refused.with_label_values(&[receiver.owner()]).inc_by(count);
         }
     }
@@ -113,13 +113,14 @@ impl<S: Signal> Fanout<S> {
     /// For sources that can wait or be told to come again: all of it or nothing.
     ///
     /// # Errors
-    /// There is no room; nothing was given to anybody.
+    /// There is no room; nothing was given to anybody. Or a receiver failed while it consumed the data, in
+    /// which case other receivers may have the data.
     pub fn send(&self, data: S::Data<'_>) -> Result<(), Room> {
         match self.room(S::kind(&data)) {
-            Room::Free => {
-                self.consume(data);
-                Ok(())
-            }
+            Room::Free => match detect_rejection(|| self.consume(data)) {
+                ((), false) => Ok(()),
+                ((), true) => Err(Room::Blocked),
+            },
             room => Err(room),
         }
     }
@@ -157,11 +158,9 @@ impl<S: Signal> Consume<S> for Fanout<S> {
         let start = Instant::now();
         let count = S::count(&data) as u64;
         for receiver in receivers {
-            self.check(receiver, count);
-            receiver.consume(data.clone());
+            self.deliver(receiver, data.clone(), count);
         }
-        self.check(last, count);
-        last.consume(data);
+        self.deliver(last, data, count);
         self.latency.observe(start.elapsed().as_secs_f64());
         self.forwarded.inc_by(count);
         self.by_way[S::way(kind)].fetch_add(count, Ordering::Relaxed);

@@ -79,43 +79,67 @@ impl Health {
 
 /// Where a component writes its health and the runtime reads it.
 #[derive(Clone, Debug)]
-pub struct HealthCell(Arc<Mutex<Health>>);
+pub struct HealthCell {
+    reported: Arc<Mutex<Health>>,
+    /// Why the newest arguments are not in effect. Separate, so that routine reports do not hide it.
+    update_failure: Arc<Mutex<Option<Health>>>,
+}
 
 impl Default for HealthCell {
     fn default() -> Self {
-        Self(Arc::new(Mutex::new(Health::now(HealthState::Unknown, "component created"))))
+        let created = Health::now(HealthState::Unknown, "component created");
+        Self { reported: Arc::new(Mutex::new(created)), update_failure: Arc::default() }
     }
 }
 
 impl HealthCell {
     /// It works. Keeps the time of the first report if nothing changed.
     pub fn healthy(&self, message: impl Into<String>) {
-        self.0.lock().set(HealthState::Healthy, message.into());
+        self.reported.lock().set(HealthState::Healthy, message.into());
     }
 
     /// It works, but for what `message` names: shown as a problem, while probes see nothing of it.
     pub fn flawed(&self, message: impl Into<String>) {
-        self.0.lock().tell(HealthState::Healthy, message.into(), true);
+        self.reported.lock().tell(HealthState::Healthy, message.into(), true);
     }
 
     /// It does not do its work; `message` names the cause.
     pub fn unhealthy(&self, message: impl Into<String>) {
-        self.0.lock().set(HealthState::Unhealthy, message.into());
+        self.reported.lock().set(HealthState::Unhealthy, message.into());
     }
 
-    /// New arguments can't be used. The reload has been answered by then, so the log tells it too, once.
+    /// Rejects new arguments in favour of the previous ones: [`HealthCell::update_failed`] with a log line.
     pub fn refused(&self, error: impl std::fmt::Display) {
         let message = format!("the last good arguments stay: {error}");
         if self.get().message != syntax::redact_urls(&message) {
             tracing::warn!(%error, "the new arguments can't be used, the last good ones stay");
         }
+        self.update_failed(message);
+    }
+
+    /// Reports that the arguments of the current [`Event::Update`](crate::Event::Update) are not in effect.
+    /// The reload that brought them fails, and the component is unhealthy until its next update.
+    pub fn update_failed(&self, message: impl Into<String>) {
+        let message = message.into();
+        *self.update_failure.lock() = Some(Health::now(HealthState::Unhealthy, &*message));
         self.unhealthy(message);
+    }
+
+    /// Withdraws [`HealthCell::update_failed`], for a component that retries by itself and has succeeded.
+    pub fn clear_update_failure(&self) {
+        *self.update_failure.lock() = None;
+    }
+
+    /// Why the newest arguments are not in effect, if they are not.
+    #[must_use]
+    pub fn update_failure(&self) -> Option<Health> {
+        self.update_failure.lock().clone()
     }
 
     /// The present health.
     #[must_use]
     pub fn get(&self) -> Health {
-        self.0.lock().clone()
+        self.reported.lock().clone()
     }
 }
 

@@ -11,9 +11,10 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::component::RunError;
 use crate::context::Setup;
 use crate::context::{DebugReply, Stop};
-use crate::health::Health;
+use crate::health::{Health, HealthState};
 use crate::serve::ComponentHttp;
 use crate::tap::Tap;
+use crate::updates::Updates;
 
 /// Debug requests that may wait for a busy component; further ones get no answer.
 pub(crate) const DEBUG_REQUESTS: usize = 4;
@@ -60,13 +61,14 @@ pub struct Instance {
     pub control: InstanceControl,
 }
 
-/// Gives new arguments to a running component; false if their type is another component's.
-pub(crate) type GiveUpdate = Box<dyn Fn(Arc<dyn ErasedArguments>) -> bool + Send + Sync>;
+/// Passes new arguments to a running component; false if their type is another component's.
+pub(crate) type GiveUpdate = fn(&Updates, Arc<dyn ErasedArguments>) -> bool;
 
 /// The runtime's handle to a component.
 pub struct InstanceControl {
     pub(crate) setup: Setup,
     pub(crate) update: GiveUpdate,
+    pub(crate) updates: Updates,
     pub(crate) debug: mpsc::Sender<DebugReply>,
     pub(crate) stop: watch::Sender<Option<Stop>>,
 }
@@ -75,7 +77,32 @@ impl InstanceControl {
     /// Gives new arguments; the component gets them with its next event, and only the newest if several came.
     /// Returns false, and does nothing, if they are another component's.
     pub fn update(&self, arguments: Arc<dyn ErasedArguments>) -> bool {
-        (self.update)(arguments)
+        (self.update)(&self.updates, arguments)
+    }
+
+    /// Waits until the component has processed all updates. Cancel-safe.
+    ///
+    /// # Errors
+    /// The component rejected the last update, or failed before it had applied it.
+    pub async fn applied(&self) -> Result<(), String> {
+        let failure = tokio::select! {
+            biased;
+            () = self.updates.processed() => self.setup.health.update_failure(),
+            () = self.setup.supervisor.failed() => self.setup.supervisor.health(),
+        };
+        failure.map_or(Ok(()), |failure| Err(failure.message))
+    }
+
+    /// Whether the component rejected its last update.
+    #[must_use]
+    pub fn has_rejected_update(&self) -> bool {
+        self.setup.health.update_failure().is_some()
+    }
+
+    /// The last arguments that the component accepted.
+    #[must_use]
+    pub fn accepted_arguments(&self) -> Option<Arc<dyn ErasedArguments>> {
+        self.updates.accepted()
     }
 
     /// Asks the component to finish. Its run loop returns when it has.
@@ -89,10 +116,12 @@ impl InstanceControl {
         self.setup.hold.let_go().await;
     }
 
-    /// What the component says of itself.
+    /// The health that the component reports, overridden by a failure or a rejected update.
     #[must_use]
     pub fn health(&self) -> Health {
-        self.setup.health.get()
+        let reported = self.setup.health.get();
+        let rejected = self.setup.health.update_failure().filter(|_| reported.state < HealthState::Unhealthy);
+        self.setup.supervisor.health().or(rejected).unwrap_or(reported)
     }
 
     /// The component's metrics.

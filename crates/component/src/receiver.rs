@@ -1,6 +1,8 @@
 //! Receivers as the language passes them: slots that components fill with what takes their data.
 
 use std::any::Any;
+use std::cell::Cell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,11 +12,28 @@ use parking_lot::Mutex;
 use syntax::{Capsule, FromValue, ToValue, Value, ValueError};
 
 use crate::context::Setup;
+use crate::supervisor::{Input, Supervisor, WeakSupervisor};
 use crate::watched::Watched;
 
 /// How long sources wait for a receiver that is closed: a reload replaces it within that time, and a
 /// component that stays broken stops nobody for long.
 const REPLACED_WITHIN: Duration = Duration::from_secs(10);
+
+thread_local! {
+    /// Whether a receiver has rejected data on this thread; see [`detect_rejection`].
+    static REJECTED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `work`, and returns whether data that it forwarded was lost because a receiver panicked or had just
+/// closed. A source must not acknowledge that data, although its check for capacity succeeded.
+///
+/// Forwarding is a synchronous call without a result, so a thread-local flag carries this rare case past all
+/// transforms on the way.
+pub fn detect_rejection<T>(work: impl FnOnce() -> T) -> (T, bool) {
+    let outer = REJECTED.replace(false);
+    let result = work();
+    (result, REJECTED.replace(outer))
+}
 
 /// Where metrics can be sent.
 pub type MetricsReceiver = Receiver<Samples>;
@@ -33,16 +52,67 @@ pub struct Receiver<S: Signal> {
 struct Slot<S: Signal> {
     owner: Box<str>,
     consumer: ArcSwapOption<Box<dyn Consume<S>>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
     /// Since when nothing is taken, though there may be a consumer.
-    closed: Mutex<Option<Instant>>,
+    closed: Option<Instant>,
+    /// Since when the component has no working instance. Filling the slot does not end this.
+    suspended: Option<Instant>,
+    /// The instance that fails if the consumer panics.
+    supervisor: WeakSupervisor,
+}
+
+impl<S: Signal> Slot<S> {
+    fn new(owner: Box<str>) -> Self {
+        let state = Mutex::new(State { closed: Some(Instant::now()), ..State::default() });
+        Self { owner, consumer: ArcSwapOption::empty(), state }
+    }
+
+    fn closed_since(&self) -> Option<Instant> {
+        let state = self.state.lock();
+        state.suspended.or(state.closed)
+    }
+
+    /// Calls into the consumer. A panic fails the slot's component instead of the caller, and returns false.
+    fn call(&self, call: impl FnOnce()) -> bool {
+        let Err(payload) = catch_unwind(AssertUnwindSafe(call)) else { return true };
+        let supervisor = self.state.lock().supervisor.upgrade();
+        match supervisor {
+            Some(supervisor) => supervisor.panicked(&*payload),
+            None => std::panic::resume_unwind(payload),
+        }
+        false
+    }
+}
+
+impl<S: Signal> Input for Slot<S> {
+    fn suspend(&self, owner: &Supervisor) {
+        let mut state = self.state.lock();
+        if state.supervisor.is(owner) {
+            let since = *state.closed.get_or_insert_with(Instant::now);
+            state.suspended.get_or_insert(since);
+        }
+    }
+
+    fn resume(&self, owner: &Supervisor) {
+        let mut state = self.state.lock();
+        state.supervisor = owner.downgrade();
+        state.suspended = state.suspended.filter(|_| owner.has_failed());
+    }
 }
 
 impl<S: Signal> Receiver<S> {
-    /// An empty slot of the component `owner`, closed until it is filled.
+    /// An empty slot without supervision, closed until it is filled. Components use [`Setup::receiver`].
     pub fn new(owner: impl Into<Box<str>>) -> Self {
-        let closed = Mutex::new(Some(Instant::now()));
-        let slot = Slot { owner: owner.into(), consumer: ArcSwapOption::empty(), closed };
-        Self { slot: Arc::new(slot), only: None }
+        Self { slot: Arc::new(Slot::new(owner.into())), only: None }
+    }
+
+    /// See [`Setup::receiver`].
+    pub(crate) fn supervised(owner: &str, supervisor: &Supervisor) -> Self {
+        Self { slot: supervisor.input(|| Slot::new(owner.into())), only: None }
     }
 
     /// The same slot for data of one kind.
@@ -59,7 +129,7 @@ impl<S: Signal> Receiver<S> {
     /// Puts `consumer` into the slot; data goes there from now on.
     pub fn fill(&self, consumer: impl Consume<S> + 'static) {
         self.slot.consumer.store(Some(Arc::new(Box::new(consumer))));
-        *self.slot.closed.lock() = None;
+        self.slot.state.lock().closed = None;
     }
 
     /// Puts a component's end of the way into the slot, where live debugging shows what comes.
@@ -71,7 +141,7 @@ impl<S: Signal> Receiver<S> {
     /// Takes nothing more from now on. What the consumer has is still its own: its queues go on to say
     /// whether that is acknowledged.
     pub fn close(&self) {
-        self.slot.closed.lock().get_or_insert_with(Instant::now);
+        self.slot.state.lock().closed.get_or_insert_with(Instant::now);
     }
 
     /// Closes the slot and empties it.
@@ -86,9 +156,26 @@ impl<S: Signal> Receiver<S> {
         &self.slot.owner
     }
 
-    /// Whether data that is sent here now is dropped by nobody but the slot.
-    pub(crate) fn is_closed(&self) -> bool {
-        self.slot.closed.lock().is_some()
+    /// Passes data to the consumer. Returns false if the data is lost, because the slot is closed or the
+    /// consumer panicked.
+    pub(crate) fn deliver(&self, data: S::Data<'_>) -> bool {
+        let (consumer, closed) = (self.slot.consumer.load(), self.slot.closed_since());
+        let (Some(consumer), None) = (&*consumer, closed) else {
+            if closed.is_none_or(|since| since.elapsed() < REPLACED_WITHIN) {
+                REJECTED.set(true);
+            }
+            S::lose(data);
+            return false;
+        };
+        // Unwinding marks the receipts that the data owns as lost. Borrowed receipts need a copy of the data,
+        // which costs nothing as it consists of references.
+        let borrowed = (!std::mem::needs_drop::<S::Data<'_>>()).then(|| data.clone());
+        let is_consumed = self.slot.call(|| consumer.consume(data));
+        if !is_consumed {
+            REJECTED.set(true);
+            borrowed.into_iter().for_each(S::lose);
+        }
+        is_consumed
     }
 }
 
@@ -97,10 +184,7 @@ impl<S: Signal> Consume<S> for Receiver<S> {
         if !self.takes(S::kind(&data)) {
             return S::settle(data);
         }
-        match &*self.slot.consumer.load() {
-            Some(consumer) if !self.is_closed() => consumer.consume(data),
-            _ => S::lose(data),
-        }
+        self.deliver(data);
     }
 
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
@@ -108,14 +192,16 @@ impl<S: Signal> Consume<S> for Receiver<S> {
             return;
         }
         let consumer = self.slot.consumer.load();
-        let closed = *self.slot.closed.lock();
-        match (&*consumer, closed) {
-            (Some(consumer), None) => consumer.queues(kind, visit),
+        match (&*consumer, self.slot.closed_since()) {
+            (Some(consumer), None) if self.slot.call(|| consumer.queues(kind, visit)) => return,
             (Some(consumer), Some(since)) => {
-                consumer.queues(kind, &mut |queue| visit(&Closed { since, queue: Some(queue) }));
+                let closed = &mut |queue: &dyn QueueControl| visit(&Closed { since, queue: Some(queue) });
+                self.slot.call(|| consumer.queues(kind, closed));
             }
-            (None, since) => visit(&Closed { since: since.unwrap_or_else(Instant::now), queue: None }),
+            _ => {}
         }
+        // Also if the consumer has no queue: without one, the closed slot would appear to have capacity.
+        visit(&Closed { since: self.slot.closed_since().unwrap_or_else(Instant::now), queue: None });
     }
 }
 
@@ -234,7 +320,7 @@ mod tests {
     #[test]
     fn a_receiver_that_stays_closed_holds_nobody_up() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
-        *receiver.slot.closed.lock() = Instant::now().checked_sub(REPLACED_WITHIN);
+        receiver.slot.state.lock().closed = Instant::now().checked_sub(REPLACED_WITHIN);
         assert_eq!(receiver.room(()), Room::Full);
     }
 
@@ -248,6 +334,48 @@ mod tests {
         assert!(!receiver.is_acknowledged((), 1) && receiver.is_acknowledged((), 2));
         receiver.clear();
         assert!(receiver.is_acknowledged((), 1));
+    }
+
+    /// Panics when it gets data.
+    struct Panics;
+
+    impl<S: Signal> Consume<S> for Panics {
+        fn consume(&self, _: S::Data<'_>) {
+            panic!("on purpose");
+        }
+
+        fn queues(&self, _: S::Kind, _: &mut dyn FnMut(&dyn QueueControl)) {}
+    }
+
+    #[test]
+    fn lines_that_cause_a_panic_are_not_confirmed_to_their_source() {
+        let supervisor = Supervisor::default();
+        let receiver = Receiver::<model::logs::Logs>::supervised("loki.process.a", &supervisor);
+        receiver.fill(Panics);
+        let (sender, outcome) = std::sync::mpsc::channel();
+        let receipt = model::Receipt::new(move |is_safe| sender.send(is_safe).unwrap());
+        let lines = model::logs::Lines { entries: &[], streams: &[], metadata: &[], receipt: &receipt };
+        assert_eq!(detect_rejection(|| receiver.consume(lines)), ((), true));
+        receipt.settle();
+        assert_eq!(outcome.try_recv(), Ok(false));
+        assert!(supervisor.has_failed());
+        assert_eq!(receiver.room(()), Room::Blocked, "although the consumer has no queue");
+    }
+
+    #[test]
+    fn a_failed_part_fails_its_component_and_a_predecessor_does_not() {
+        let first = Supervisor::default();
+        let receiver = MetricsReceiver::supervised("a", &first);
+        let second = first.successor();
+        let build = || {
+            MetricsReceiver::supervised("a", &second).fill(Collected::default());
+            Ok::<_, ()>(())
+        };
+        second.build(build).unwrap();
+        first.fail("a task that was left behind");
+        assert_eq!(receiver.room(()), Room::Free);
+        second.child().fail("a part");
+        assert_eq!(receiver.room(()), Room::Blocked);
     }
 
     #[test]

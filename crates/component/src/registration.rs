@@ -20,7 +20,9 @@ use crate::offer::Offer;
 use crate::permission::Permission;
 use crate::serve::HttpCell;
 use crate::services::Services;
+use crate::supervisor::Supervisor;
 use crate::tap::Tap;
+use crate::updates::Updates;
 
 /// Where a component is built: what the runtime knows of it.
 pub struct Host {
@@ -43,6 +45,9 @@ pub struct Host {
 /// Evaluates a block to arguments.
 type Decode = fn(&ast::Block, &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics>;
 
+/// Builds an instance.
+type Build = fn(&Arc<dyn ErasedArguments>, Host, Supervisor) -> Result<Instance, BuildError>;
+
 /// What the runtime can do with a kind of component.
 #[derive(Clone, Copy)]
 pub struct Registration {
@@ -59,7 +64,7 @@ pub struct Registration {
     decode: Decode,
     unsettled: fn(&dyn ErasedArguments) -> Vec<Unsettled>,
     permissions: fn(Option<&dyn ErasedArguments>) -> Vec<Permission>,
-    build: fn(&Arc<dyn ErasedArguments>, Host) -> Result<Instance, BuildError>,
+    build: Build,
 }
 
 impl Registration {
@@ -122,7 +127,20 @@ impl Registration {
     /// # Errors
     /// What the component says, or that the arguments are another component's.
     pub fn build(&self, arguments: &Arc<dyn ErasedArguments>, host: Host) -> Result<Instance, BuildError> {
-        (self.build)(arguments, host)
+        (self.build)(arguments, host, Supervisor::default())
+    }
+
+    /// Builds an instance that replaces `predecessor`, whose run loop has ended, and inherits its receivers.
+    ///
+    /// # Errors
+    /// As [`Registration::build`]. The receivers keep rejecting input then.
+    pub fn rebuild(
+        &self,
+        arguments: &Arc<dyn ErasedArguments>,
+        host: Host,
+        predecessor: &InstanceControl,
+    ) -> Result<Instance, BuildError> {
+        (self.build)(arguments, host, predecessor.setup.supervisor.successor())
     }
 }
 
@@ -130,17 +148,17 @@ impl Registration {
 #[derive(Clone)]
 pub struct Doubles(pub Arc<dyn Fn(&str) -> Value + Send + Sync>);
 
-fn double(_: &Arc<dyn ErasedArguments>, host: Host) -> Result<Instance, BuildError> {
+fn double(_: &Arc<dyn ErasedArguments>, host: Host, supervisor: Supervisor) -> Result<Instance, BuildError> {
     let doubles =
         host.services.get::<Doubles>().ok_or_else(|| BuildError::new("nothing stands in for it"))?;
-    let setup = setup(&host)?;
+    let setup = setup(&host, supervisor)?;
     let (stop, mut stopped) = watch::channel(None);
     let (debug, _) = mpsc::channel(1);
     let run = async move {
         let _ = stopped.wait_for(Option::is_some).await; // an end without a word is one too
         Ok(())
     };
-    let control = InstanceControl { setup, update: Box::new(|_| true), debug, stop };
+    let control = InstanceControl { setup, update: |_, _| true, updates: Updates::default(), debug, stop };
     Ok(Instance { run: Box::pin(run), exports: Some((doubles.0)(&host.id)), control })
 }
 
@@ -157,37 +175,42 @@ fn permissions<C: Component>(arguments: Option<&dyn ErasedArguments>) -> Vec<Per
     C::permissions(arguments.and_then(|arguments| arguments.as_any_ref().downcast_ref()))
 }
 
-fn build<C: Component>(arguments: &Arc<dyn ErasedArguments>, host: Host) -> Result<Instance, BuildError> {
-    let Some(arguments) = (**arguments).as_any_ref().downcast_ref::<C::Arguments>() else {
+fn build<C: Component>(
+    arguments: &Arc<dyn ErasedArguments>,
+    host: Host,
+    supervisor: Supervisor,
+) -> Result<Instance, BuildError> {
+    let Some(typed) = (**arguments).as_any_ref().downcast_ref::<C::Arguments>() else {
         return Err(BuildError::new(format!("these are not the arguments of {}", C::NAME)));
     };
-    start::<C>(arguments.clone(), setup(&host)?, host.on_export)
+    start::<C>(typed.clone(), Updates::new(arguments.clone()), setup(&host, supervisor)?, host.on_export)
 }
 
 fn start<C: Component>(
     arguments: C::Arguments,
+    updates: Updates,
     setup: Setup,
     on_export: Arc<dyn Fn(Value) + Send + Sync>,
 ) -> Result<Instance, BuildError> {
     // What is logged on the way says which component it is about; at every level of the log. A parent would
     // not end before the component does.
     let span = tracing::error_span!(parent: None, "component", component_id = setup.id());
-    let (component, exports) = span.in_scope(|| C::build(arguments, &setup))?;
+    let (component, exports) = span.in_scope(|| setup.supervisor.build(|| C::build(arguments, &setup)))?;
     let exports = (!setup.exports_follow.load(Ordering::Relaxed)).then_some(exports);
     let value = exports.as_ref().map(Block::to_value);
-    let (updates, updates_in) = watch::channel(None);
     let (debug, debug_in) = mpsc::channel(DEBUG_REQUESTS);
     let (stop, stop_in) = watch::channel(None);
-    let context = Context::<C>::new(setup.clone(), updates_in, debug_in, stop_in, exports, on_export);
-    let update: GiveUpdate = Box::new(move |arguments| match arguments.as_any().downcast::<C::Arguments>() {
-        Ok(arguments) => {
-            updates.send_replace(Some(arguments));
-            true
+    let context = Context::<C>::new(setup.clone(), updates.clone(), debug_in, stop_in, exports, on_export);
+    let update: GiveUpdate = |updates, arguments| {
+        let is_own = (*arguments).as_any_ref().is::<C::Arguments>();
+        if is_own {
+            updates.send(arguments);
         }
-        Err(_) => false,
-    });
-    let control = InstanceControl { setup, update, debug, stop };
-    Ok(Instance { run: Box::pin(component.run(context).instrument(span)), exports: value, control })
+        is_own
+    };
+    let run = setup.supervisor.clone().run(Box::pin(component.run(context)));
+    let control = InstanceControl { setup, update, updates, debug, stop };
+    Ok(Instance { run: Box::pin(run.instrument(span)), exports: value, control })
 }
 
 /// Whether an ID is that of a component, or of one that works for it.
@@ -199,7 +222,7 @@ pub fn is_part(id: &str, whole: &str) -> bool {
 impl Setup {
     /// Builds a component that works for this one, under a name below its ID ([`is_part`]), with the same
     /// metrics and watched with it. Whoever builds it runs, updates and stops it; its exports are those of
-    /// the start.
+    /// the start. If the part fails, this component fails too.
     ///
     /// # Errors
     /// What the component says.
@@ -220,12 +243,13 @@ impl Setup {
             http: HttpCell::default(),
             hold: HoldCell::default(),
             exports_follow: Arc::default(),
+            supervisor: self.supervisor.child(),
         };
-        start::<C>(arguments, setup, Arc::new(|_| {}))
+        start::<C>(arguments, Updates::default(), setup, Arc::new(|_| {}))
     }
 }
 
-fn setup(host: &Host) -> Result<Setup, BuildError> {
+fn setup(host: &Host, supervisor: Supervisor) -> Result<Setup, BuildError> {
     let labels = HashMap::from([
         ("component_id".to_owned(), host.local_id.clone()),
         ("component_path".to_owned(), host.module_path.clone()),
@@ -241,5 +265,6 @@ fn setup(host: &Host) -> Result<Setup, BuildError> {
         http: HttpCell::default(),
         hold: HoldCell::default(),
         exports_follow: Arc::default(),
+        supervisor,
     })
 }

@@ -122,7 +122,7 @@ impl<R: Remote> Reader<R> {
                     error,
                     "the new arguments can't be used, the last good ones stay"
                 );
-                context.health().unhealthy(format!("the last good arguments stay: {error}"));
+                context.health().update_failed(format!("the last good arguments stay: {error}"));
                 self.unusable = Some(error);
             }
         }

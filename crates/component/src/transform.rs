@@ -167,7 +167,7 @@ impl<T: Transform> Component for Transformer<T> {
 
     fn build(arguments: T::Arguments, setup: &Setup) -> Result<(Self, T::Exports), BuildError> {
         let stage = Stage::<T>::new(&arguments, setup)?;
-        let receiver = Receiver::new(setup.id());
+        let receiver = setup.receiver();
         let exports = stage.transform.exports(receiver.clone());
         let stage = Arc::new(ArcSwap::from_pointee(stage));
         receiver.fill(Entrance(stage.clone()));
@@ -194,17 +194,19 @@ impl<T: Transform> Component for Transformer<T> {
                     continue;
                 }
                 () = tick => {
-                    self.stage.load().release(false);
+                    context.setup().supervisor().catch(|| self.stage.load().release(false));
                     continue;
                 }
             };
             match event {
-                Event::Update(arguments) => match self.update(&arguments, context.setup()) {
-                    Ok(exports) => context.export(exports),
-                    Err(error) => {
-                        context.health().refused(error);
+                // After a panic the next event is the stop, which still releases the buffered data.
+                Event::Update(arguments) => {
+                    match context.setup().supervisor().catch(|| self.update(&arguments, context.setup())) {
+                        Some(Ok(exports)) => context.export(exports),
+                        Some(Err(error)) => context.health().refused(error),
+                        None => {}
                     }
-                },
+                }
                 Event::Debug(_) => {}
                 Event::Stop(_) => break,
             }

@@ -76,7 +76,9 @@ impl Suite {
         }
         if let Some(broken) = broken {
             let before = world.arguments(&example.id);
-            let _ = world.load(&example.with_body(broken)); // whether the load says it or the health
+            if world.load(&example.with_body(broken)).is_ok() {
+                findings.push("arguments that can't work don't fail the reload".to_owned());
+            }
             if world.becomes_unhealthy(&example.id).is_none() {
                 findings.push("arguments that can't work don't show in the health".to_owned());
             }

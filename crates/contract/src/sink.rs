@@ -48,10 +48,10 @@ impl Component for Sink {
     type Exports = Exports;
 
     fn build(_: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let metrics = MetricsReceiver::new(setup.id());
-        let logs = Receiver::new(setup.id());
-        let profiles = Receiver::new(setup.id());
-        let input = Receiver::new(setup.id());
+        let metrics = setup.receiver();
+        let logs = setup.receiver();
+        let profiles = setup.receiver();
+        let input = setup.receiver();
         let collected = setup.services().get::<Collected>().ok_or_else(|| BuildError::new("no queue"))?;
         metrics.fill((*collected).clone());
         logs.fill(CollectedLines::with((*collected).clone()));

@@ -84,6 +84,7 @@ impl World {
         match self.health(id) {
             None => Some("it is not there".to_owned()),
             Some(health) if health.state == HealthState::Exited => Some(health.message),
+            Some(health) if health.message.starts_with("component failed") => Some(health.message),
             Some(_) => None,
         }
     }

@@ -25,6 +25,8 @@ use crate::outputs::Outputs;
 const TRY_AGAIN: Duration = Duration::from_secs(1);
 /// What an endpoint that the configuration no longer has may take to send what it holds.
 const REMOVED_DEADLINE: Duration = Duration::from_secs(10);
+/// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
+const RESTART_DEADLINE: Duration = Duration::from_secs(5);
 /// What endpoints may take when the process ends; below what the product allows its components.
 pub const EXIT_DEADLINE: Duration = Duration::from_secs(12);
 
@@ -191,7 +193,7 @@ impl<W: Writer> Component for Writing<W> {
     fn build(arguments: W::Arguments, setup: &Setup) -> Result<(Self, W::Exports), BuildError> {
         let outputs = Outputs::new(component::dropped(setup.metrics()).map_err(BuildError::new)?);
         let (writer, entrance) = W::new(&arguments, setup, outputs.clone())?;
-        let receiver = Receiver::new(setup.id());
+        let receiver = setup.receiver();
         receiver.fill_last(entrance, setup);
         let exports = W::exports(receiver.clone());
         let endpoints = Vec::new();
@@ -232,27 +234,12 @@ impl<W: Writer> Component for Writing<W> {
             first.map(|first| found.set(first))
         };
         drop(tokio::task::spawn_blocking(report)); // beside the data path; nobody waits for it
-        let mut ticks = tokio::time::interval(W::TICK);
-        let stop = loop {
-            tokio::select! {
-                event = context.next() => match event {
-                    Event::Update(arguments) => self.update(arguments, context.setup()).await,
-                    Event::Debug(reply) => reply.send(&W::debug(self.endpoints.iter().map(Running::state).collect())),
-                    Event::Stop(stop) => break stop,
-                },
-                _ = ticks.tick() => {
-                    // Something still had the queue of an endpoint, such as itself a moment ago.
-                    if self.endpoints.len() < self.wanted && self.tried.elapsed() >= TRY_AGAIN {
-                        self.take_up(self.arguments.clone(), context.setup()).await;
-                    }
-                    self.writer.tick();
-                    self.report(context.setup(), forgotten.get());
-                }
-                Some(_) = self.draining.join_next() => {}
-            }
-        };
+        // After a panic the endpoints still shut down in order, so that their buffers reach the disk.
+        let supervisor = context.setup().supervisor().clone();
+        let stop =
+            supervisor.catch_async(self.serve(&mut context, &forgotten)).await.unwrap_or(Stop::Restart);
         self.receiver.close();
-        self.writer.flush();
+        supervisor.catch(|| self.writer.flush());
         let ending = join_all(self.endpoints.into_iter().map(|endpoint| endpoint.end(stop)));
         join(ending, self.draining.join_all()).await;
         // Now nobody need wait for what is left.
@@ -267,6 +254,11 @@ impl<W: Writer> Running<W> {
     async fn end(self, stop: Stop) {
         if stop == Stop::Removed {
             return self.leave(EXIT_DEADLINE - ANSWER_PATIENCE, &folders::renamed(W::Payload::ROWS)).await;
+        }
+        if stop == Stop::Restart {
+            return self
+                .leave(RESTART_DEADLINE, "the component failed; data on disk is sent after its restart")
+                .await;
         }
         let advice = format!(
             "stopped before all {} were sent; what is on disk is sent after the next start with the same storage path",
@@ -347,6 +339,29 @@ impl<'a> About<'a> {
 }
 
 impl<W: Writer> Writing<W> {
+    /// Handles events until the component is stopped.
+    async fn serve(&mut self, context: &mut Context<Self>, forgotten: &OnceLock<String>) -> Stop {
+        let mut ticks = tokio::time::interval(W::TICK);
+        loop {
+            tokio::select! {
+                event = context.next() => match event {
+                    Event::Update(arguments) => self.update(arguments, context.setup()).await,
+                    Event::Debug(reply) => reply.send(&W::debug(self.endpoints.iter().map(Running::state).collect())),
+                    Event::Stop(stop) => return stop,
+                },
+                _ = ticks.tick() => {
+                    // Something still had the queue of an endpoint, such as itself a moment ago.
+                    if self.endpoints.len() < self.wanted && self.tried.elapsed() >= TRY_AGAIN {
+                        self.take_up(self.arguments.clone(), context.setup()).await;
+                    }
+                    self.writer.tick();
+                    self.report(context.setup(), forgotten.get());
+                }
+                Some(_) = self.draining.join_next() => {}
+            }
+        }
+    }
+
     fn start(&self, name: String, endpoint: W::Endpoint, setup: &Setup) -> Result<Running<W>, BuildError> {
         let folder = folders::of_endpoint(setup.data_path(), &name);
         let started = self.writer.start(&name, &endpoint, &folder, setup);
@@ -380,8 +395,8 @@ impl<W: Writer> Writing<W> {
     }
 
     /// Endpoints that are as before go on untouched. A changed one ends first, as its successor takes over
-    /// its queue on disk, also if the change gives it another name; one that is gone is drained beside the
-    /// others.
+    /// its queue on disk, also if the change gives it another name; it is restored if the successor cannot
+    /// start. One that is gone is drained beside the others.
     async fn take_up(&mut self, arguments: W::Arguments, setup: &Setup) {
         self.writer.flush();
         self.writer.update(&arguments);
@@ -406,12 +421,25 @@ impl<W: Writer> Writing<W> {
         let may_follow = |name: &&String| !W::SHARES_OUT || ending.iter().any(|(ends, _)| ends == *name);
         let names: Vec<&String> = missing.iter().map(|(name, _)| name).filter(may_follow).collect();
         let (replaced, gone) = successors(ending, &names);
+        let predecessors: Vec<_> = replaced
+            .iter()
+            .map(|(running, successor)| (successor.clone(), running.name.clone(), running.endpoint.clone()))
+            .collect();
         let ways = replaced.into_iter().map(|(running, successor)| async move {
             running.make_way(&folders::of_endpoint(setup.data_path(), &successor)).await;
         });
         join_all(ways).await;
+        let mut errors = Vec::new();
         for ((name, endpoint), (_, gap)) in missing.into_iter().zip(std::mem::take(&mut self.gaps)) {
-            match self.start(name.clone(), endpoint, setup) {
+            let started = self.start(name.clone(), endpoint, setup).or_else(|error| {
+                let predecessor = predecessors.iter().find(|(successor, ..)| *successor == name);
+                let restored =
+                    predecessor.and_then(|(_, old, endpoint)| self.restore(&name, old, endpoint, setup));
+                let stays = if restored.is_some() { "the last good arguments stay: " } else { "" };
+                errors.push(format!("{stays}{error}"));
+                restored.ok_or(error)
+            });
+            match started {
                 Ok(running) => {
                     gap.end(running.consumer.clone());
                     self.endpoints.push(running);
@@ -420,10 +448,13 @@ impl<W: Writer> Writing<W> {
                     if !known.iter().any(|(known, _)| *known == name) {
                         tracing::warn!(%error, "an endpoint can't start; its data waits in memory");
                     }
-                    setup.health().unhealthy(error.to_string());
                     self.gaps.push((name, gap)); // until a later attempt succeeds
                 }
             }
+        }
+        match self.refused.clone().or_else(|| (!errors.is_empty()).then(|| errors.join("; "))) {
+            Some(failure) => setup.health().update_failed(failure),
+            None => setup.health().clear_update_failure(),
         }
         self.open();
         for running in gone {
@@ -432,6 +463,24 @@ impl<W: Writer> Writing<W> {
             };
             drop(self.draining.spawn(leaving));
         }
+    }
+
+    /// Starts the endpoint `name` again, with its queue, after its successor could not be started.
+    fn restore(
+        &self,
+        successor: &str,
+        name: &str,
+        endpoint: &W::Endpoint,
+        setup: &Setup,
+    ) -> Option<Running<W>> {
+        let [moved, own] = [successor, name].map(|name| folders::of_endpoint(setup.data_path(), name));
+        // If the endpoint still has its directory, the queue was never moved.
+        if !own.exists() {
+            folders::follow::<W::Payload>(&moved, &own).ok()?;
+        }
+        let restored = self.start(name.to_owned(), endpoint.clone(), setup).ok()?;
+        tracing::warn!(remote_name = name, "the changed endpoint cannot start; its previous settings stay");
+        Some(restored)
     }
 
     /// Gives the endpoints what is kept for requests to fill.
@@ -464,7 +513,8 @@ impl<W: Writer> Writing<W> {
         }
         let states = self.endpoints.iter().map(Running::state).filter(|state| !state.error.is_empty());
         let troubles = states.map(|state| format!("endpoint {}: {}", state.name, state.error));
-        let troubles: Vec<String> = self.refused.iter().cloned().chain(troubles).collect();
+        let rejected = setup.health().update_failure().map(|failure| failure.message);
+        let troubles: Vec<String> = rejected.into_iter().chain(troubles).collect();
         match forgotten {
             _ if !troubles.is_empty() => setup.health().unhealthy(troubles.join("; ")),
             Some(forgotten) => setup.health().flawed(format!("delivering, but not all: {forgotten}")),

@@ -88,9 +88,7 @@ impl<M: Mirror> Component for Mirroring<M> {
                         (self.objects, self.next) = (None, Instant::now());
                         self.updated(1);
                     }
-                    Err(error) => {
-                        context.health().unhealthy(format!("the last good arguments stay: {error}"));
-                    }
+                    Err(error) => context.health().refused(error),
                 },
                 Attended::Stop => return Ok(()),
             }

@@ -126,6 +126,7 @@ impl Controller {
             services: options.services,
             metrics,
             changes: Arc::new(Changes::default()),
+            restarts: Arc::default(),
             logging: Logging::new(options.on_logging),
             serial: AtomicU64::new(0),
         };
@@ -137,7 +138,7 @@ impl Controller {
     }
 
     /// Loads a configuration in place of the one that runs, and keeps it for [`Controller::reload`]. Returns
-    /// when what is new was started; what was removed may still be finishing.
+    /// when what is new was started and what changed was applied; what was removed may still be finishing.
     ///
     /// # Errors
     /// What is wrong with the configuration. If it was the first, or its structure is wrong, nothing has

@@ -2,6 +2,7 @@
 //! whatever refers to changed exports ([`propagation`]), as blocking work beside the data path so that a slow
 //! evaluation delays nobody but its own dependants.
 
+mod confirm;
 mod imports;
 mod load;
 mod planning;
@@ -97,7 +98,7 @@ impl Engine {
 
     /// Runs until it is shut down or the last handle is gone.
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        let changes = self.evaluator.changes.clone();
+        let (changes, restarts) = (self.evaluator.changes.clone(), self.evaluator.restarts.clone());
         loop {
             if !self.reshaped.is_empty() {
                 self.reshape().await;
@@ -119,7 +120,8 @@ impl Engine {
                     }
                 },
                 () = changes.arrived() => self.take_changes(),
-                Some(done) = self.propagation.next() => self.finish(done),
+                Some(done) = self.propagation.next() => drop(self.finish(done)),
+                id = restarts.next() => self.restart(&id),
                 () = self.imports.changed() => self.reshape().await,
             }
         }

@@ -13,8 +13,8 @@ pub enum LoadError {
     /// The configuration can't be loaded. What ran before runs on.
     #[error("{0}")]
     Rejected(Findings),
-    /// The configuration was loaded over an older one, but some of its components could not be evaluated:
-    /// those run on with their last good arguments, or not at all if they have none.
+    /// The configuration was loaded over an older one, but some of its components could not be evaluated or
+    /// updated: those run on with their last good arguments, or not at all if they have none.
     #[error("{0}")]
     Degraded(Findings),
     /// A file on disk changed and has no components any more, as after a full disk or a failed template. What

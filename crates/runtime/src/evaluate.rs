@@ -8,16 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use component::{ErasedArguments, Host, Registration, Services};
+use component::{ErasedArguments, Host, Registration, Services, panic_message};
 use parking_lot::Mutex;
 use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
 use tokio::sync::Notify;
 use tracing::field::Empty;
 
 use crate::graph::{Graph, Missing, Node};
-use crate::live::{Existence, panic_message};
+use crate::live::Existence;
 use crate::metrics::Metrics;
 use crate::plan::{Kind, Passed, Told, are_same_values, is_same_value, passed};
+use crate::restart::Restarts;
 use crate::setting::LoggingConfig;
 
 /// Components whose exports changed and whose dependants were not told yet. Bounded by the number of nodes:
@@ -56,6 +57,7 @@ pub(crate) struct Evaluator {
     pub services: Services,
     pub metrics: Arc<Metrics>,
     pub changes: Arc<Changes>,
+    pub restarts: Arc<Restarts>,
     pub logging: Logging,
     /// Number of the next component that is built.
     pub serial: AtomicU64,
@@ -86,9 +88,10 @@ impl Logging {
 /// Why a node is evaluated.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// The configuration was loaded: what exited gets another chance.
+    /// The configuration was loaded: components that exited or failed are rebuilt, and rejected arguments are
+    /// retried.
     Load,
-    /// Something that it refers to has new exports.
+    /// Something that it refers to has new exports, or its restart is due.
     Exports,
 }
 
@@ -122,6 +125,15 @@ impl From<Diagnostics> for Failure {
     fn from(findings: Diagnostics) -> Self {
         Self { reason: findings.to_string(), findings }
     }
+}
+
+/// Why an instance could not be built.
+#[derive(Debug, thiserror::Error)]
+enum BuildFailure {
+    #[error("building component: {0}")]
+    Error(#[from] component::BuildError),
+    #[error("panicked: {0}")]
+    Panic(String),
 }
 
 /// The outcome of evaluating a whole graph.
@@ -180,7 +192,8 @@ impl Evaluator {
         all
     }
 
-    /// Evaluates one node and notes its health. Panics of its code count as errors.
+    /// Evaluates one node and notes its health, then restarts its component if that is due. Panics of its
+    /// code count as errors.
     pub fn evaluate(&self, graph: &Graph, node: &Node, occasion: Occasion, warnings: &Warnings) -> Evaluated {
         let span = tracing::info_span!(target: "trace", "EvaluateNode", node_id = &*node.id, error = Empty);
         let _entered = span.enter();
@@ -190,11 +203,45 @@ impl Evaluator {
         let outcome = outcome.unwrap_or_else(|payload| {
             Err(at_block(node, &format!("panicked: {}", panic_message(&*payload))))
         });
-        outcome.unwrap_or_else(|failure| {
+        let evaluated = outcome.unwrap_or_else(|failure| {
             span.record("error", &*failure.reason);
             node.live.evaluation_failed(&failure.reason);
             Evaluated::Failed(failure)
-        })
+        });
+        let is_restarted = node.live.is_restart_due() && self.restart(graph, node);
+        match evaluated {
+            Evaluated::Failed(_) => evaluated,
+            _ if is_restarted => Evaluated::Built,
+            _ => evaluated,
+        }
+    }
+
+    /// Replaces a failed instance, with the newest arguments or else the last ones that it accepted. Returns
+    /// whether that succeeded; if not, another attempt is scheduled.
+    fn restart(&self, graph: &Graph, node: &Node) -> bool {
+        let (Kind::Component(registration), Some(newest), Some(failed)) =
+            (node.kind, node.live.arguments(), node.live.control())
+        else {
+            return false; // It was never built: the evaluation itself was the retry.
+        };
+        let mut built = self.instantiate(graph, node, registration, &newest);
+        let rejection = built.as_ref().err().map(BuildFailure::to_string);
+        if rejection.is_some()
+            && let Some(accepted) = failed.accepted_arguments().filter(|accepted| !accepted.equals(&*newest))
+        {
+            built = self.instantiate(graph, node, registration, &accepted);
+        }
+        match built {
+            Ok((serial, instance)) => {
+                node.live.restarted(serial, instance, rejection.as_deref());
+                tracing::info!(component_id = &*node.id, "component restarted");
+                true
+            }
+            Err(failure) => {
+                node.live.build_failed(&node.id, &failure.to_string(), &self.restarts);
+                false
+            }
+        }
     }
 
     fn attempt(
@@ -231,11 +278,16 @@ impl Evaluator {
             (Kind::Component(registration), Existence::Exited) if !same || occasion == Occasion::Load => {
                 Some(registration)
             }
+            // Changing exports must not bypass the backoff.
+            (Kind::Component(registration), Existence::Failed) if occasion == Occasion::Load => {
+                Some(registration)
+            }
             _ => None,
         };
+        let is_retried = last.is_rejected && occasion == Occasion::Load;
         let evaluated = match build {
             Some(registration) => self.build(graph, node, registration, arguments)?,
-            None if same => {
+            None if same && !is_retried => {
                 node.live.evaluated(None);
                 Evaluated::Done
             }
@@ -295,13 +347,37 @@ impl Evaluator {
         registration: &Registration,
         arguments: Arc<dyn ErasedArguments>,
     ) -> Result<Evaluated, Failure> {
-        let serial = self.serial.fetch_add(1, Ordering::Relaxed);
-        let host = self.host(graph, node, serial);
-        let built = registration
-            .build(&arguments, host)
-            .map_err(|error| at_block(node, &format!("building component: {error}")))?;
+        let (serial, built) = self.instantiate(graph, node, registration, &arguments).map_err(|failure| {
+            let reason = failure.to_string();
+            // A component that was built before and has failed has its restart scheduled already.
+            let is_retried = matches!(failure, BuildFailure::Panic(_)) || node.live.is_restart_due();
+            if is_retried && node.live.control().is_none() {
+                node.live.build_failed(&node.id, &reason, &self.restarts);
+            }
+            at_block(node, &reason)
+        })?;
         node.live.built(serial, arguments, built);
         Ok(Evaluated::Built)
+    }
+
+    /// Builds an instance, which inherits the receivers of the node's previous one. Returns its serial number
+    /// too.
+    fn instantiate(
+        &self,
+        graph: &Graph,
+        node: &Node,
+        registration: &Registration,
+        arguments: &Arc<dyn ErasedArguments>,
+    ) -> Result<(u64, component::Instance), BuildFailure> {
+        let serial = self.serial.fetch_add(1, Ordering::Relaxed);
+        let host = self.host(graph, node, serial);
+        let build = || match node.live.control() {
+            Some(predecessor) => registration.rebuild(arguments, host, &predecessor),
+            None => registration.build(arguments, host),
+        };
+        let built = catch_unwind(AssertUnwindSafe(build))
+            .map_err(|payload| BuildFailure::Panic(panic_message(&*payload).to_owned()))?;
+        Ok((serial, built?))
     }
 
     fn host(&self, graph: &Graph, node: &Node, serial: u64) -> Host {

@@ -50,6 +50,7 @@ mod live;
 mod metrics;
 mod module;
 mod plan;
+mod restart;
 mod setting;
 mod source;
 mod watching;

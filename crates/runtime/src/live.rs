@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{ErasedArguments, Health, HealthState, InstanceControl, RunError, Stop};
+use component::{ErasedArguments, Health, HealthState, InstanceControl, RunError, Stop, panic_message};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use syntax::{Object, Value};
@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinError};
 
 use crate::plan::Kind;
+use crate::restart::{Backoff, Restarts};
 
 /// For how long after new arguments other exports are expected.
 const SETTLING: Duration = Duration::from_secs(60);
@@ -40,6 +41,9 @@ struct State {
     instance: Option<Instance>,
     /// When it got new arguments, if it has exported nothing since.
     given: Option<Instant>,
+    backoff: Backoff,
+    /// Why the instance was restarted with older arguments than `arguments`, until it gets an update.
+    fallback: Option<Health>,
 }
 
 impl Default for State {
@@ -55,7 +59,26 @@ impl Default for State {
             run: created,
             instance: None,
             given: None,
+            backoff: Backoff::default(),
+            fallback: None,
         }
+    }
+}
+
+impl State {
+    fn install(&mut self, serial: u64, built: component::Instance) {
+        // Those of its predecessor stay until its own follow.
+        self.exports = built.exports.or_else(|| self.exports.take());
+        self.run = Health::now(HealthState::Unknown, "component created");
+        self.instance = Some(Instance {
+            serial,
+            control: Arc::new(built.control),
+            run: Some(built.run),
+            task: None,
+            stopping: false,
+        });
+        self.fallback = None;
+        self.backoff.built();
     }
 }
 
@@ -102,6 +125,8 @@ pub(crate) struct Last {
     /// The last good arguments.
     pub arguments: Option<Arc<dyn ErasedArguments>>,
     pub existence: Existence,
+    /// Whether the component runs with older arguments, because it could not use `arguments`.
+    pub is_rejected: bool,
 }
 
 /// Whether there is a component under the node.
@@ -113,6 +138,8 @@ pub(crate) enum Existence {
     Alive,
     /// Its run loop returned though nobody told it to.
     Exited,
+    /// Its run loop has ended after a failure, and a restart is scheduled.
+    Failed,
 }
 
 /// Evaluation.
@@ -121,10 +148,13 @@ impl Live {
         let state = self.0.lock();
         let existence = match &state.instance {
             None => Existence::None,
+            Some(_) if state.backoff.due().is_some() => Existence::Failed,
             Some(Instance { task: Some(task), .. }) if task.is_finished() => Existence::Exited,
             Some(_) => Existence::Alive,
         };
-        Last { arguments: state.arguments.clone(), existence }
+        let is_rejected = state.fallback.is_some()
+            || state.instance.as_ref().is_some_and(|instance| instance.control.has_rejected_update());
+        Last { arguments: state.arguments.clone(), existence, is_rejected }
     }
 
     /// Lends exports to a component that can't be built now, so that others need not do without the rest of
@@ -200,17 +230,37 @@ impl Live {
         state.awaits = None;
         state.is_overdue = false;
         state.arguments = Some(arguments);
-        // Those of its predecessor stay until its own follow.
-        state.exports = built.exports.or_else(|| state.exports.take());
-        state.run = Health::now(HealthState::Unknown, "component created");
-        state.instance = Some(Instance {
-            serial,
-            control: Arc::new(built.control),
-            run: Some(built.run),
-            task: None,
-            stopping: false,
-        });
+        state.install(serial, built);
         state.evaluation.set(HealthState::Healthy, "component evaluated".to_owned());
+    }
+
+    /// Replaces a failed instance. `rejection` is why it was not built with the newest arguments, if it was
+    /// not.
+    pub fn restarted(&self, serial: u64, built: component::Instance, rejection: Option<&str>) {
+        let mut state = self.0.lock();
+        state.install(serial, built);
+        state.fallback = rejection.map(|error| {
+            Health::now(HealthState::Unhealthy, format!("the last good arguments stay: {error}"))
+        });
+    }
+
+    /// Schedules another attempt after the component could not be built.
+    pub fn build_failed(&self, id: &Arc<str>, error: &str, restarts: &Restarts) {
+        let mut state = self.0.lock();
+        let backoff = restarts.schedule(id, &mut state.backoff);
+        state.run.set(HealthState::Unhealthy, format!("component could not be restarted: {error}"));
+        drop(state);
+        tracing::error!(component_id = &**id, error, ?backoff, "component could not be started; retrying");
+    }
+
+    /// Whether the component has failed and its backoff has elapsed.
+    pub fn is_restart_due(&self) -> bool {
+        self.0.lock().backoff.due().is_some_and(|due| due <= tokio::time::Instant::now())
+    }
+
+    /// How often the component was restarted after a failure.
+    pub fn restarts(&self) -> u64 {
+        self.0.lock().backoff.restarts()
     }
 
     /// Takes new exports; false if they come from a component that is no longer the one under this node.
@@ -228,25 +278,32 @@ impl Live {
 
 /// Running.
 impl Live {
-    /// Starts the run loop on `data` if it is built and was not started. `id` is for the log.
-    pub fn start(self: &Arc<Self>, data: &Handle, id: Arc<str>) {
+    /// Starts the run loop on `data` if it is built and was not started. If it fails, its restart is
+    /// scheduled in `restarts`.
+    pub fn start(self: &Arc<Self>, data: &Handle, id: Arc<str>, restarts: &Arc<Restarts>) {
         let mut state = self.0.lock();
         let Some(instance) = &mut state.instance else { return };
         let Some(run) = instance.run.take() else { return };
         let running = data.spawn(run);
         let (finish, finished) = watch::channel(false);
         instance.task = Some(Task { abort: running.abort_handle(), finished });
-        let live = self.clone();
+        let (live, restarts) = (self.clone(), restarts.clone());
         let serial = instance.serial;
         state.run = Health::now(HealthState::Healthy, "started component");
         data.spawn(async move {
             let outcome = running.await;
-            live.exited(serial, &id, outcome);
+            live.exited(serial, &id, outcome, &restarts);
             finish.send_replace(true);
         });
     }
 
-    fn exited(&self, serial: u64, id: &str, outcome: Result<Result<(), RunError>, JoinError>) {
+    fn exited(
+        &self,
+        serial: u64,
+        id: &Arc<str>,
+        outcome: Result<Result<(), RunError>, JoinError>,
+        restarts: &Restarts,
+    ) {
         let mut state = self.0.lock();
         let Some(instance) = state.instance.as_ref().filter(|instance| instance.serial == serial) else {
             return;
@@ -257,6 +314,14 @@ impl Live {
             Ok(Err(error)) => Some(error.to_string()),
             Err(join) => Some(why_aborted(join)),
         };
+        if let Some(error) = error.as_ref().filter(|_| !stopping) {
+            let backoff = restarts.schedule(id, &mut state.backoff);
+            state.run = Health::now(HealthState::Unhealthy, format!("component failed: {error}"));
+            drop(state);
+            tracing::error!(component_id = &**id, error, ?backoff, "component failed; restarting");
+            return;
+        }
+        let id = &**id;
         let message = match &error {
             None => "component shut down cleanly".to_owned(),
             Some(error) => format!("component shut down with error: {error}"),
@@ -272,7 +337,9 @@ impl Live {
 
     /// Gives new arguments to the component, if there is one.
     pub fn give(&self, arguments: Arc<dyn ErasedArguments>) {
-        self.0.lock().given = Some(Instant::now());
+        let mut state = self.0.lock();
+        (state.given, state.fallback) = (Some(Instant::now()), None);
+        drop(state);
         if let Some(control) = self.control() {
             control.update(arguments);
         }
@@ -333,7 +400,10 @@ impl Live {
         let state = self.0.lock();
         let evaluation = state.evaluation.clone();
         match &state.instance {
-            Some(instance) => evaluation.worst(state.run.clone()).worst(instance.control.health()),
+            Some(instance) => {
+                let own = state.fallback.iter().cloned().fold(instance.control.health(), Health::worst);
+                evaluation.worst(state.run.clone()).worst(own)
+            }
             None => evaluation,
         }
     }
@@ -345,13 +415,4 @@ fn why_aborted(error: JoinError) -> String {
         Ok(payload) => format!("panicked: {}", panic_message(&*payload)),
         Err(_) => "did not finish before its deadline and was aborted".to_owned(),
     }
-}
-
-/// What a panic said.
-pub(crate) fn panic_message(payload: &(dyn std::any::Any + Send)) -> &str {
-    payload
-        .downcast_ref::<&str>()
-        .copied()
-        .or_else(|| payload.downcast_ref::<String>().map(String::as_str))
-        .unwrap_or("no message")
 }

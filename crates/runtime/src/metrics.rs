@@ -139,6 +139,17 @@ impl Metrics {
             Opts::new("alloy_component_graph_connection", "References between components."),
             &["controller_path", "controller_id", "from", "to"],
         )?;
+        let restarts = CounterVec::new(
+            Opts::new(
+                "collector_component_restarts_total",
+                "Restarts of a component after a panic or an error.",
+            ),
+            &["component_path", "component_id"],
+        )?;
+        for node in graph.components().filter(|node| node.module.is_measured) {
+            let path = node.module.label();
+            restarts.with_label_values(&[&*path, node.local_id()]).inc_by(node.live.restarts() as f64);
+        }
         let count =
             |path: &str, id: &str, state: HealthState| health.with_label_values(&[path, id, state.as_str()]);
         STATES.iter().for_each(|state| count("/", "", *state).set(0.0));
@@ -154,6 +165,7 @@ impl Metrics {
         let labelled = Registry::new();
         labelled.register(Box::new(health))?;
         labelled.register(Box::new(edges))?;
+        labelled.register(Box::new(restarts))?;
         let config = GaugeVec::new(
             Opts::new("alloy_config_hash", "SHA-256 of the running configuration."),
             &["sha256", "cluster_name"],

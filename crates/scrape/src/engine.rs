@@ -358,6 +358,12 @@ impl Engine {
         news
     }
 
+    /// Whether the task that schedules the scrapes has ended without [`Engine::stop`], which means a panic.
+    #[must_use]
+    pub fn has_crashed(&self) -> bool {
+        self.driver.lock().as_ref().is_some_and(|driver| driver.is_finished())
+    }
+
     /// Ends the job. Scrapes that are under way are given up; comes back when everything has been handed on.
     pub async fn stop(&self, ending: Ending) {
         self.shared.inbox.stop(ending);

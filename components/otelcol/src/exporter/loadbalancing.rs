@@ -10,8 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, Component, Context, Event, InstanceControl, Permission, Place, Receiver, RunError, Setup,
-    Stop,
+    BuildError, Component, Context, Event, InstanceControl, Permission, Place, RunError, Setup, Stop,
 };
 use endpoints::Writing;
 use kubernetes::object::{Endpoints, Object as _};
@@ -212,7 +211,7 @@ impl Component for LoadBalancing {
 
     /// What comes waits until it is known who there is.
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
-        let receiver = Receiver::new(setup.id());
+        let receiver = setup.receiver();
         let exports = Exports { input: receiver.clone() };
         let counted = Counted::new(setup.metrics()).map_err(BuildError::new)?;
         let resolver = Resolver::new(&arguments.resolver, counted.clone());
@@ -230,6 +229,11 @@ impl Component for LoadBalancing {
                         }
                         self.arguments = arguments;
                         self.follow(context.setup())?;
+                        if let Some(running) = &self.running
+                            && let Err(error) = running.control.applied().await
+                        {
+                            context.health().update_failed(error);
+                        }
                     }
                     Event::Debug(reply) => match &self.running {
                         Some(running) => reply.send_body(running.control.debug_info().await),
@@ -268,6 +272,9 @@ impl LoadBalancing {
     }
 
     fn report(&self, setup: &Setup) {
+        if self.running.as_ref().is_some_and(|running| !running.control.has_rejected_update()) {
+            setup.health().clear_update_failure();
+        }
         let health = self.running.as_ref().map(|running| running.control.health());
         match (self.resolver.trouble(), health) {
             (Some(trouble), None) => setup.health().unhealthy(trouble),

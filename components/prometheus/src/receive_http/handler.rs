@@ -84,7 +84,8 @@ fn take(
         taken.map_err(|rejected| Refusal::Malformed(rejected.0))?;
     intake.ask_for_room(())?;
     let next = intake.next();
-    batches.into_iter().for_each(|batch| next.consume(batch));
+    // Lost data must not be recorded as taken, or the retry would be discarded as a duplicate.
+    intake.forward(|| batches.into_iter().for_each(|batch| next.consume(batch)))?;
     component.metrics.invalid_samples.inc_by(refusals.invalid_samples);
     component.metrics.dropped_exemplars.inc_by(dropped_exemplars);
     let written = Written { samples, histograms, exemplars };

@@ -320,3 +320,29 @@ async fn arguments_that_cannot_be_had_leave_the_last_good_ones() {
         .is_err()
     );
 }
+
+#[tokio::test]
+async fn a_push_that_makes_a_receiver_panic_gets_503_and_its_retry_is_forwarded() {
+    struct Panics;
+    impl model::flow::Consume<model::flow::Samples> for Panics {
+        fn consume(&self, _: model::Batch) {
+            panic!("on purpose");
+        }
+
+        fn queues(&self, (): (), _: &mut dyn FnMut(&dyn model::flow::QueueControl)) {}
+    }
+    let mut stage = Stage::new(1, "");
+    let downstream = Setup::detached("downstream", Path::new("/nowhere"), Services::default());
+    let failing = [(downstream.receiver(), Collected::default())];
+    failing[0].0.fill(Panics);
+    stage.component.update(arguments(&failing, ""), &stage.setup).await.unwrap();
+    let body = packed(&message(1));
+    for attempt in ["the push that causes the panic", "a push to the failed component"] {
+        assert_eq!(stage.send(v1(), body.clone()).await.status, 503, "{attempt}");
+    }
+    assert!(downstream.supervisor().has_failed() && !stage.setup.supervisor().has_failed());
+    assert!(stage.metric("collector_refused_samples_total{receiver=\"downstream\"} 1"));
+    stage.component.update(arguments(&stage.receivers, ""), &stage.setup).await.unwrap();
+    assert_eq!(stage.send(v1().header("retry-attempt", "2"), body).await.status, 204);
+    assert_eq!(stage.collected(0).samples(), 1, "the retry is not a duplicate");
+}

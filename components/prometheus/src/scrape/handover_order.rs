@@ -87,7 +87,7 @@ impl HandoverOrder {
         let idle = waiting.is_empty();
         waiting.entry(from.to_owned()).or_default().insert(key, false);
         if idle {
-            tokio::spawn(Self::ask_until_done(Arc::downgrade(self)));
+            component::spawn(Self::ask_until_done(Arc::downgrade(self)));
         }
     }
 

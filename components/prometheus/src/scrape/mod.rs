@@ -155,6 +155,9 @@ impl Scrape {
     /// Healthy means working: if all scrapes fail, or receivers refuse, it shows. What is wrong with single
     /// targets is told beside it, and in the log when it is new.
     fn report(&mut self, setup: &Setup) {
+        if self.replicas.iter().any(|replica| replica.engine.has_crashed()) {
+            setup.supervisor().fail("the scrape scheduler panicked");
+        }
         self.replicas.iter_mut().for_each(|replica| replica.log_news(setup.id()));
         let overviews: Vec<Overview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
@@ -175,7 +178,7 @@ impl Scrape {
                 self.replicas.iter_mut().for_each(Replica::leave_board);
                 join_all(self.replicas.into_iter().map(Replica::remove)).await;
             }
-            Stop::Exit => {
+            Stop::Exit | Stop::Restart => {
                 self.replicas.iter().for_each(Replica::exits);
                 join_all(self.replicas.into_iter().map(|replica| replica.end(Ending::Continued))).await;
             }

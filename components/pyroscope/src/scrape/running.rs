@@ -72,7 +72,7 @@ impl Running {
         let status = Arc::default();
         let puller =
             Puller { pull: pull.clone(), shared, counts: counts.clone(), status: Arc::clone(&status) };
-        let task = tokio::spawn(async move {
+        let task = component::spawn(async move {
             let Schedule { lease, slots, clock } = schedule;
             let mut slot = first_slot.unwrap_or_else(|| slots.next_after(clock.now().wall_ms));
             while !*left.borrow() {

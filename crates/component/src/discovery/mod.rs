@@ -212,8 +212,8 @@ impl<D: Discovery> Discoverer<D> {
                     error,
                     "the new arguments can't be used, the last good ones stay"
                 );
+                context.health().update_failed(format!("the last good arguments stay: {error}"));
                 info.arguments_error = error;
-                report(info, "", self.is_current, context);
             }
         }
     }

@@ -179,8 +179,9 @@ impl<E: Exporter> Component for Exporting<E> {
                         }
                         Err(error) => {
                             let refused = format!("the last good arguments stay: {error}");
-                            self.0.troubles.lock().refused = Some(refused);
+                            self.0.troubles.lock().refused = Some(refused.clone());
                             self.0.tell();
+                            context.health().update_failed(refused);
                         }
                     },
                     Event::Debug(_) => {}

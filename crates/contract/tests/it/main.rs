@@ -42,6 +42,7 @@ fn each_fault_is_found_and_no_other() {
         ("secret", "the secret password is readable in the API"),
         ("logged", "the secret password is readable in the log"),
         ("arguments", "arguments that can't work"),
+        ("unreported", "don't fail the reload"),
         ("hidden", "live debugging does not show"),
         ("task", "tasks are left after the end"),
         ("metric", "after its removal metrics are left"),

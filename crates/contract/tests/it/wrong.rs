@@ -17,8 +17,9 @@ const ARGUMENTS: u8 = 4;
 const TASK: u8 = 5;
 const METRIC: u8 = 6;
 const HIDDEN: u8 = 7;
+const UNREPORTED: u8 = 8;
 
-const NAMES: [&str; 8] = [
+const NAMES: [&str; 9] = [
     "wrong.nothing",
     "wrong.queues",
     "wrong.secret",
@@ -27,6 +28,7 @@ const NAMES: [&str; 8] = [
     "wrong.task",
     "wrong.metric",
     "wrong.hidden",
+    "wrong.unreported",
 ];
 
 pub static COMPONENTS: &[Registration] = &[
@@ -38,6 +40,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Wrong<TASK>>(),
     Registration::of::<Wrong<METRIC>>(),
     Registration::of::<Wrong<HIDDEN>>(),
+    Registration::of::<Wrong<UNREPORTED>>(),
 ];
 
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -104,7 +107,8 @@ impl<const FAULT: u8> Component for Wrong<FAULT> {
             match context.next().await {
                 Event::Update(arguments) if arguments.level > 10 => match FAULT {
                     ARGUMENTS => return Err(RunError::new("the level is too high")),
-                    _ => context.health().unhealthy("the last good arguments stay: the level is 10 at most"),
+                    UNREPORTED => context.health().unhealthy("the level is 10 at most"),
+                    _ => context.health().refused("the level is 10 at most"),
                 },
                 Event::Update(_) => context.health().healthy("fine"),
                 Event::Debug(_) => {}

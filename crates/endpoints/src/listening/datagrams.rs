@@ -91,7 +91,7 @@ impl Sockets {
         let mut datagrams = Datagrams::listen(address).map_err(failed)?;
         let local = datagrams.address().map_err(failed)?;
         let (take, to) = (self.take.clone(), address.to_owned());
-        let reading = tokio::spawn(async move {
+        let reading = component::spawn(async move {
             loop {
                 datagrams.next().await.iter().for_each(|(from, datagram)| take(&to, *from, datagram));
             }

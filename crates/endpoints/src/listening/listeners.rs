@@ -78,6 +78,8 @@ impl Listeners {
         let outcome = self.renew(configs, &mut stays, &mut goes, within).await;
         self.running = stays;
         if outcome.is_ok() {
+            // Another component may take over an address in the same reload.
+            join_all(goes.iter_mut().map(|(_, server)| server.close(within))).await;
             goes.into_iter().for_each(|(_, server)| drop(tokio::spawn(server.shutdown(within))));
         } else {
             self.running.extend(goes);

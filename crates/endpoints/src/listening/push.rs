@@ -2,13 +2,15 @@
 //! this one the rest: the server, new arguments while requests are under way, the question for room, health,
 //! the end.
 
+use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
 use component::{
-    BuildError, Component, Context, Event, Fanout, NoExports, Receiver, RunError, Setup, Unsettled,
+    BuildError, Component, Context, Event, Fanout, NoExports, Receiver, RunError, Setup, Supervisor,
+    Unsettled, detect_rejection,
 };
 use futures_util::future::BoxFuture;
 use http::Request;
@@ -112,6 +114,7 @@ pub struct Intake<P: Push> {
     large: Semaphore,
     /// Why the last request was refused, if nothing was taken since.
     trouble: Mutex<Option<Room>>,
+    supervisor: Supervisor,
 }
 
 impl<P: Push> Intake<P> {
@@ -139,6 +142,16 @@ impl<P: Push> Intake<P> {
         if room == Room::Free { Ok(()) } else { Err(Refusal::Downstream(room)) }
     }
 
+    /// Runs `forward`, which passes data on. [`Intake::process`] and the server apply the same check, so this
+    /// is only needed before a step that requires the data to be accepted.
+    ///
+    /// # Errors
+    /// A receiver failed or closed after the check for capacity, so that the sender has to retry.
+    pub fn forward<T>(&self, forward: impl FnOnce() -> T) -> Result<T, Refusal> {
+        let (result, is_rejected) = detect_rejection(forward);
+        if is_rejected { Err(Refusal::Downstream(Room::Blocked)) } else { Ok(result) }
+    }
+
     /// Reads a body of at most `limit` bytes, within what the bodies of all requests may take.
     ///
     /// # Errors
@@ -162,13 +175,17 @@ impl<P: Push> Intake<P> {
         size: usize,
         process: impl FnOnce(&Self, &ReadBody) -> Result<T, Refusal> + Send + 'static,
     ) -> Result<T, Refusal> {
+        let process = move |intake: &Self| {
+            let processed = intake.supervisor.catch(|| intake.forward(|| process(intake, &body))?);
+            processed.unwrap_or(Err(Refusal::Downstream(Room::Blocked)))
+        };
         if size < LARGE {
-            return process(self, &body);
+            return process(self);
         }
         let _place = self.large.acquire().await; // never closed
         let shared = self.clone();
-        let processed = tokio::task::spawn_blocking(move || process(&shared, &body)).await;
-        processed.unwrap_or_else(|_| Err(Refusal::Malformed("the request could not be read".to_owned()))) // a panic, reported already
+        let processed = tokio::task::spawn_blocking(move || process(&shared)).await;
+        processed.unwrap_or(Err(Refusal::Downstream(Room::Blocked))) // The runtime is shutting down.
     }
 }
 
@@ -178,7 +195,24 @@ impl<P: Push> Answer for Intake<P> {
     }
 
     fn answer(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply> {
-        P::answer(self, request)
+        Box::pin(async move {
+            let unavailable = || Refusal::Downstream(Room::Blocked).reply();
+            if self.supervisor.has_failed() {
+                return unavailable();
+            }
+            let mut is_rejected = false;
+            let answer = async {
+                let mut answer = P::answer(self.clone(), request);
+                poll_fn(|context| {
+                    let (poll, is_rejected_now) = detect_rejection(|| answer.as_mut().poll(context));
+                    is_rejected |= is_rejected_now;
+                    poll
+                })
+                .await
+            };
+            let reply = self.supervisor.catch_async(answer).await;
+            reply.filter(|_| !is_rejected).unwrap_or_else(unavailable)
+        })
     }
 }
 
@@ -209,6 +243,7 @@ impl<P: Push> Component for Pushing<P> {
             memory: Memory::new(MAX_UNDER_WAY),
             large: Semaphore::new(MAX_LARGE),
             trouble: Mutex::default(),
+            supervisor: setup.supervisor().clone(),
         });
         let metrics = ServerMetrics::register(P::METRICS, setup.registry()).map_err(BuildError::new)?;
         let listeners = Listeners::start(&P::servers(&arguments), metrics, intake.clone())?;
@@ -232,6 +267,7 @@ impl<P: Push> Component for Pushing<P> {
                         refused = updated.err().map(|error| format!("the last good arguments stay: {error}"));
                         if let Some(refused) = &refused {
                             tracing::warn!(component_id = context.setup().id(), "{refused}");
+                            context.health().update_failed(refused);
                         }
                         self.report(context.setup(), refused.as_ref());
                     }
@@ -295,12 +331,22 @@ impl<P: Push> Pushing<P> {
     /// The server can't be had; all is as before.
     pub async fn update(&mut self, arguments: P::Arguments, setup: &Setup) -> Result<(), BuildError> {
         let next = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
-        self.listeners.change(&P::servers(&arguments), self.shutdown_within()).await?;
-        self.sockets.change(&P::datagrams(&arguments)).await?;
+        if let Err(error) = self.listen(&arguments).await {
+            // Some listeners may have changed before the one that failed.
+            if let Err(error) = self.listen(&self.arguments.clone()).await {
+                setup.supervisor().fail(format!("cannot restore the previous listeners: {error}"));
+            }
+            return Err(error);
+        }
         self.intake.push.update(&arguments);
         self.intake.next.store(Arc::new(next));
         self.arguments = arguments;
         Ok(())
+    }
+
+    async fn listen(&mut self, arguments: &P::Arguments) -> Result<(), BuildError> {
+        self.listeners.change(&P::servers(arguments), self.shutdown_within()).await?;
+        self.sockets.change(&P::datagrams(arguments)).await
     }
 
     fn shutdown_within(&self) -> Duration {

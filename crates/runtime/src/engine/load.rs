@@ -9,6 +9,7 @@ use syntax::Diagnostics;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
+use super::confirm::CONFIRM_TIMEOUT;
 use super::planning::Planned;
 use super::{Asker, Engine, Removed, imports};
 use crate::controller::LoadReport;
@@ -132,17 +133,23 @@ impl Engine {
         let components = graph.components().count();
         let removed = self.graph.removed_by(&graph);
         let removes = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));
+        let updated = updates.len();
         self.adopt(graph.clone(), removed, updates).await;
         self.running = Some(source);
         self.reshaped.extend(reshaped);
         self.imports.watch(&self.graph);
         self.imports.judge(&self.graph, &self.evaluator.storage, &failed);
-        if removes && warnings.has_errors() {
-            // What was removed may have held what something new needs, such as a port.
+        let deadline = Instant::now() + CONFIRM_TIMEOUT;
+        let unapplied = if is_first { Diagnostics::new() } else { self.confirm(deadline).await };
+        let may_have_freed = removes || updated > unapplied.len();
+        warnings.extend(unapplied);
+        if may_have_freed && warnings.has_errors() && Instant::now() < deadline {
+            // What was removed or updated may have held what another component needs, such as a port.
             warnings = planned;
             warnings.extend(self.evaluate_again(graph).await?);
-            warnings.sort_by_place();
+            warnings.extend(self.confirm(deadline).await);
         }
+        warnings.sort_by_place();
         if warnings.has_errors() {
             return Err(LoadError::Degraded(findings(warnings)));
         }
@@ -152,7 +159,7 @@ impl Engine {
         }
     }
 
-    /// Gives what could not be built another chance.
+    /// Retries the components that could not be built or updated.
     async fn evaluate_again(&self, graph: Arc<Graph>) -> Result<Diagnostics, LoadError> {
         let evaluator = self.evaluator.clone();
         let evaluated = graph.clone();
@@ -165,7 +172,7 @@ impl Engine {
     /// Starts what was built, and hands out new arguments.
     fn start(&self, graph: &Graph, updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>) {
         for node in graph.components() {
-            node.live.start(&self.data, node.id.clone());
+            node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
         }
         for (node, arguments) in updates {
             node.live.give(arguments);

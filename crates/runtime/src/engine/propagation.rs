@@ -2,9 +2,10 @@
 //! goes on from there.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 use std::time::Instant;
 
-use syntax::Warnings;
+use syntax::{Diagnostics, Warnings};
 use tokio::task::{Id, JoinError, JoinSet};
 
 use super::Engine;
@@ -31,6 +32,11 @@ impl Propagation {
     /// The next evaluation that ends; none if none runs.
     pub async fn next(&mut self) -> Option<Done> {
         self.jobs.join_next_with_id().await
+    }
+
+    /// Whether no evaluation is due or running.
+    pub fn is_idle(&self) -> bool {
+        self.due.is_empty() && self.running.is_empty()
     }
 
     /// Forgets what is due: everything was evaluated.
@@ -71,6 +77,14 @@ impl Engine {
         }
     }
 
+    /// Queues the evaluation that restarts a failed component, unless a load has replaced it meanwhile.
+    pub(super) fn restart(&mut self, id: &str) {
+        let is_due = self.graph.get(id).is_some_and(|node| node.live.is_restart_due());
+        if let Some(position) = self.graph.position(id).filter(|_| is_due) {
+            self.propagation.due.entry(position).or_insert_with(Instant::now);
+        }
+    }
+
     /// Starts as many of the evaluations that are due as may run at once.
     pub(super) fn dispatch(&mut self) {
         while let Some((position, since)) = self.propagation.start() {
@@ -86,8 +100,8 @@ impl Engine {
         self.shared.metrics.evaluating.set(f64::from(u8::from(!self.propagation.running.is_empty())));
     }
 
-    /// Carries out what an evaluation yielded.
-    pub(super) fn finish(&mut self, done: Done) {
+    /// Carries out what an evaluation yielded. Returns the node's ID and the findings of the evaluation.
+    pub(super) fn finish(&mut self, done: Done) -> Option<(Arc<str>, Diagnostics)> {
         let (id, evaluated) = match done {
             Ok((id, evaluated)) => (id, Some(evaluated)),
             // Only when the data runtime ends: panics are caught where they happen.
@@ -99,26 +113,32 @@ impl Engine {
             .remove(&id)
             .and_then(|position| self.graph.nodes().get(position))
             .cloned();
-        let (Some(node), Some(evaluated)) = (node, evaluated) else { return };
+        let (node, evaluated) = (node?, evaluated?);
+        let mut findings = Diagnostics::new();
         match evaluated {
             Evaluated::Done | Evaluated::Awaiting => {}
             Evaluated::Changed(arguments) => node.live.give(arguments),
             Evaluated::Passed => self.exports_changed(&node.id),
             Evaluated::Reshaped => drop(self.reshaped.insert(node.id.clone())),
             Evaluated::Built => {
-                node.live.start(&self.data, node.id.clone());
+                node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
                 self.exports_changed(&node.id);
             }
             Evaluated::Failed(failure) => {
                 let has_run = node.live.exports().is_some();
                 let stays = if has_run { "; the last good arguments stay" } else { ": it does not run" };
                 tracing::warn!(component_id = &*node.id, error = failure.reason, "evaluation failed{stays}");
+                // A failed component is restarted with its last good arguments despite the error.
+                let is_restarted = node.live.control().is_some() && node.live.task().is_none();
+                node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
                 // Whoever waited for it is to name it, and not what it waited for itself.
-                if node.live.exports().is_none() {
+                if is_restarted || node.live.exports().is_none() {
                     self.exports_changed(&node.id);
                 }
+                findings = failure.findings;
             }
         }
+        Some((node.id.clone(), findings))
     }
 
     /// Waits until no evaluation runs; none is started.

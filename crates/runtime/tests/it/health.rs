@@ -41,10 +41,7 @@ async fn returning_is_shown_as_exited_and_no_more_as_unhealthy() {
 async fn returning_an_error_is_shown_with_it() {
     let world = running().await;
     world.stage.cue("fake.node.a", Cue::Return(Err("address in use")));
-    assert_eq!(
-        world.health_becomes("fake.node.a", "exited").await,
-        "component shut down with error: address in use"
-    );
+    assert_eq!(world.health_becomes("fake.node.a", "unhealthy").await, "component failed: address in use");
 }
 
 #[tokio::test]
@@ -52,8 +49,8 @@ async fn a_panic_ends_that_component_alone() {
     let world = World::running("fake.node \"a\" { }\n fake.node \"b\" { }").await;
     world.stage.see("run fake.node.b").await;
     world.stage.cue("fake.node.a", Cue::Panic("index out of bounds"));
-    let message = world.health_becomes("fake.node.a", "exited").await;
-    assert_eq!(message, "component shut down with error: panicked: index out of bounds");
+    let message = world.health_becomes("fake.node.a", "unhealthy").await;
+    assert_eq!(message, "component failed: panicked: index out of bounds");
     assert_eq!(world.health("fake.node.b").0, "healthy");
     world.load("fake.node \"b\" { value = 1 }").await.unwrap();
     world.stage.see("update fake.node.b 1 0").await;

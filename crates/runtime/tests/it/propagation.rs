@@ -188,7 +188,7 @@ async fn what_exited_comes_back_when_its_arguments_change_and_only_then() {
     )
     .await;
     world.stage.see("run fake.node.c").await;
-    world.stage.cue("fake.node.b", Cue::Panic("first"));
+    world.stage.cue("fake.node.b", Cue::Return(Ok(())));
     world.health_becomes("fake.node.b", "exited").await;
     world.stage.forget();
     world.stage.cue("fake.node.a", number(-1));

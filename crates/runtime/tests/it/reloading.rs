@@ -147,11 +147,10 @@ async fn a_component_that_was_never_built_holds_back_its_new_dependants_only() {
 async fn what_exited_is_built_anew_by_a_reload() {
     let world = World::running(CHAIN).await;
     world.stage.see("run fake.node.a").await;
-    world.stage.cue("fake.node.a", Cue::Return(Err("broke")));
+    world.stage.cue("fake.node.a", Cue::Return(Ok(())));
     world.health_becomes("fake.node.a", "exited").await;
     world.reload(CHAIN).await.unwrap();
     world.stage.see("run fake.node.a").await;
-    // Its receiver is another one now, but `b` refers to `out` alone.
     assert_eq!(world.stage.script(), ["build fake.node.a", "run fake.node.a"]);
     assert_eq!(world.health("fake.node.a").0, "healthy");
 }

@@ -97,10 +97,10 @@ async fn those_below_a_stuck_one_get_their_last_call_before_the_deadline() {
 async fn what_exited_by_itself_is_not_waited_for() {
     let world = running().await;
     world.stage.cue("fake.node.relabel", Cue::Return(Err("broke")));
-    world.health_becomes("fake.node.relabel", "exited").await;
+    world.health_becomes("fake.node.relabel", "unhealthy").await;
     assert_eq!(world.controller.shutdown(LONG).await, [""; 0]);
     in_order(&world.stage.script(), &["end fake.node.scrape", "stop fake.node.write Exit"]);
-    assert_eq!(world.health("fake.node.relabel").1, "component shut down with error: broke");
+    assert_eq!(world.health("fake.node.relabel").1, "component failed: broke");
 }
 
 #[tokio::test]

@@ -168,7 +168,10 @@ impl<R: Remote> Component for Following<R> {
 
 impl<R: Remote> Following<R> {
     fn update(&mut self, arguments: R::Arguments, setup: &Setup) {
-        match Fanout::new(R::outputs(&arguments), setup) {
+        // The same check as in `build`, before anything changes.
+        let logs = self.remote.logs(&arguments, &mut Vec::new());
+        match logs.and_then(|_| Fanout::new(R::outputs(&arguments), setup).map_err(|error| error.to_string()))
+        {
             Ok(next) => {
                 self.shared.next.store(Arc::new(next));
                 let is_same = R::is_same(&self.arguments, &arguments);
@@ -275,7 +278,7 @@ impl<R: Remote> Following<R> {
             consent: self.share.consent(&key),
             last: last.as_mut().and_then(Running::end),
         };
-        let task = Some(tokio::spawn(follower.run()));
+        let task = Some(component::spawn(follower.run()));
         self.running.insert(key, Running { task, slot, ledger, streams, error, leave });
     }
 

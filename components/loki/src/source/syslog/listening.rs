@@ -52,11 +52,11 @@ impl Listening {
                 let tls = listener.tls().as_ref().map(TlsSource::new).transpose();
                 let tls = tls.map_err(|error| error.to_string())?.map(Arc::new);
                 let socket = listen(&listener.address).and_then(TcpListener::from_std).map_err(failed)?;
-                (socket.local_addr(), tokio::spawn(accept(socket, tls, shared)))
+                (socket.local_addr(), component::spawn(accept(socket, tls, shared)))
             }
             Protocol::Udp => {
                 let socket = Datagrams::listen(&listener.address).map_err(failed)?;
-                (socket.address(), tokio::spawn(receive(socket, shared)))
+                (socket.address(), component::spawn(receive(socket, shared)))
             }
         };
         Ok(Self { listener: listener.clone(), address: address.map_err(failed)?, task })
@@ -77,7 +77,7 @@ async fn accept(socket: TcpListener, tls: Option<Arc<TlsSource>>, shared: Shared
     loop {
         let (stream, from) = acceptor.accept(MAX_CONNECTIONS).await;
         while connections.try_join_next().is_some() {}
-        connections.spawn(serve(stream, from, tls.clone(), shared.clone()));
+        connections.spawn(component::supervised(serve(stream, from, tls.clone(), shared.clone())));
     }
 }
 

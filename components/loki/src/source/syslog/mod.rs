@@ -93,7 +93,10 @@ impl Component for Syslog {
                 event = context.next() => match event {
                     Event::Update(arguments) => {
                         let updated = self.update(arguments, context.setup()).await;
-                        self.refused = updated.err();
+                        self.refused = updated.err().map(|error| {
+                            context.health().refused(error);
+                            context.health().get().message
+                        });
                     }
                     Event::Debug(reply) => reply.send(&self.info()),
                     Event::Stop(_) => break,
@@ -110,37 +113,38 @@ impl Component for Syslog {
 }
 
 impl Syslog {
-    /// Listeners that stay as they are go on, with their connections.
+    /// Applies new arguments. If a listener cannot start, the previous arguments stay in effect.
     async fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), String> {
-        let outputs = Fanout::new(arguments.forward_to.clone(), setup);
-        self.intake.outputs.store(Arc::new(outputs.map_err(|error| error.to_string())?));
-        self.intake.rules.store(Arc::new(arguments.relabel_rules.clone()));
+        let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(|error| error.to_string())?;
+        let outputs = self.intake.outputs.swap(Arc::new(outputs));
+        let rules = self.intake.rules.swap(Arc::new(arguments.relabel_rules.clone()));
+        let Err(error) = self.listen(&arguments).await else {
+            self.arguments = arguments;
+            return Ok(());
+        };
+        self.intake.outputs.store(outputs);
+        self.intake.rules.store(rules);
+        if let Err(error) = self.listen(&self.arguments.clone()).await {
+            setup.supervisor().fail(format!("cannot restore the previous listeners: {error}"));
+        }
+        Err(error)
+    }
+
+    /// Listeners that stay as they are go on, with their connections.
+    async fn listen(&mut self, arguments: &Arguments) -> Result<(), String> {
         let (stay, go): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listening)
             .into_iter()
             .partition(|listening| arguments.listener.contains(&listening.listener));
         self.listening = stay;
-        let before: Vec<_> = go.iter().map(|listening| listening.listener.clone()).collect();
         for listening in go {
             listening.end().await;
         }
-        let mut errors = Vec::new();
         for listener in &arguments.listener {
-            if self.listening.iter().any(|listening| listening.listener == *listener) {
-                continue;
-            }
-            let known = before.iter().find(|known| known.address == listener.address);
-            match Listening::start(listener, &self.intake) {
-                Ok(listening) => self.listening.push(listening),
-                Err(error) => {
-                    errors.push(error);
-                    // The last good one goes on.
-                    let last = known.and_then(|known| Listening::start(known, &self.intake).ok());
-                    self.listening.extend(last);
-                }
+            if !self.listening.iter().any(|listening| listening.listener == *listener) {
+                self.listening.push(Listening::start(listener, &self.intake)?);
             }
         }
-        self.arguments = arguments;
-        if errors.is_empty() { Ok(()) } else { Err(errors.join("; ")) }
+        Ok(())
     }
 
     fn report(&self, setup: &Setup) {

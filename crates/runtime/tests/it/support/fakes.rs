@@ -10,6 +10,8 @@ use component::{
 };
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
+use model::Batch;
+use model::flow::{Consume, NoQueue, QueueControl, Room, Samples};
 use prometheus::Gauge;
 use syntax::{Block, Secret, Stability, Value};
 use tokio::sync::mpsc;
@@ -92,6 +94,9 @@ impl Component for Node {
             return Err(BuildError::new(&arguments.build_error));
         }
         assert!(arguments.build_panic.is_empty(), "{}", arguments.build_panic);
+        let receiver = setup.receiver();
+        receiver.fill(Input(setup.id().to_owned(), stage.clone()));
+        assert!(!stage.has_fault("build", setup.id()), "fault in build");
         let listener =
             Some(arguments.port).filter(|port| *port > 0).map(|port| TcpListener::bind(("127.0.0.1", port)));
         let listener = listener.transpose().map_err(BuildError::new)?;
@@ -100,13 +105,12 @@ impl Component for Node {
         built.set(1.0);
         setup.registry().register(Box::new(built)).unwrap();
         if arguments.serve {
-            setup.serve(Arc::new(Echo(setup.id().to_owned())));
+            setup.serve(Arc::new(Echo(setup.id().to_owned(), stage.clone())));
         }
         setup.health().healthy("fine");
         if arguments.late {
             setup.exports_follow();
         }
-        let receiver = MetricsReceiver::new(setup.id());
         let exports = Exports { out: arguments.value.clone(), receiver: receiver.clone() };
         let cues = stage.enter(setup.id());
         Ok((Self { arguments, stage, cues, receiver, _listener: listener }, exports))
@@ -118,7 +122,20 @@ impl Component for Node {
         loop {
             tokio::select! {
                 event = context.next() => match event {
+                    Event::Update(arguments)
+                        if !arguments.build_error.is_empty() || self.stage.has_fault("reject", &id) =>
+                    {
+                        self.stage.write(format!("reject {id}"));
+                        context.health().refused(format!("unusable: {}", arguments.build_error));
+                    }
                     Event::Update(arguments) => {
+                        assert!(!self.stage.has_fault("update", &id), "fault in update");
+                        if self.stage.has_fault("block", &id) {
+                            self.stage.until_released(&id).await;
+                        }
+                        if self.stage.script().contains(&format!("reject {id}")) {
+                            context.health().healthy("fine");
+                        }
                         self.stage.write(format!("update {id} {} {}", arguments.value, arguments.count));
                         self.arguments = arguments;
                         self.export(&mut context, self.arguments.value.clone());
@@ -140,6 +157,10 @@ impl Component for Node {
                     Cue::Unhealthy(message) => context.health().unhealthy(message),
                     Cue::Return(result) => return result.map_err(RunError::new),
                     Cue::Panic(message) => panic!("{message}"),
+                    Cue::PanicInTask(message) => drop(component::spawn(async move {
+                        // Nested, because a task inherits its component from the task that spawns it.
+                        drop(component::spawn(async move { assert!(message.is_empty(), "{message}") }));
+                    })),
                     Cue::Haunt(value) => {
                         tokio::spawn(async move {
                             self.stage.until_released(&id).await;
@@ -157,6 +178,21 @@ impl Component for Node {
 impl Node {
     fn export(&self, context: &mut Context<Self>, out: Value) {
         context.export(Exports { out, receiver: self.receiver.clone() });
+    }
+}
+
+/// What the receiver of a `fake.node` leads to.
+struct Input(String, Arc<Stage>);
+
+impl Consume<Samples> for Input {
+    fn consume(&self, _: Batch) {
+        assert!(!self.1.has_fault("consume", &self.0), "fault in consume");
+        self.1.write(format!("consume {}", self.0));
+    }
+
+    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+        assert!(!self.1.has_fault("queues", &self.0), "fault in queues");
+        visit(&NoQueue(Room::Free));
     }
 }
 
@@ -239,10 +275,11 @@ impl Component for Library {
 }
 
 /// Answers with who was asked for what.
-struct Echo(String);
+struct Echo(String, Arc<Stage>);
 
 impl ComponentHttp for Echo {
     fn call(&self, request: HttpRequest) -> BoxFuture<'static, HttpReply> {
+        assert!(!self.1.has_fault("serve", &self.0), "fault in serve");
         let body = format!("{} {}", self.0, request.uri().path());
         async move { http::Response::new(Bytes::from(body)) }.boxed()
     }

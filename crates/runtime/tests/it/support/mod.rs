@@ -68,6 +68,13 @@ impl World {
         (info.health.state.as_str(), info.health.message)
     }
 
+    /// The value of the first series of a gauge or counter.
+    pub fn metric(&self, name: &str) -> f64 {
+        let family = self.controller.gather().into_iter().find(|family| family.name() == name).unwrap();
+        let series = &family.get_metric()[0];
+        series.get_gauge().get_value() + series.get_counter().get_value()
+    }
+
     /// Waits until the component's health is like that; for what happens without an entry in the script.
     pub async fn health_becomes(&self, id: &str, state: &str) -> String {
         let look = async {

@@ -1,6 +1,6 @@
 //! Where tests see what fakes do, and tell them what to do.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use parking_lot::{Condvar, Mutex};
@@ -21,6 +21,8 @@ pub enum Cue {
     /// Return.
     Return(Result<(), &'static str>),
     Panic(&'static str),
+    /// Panic in a spawned task.
+    PanicInTask(&'static str),
     /// Return, but leave something behind that publishes this once it is released.
     Haunt(Value),
 }
@@ -35,6 +37,8 @@ struct Inner {
     cues: Mutex<HashMap<String, mpsc::UnboundedSender<Cue>>>,
     /// IDs whose fakes do not return although they were stopped.
     held: watch::Sender<Vec<String>>,
+    /// Faults that are switched on, such as `consume fake.node.a`.
+    faults: Mutex<HashSet<String>>,
     /// Whether blocking builds may go on.
     builds: (Mutex<bool>, Condvar),
 }
@@ -54,6 +58,11 @@ impl Stage {
     pub async fn until_released(&self, id: &str) {
         let mut held = self.0.held.subscribe();
         held.wait_for(|held| !held.iter().any(|other| other == id)).await.unwrap();
+    }
+
+    /// Whether the fake `id` is to fail at `step`.
+    pub fn has_fault(&self, step: &str, id: &str) -> bool {
+        self.0.faults.lock().contains(&format!("{step} {id}"))
     }
 
     /// Blocks the thread until a test lets builds go on.
@@ -96,6 +105,16 @@ impl Stage {
         let cues = self.0.cues.lock();
         let to = cues.get(id).unwrap_or_else(|| panic!("{id} never ran"));
         to.send(cue).unwrap_or_else(|_| panic!("{id} does not run"));
+    }
+
+    /// Makes a fake panic at a step: `build`, `update`, `consume`, `queues` or `serve`, and its ID. With
+    /// `reject` it rejects updates, and with `block` it waits in them while it is held.
+    pub fn inject(&self, fault: &str) {
+        self.0.faults.lock().insert(fault.to_owned());
+    }
+
+    pub fn clear_faults(&self) {
+        self.0.faults.lock().clear();
     }
 
     /// From now on the fake does not return when it is stopped.

@@ -1,0 +1,67 @@
+//! Waits until the components have applied the arguments of a reload, so that the reload reports their
+//! errors.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use component::Verdict;
+use syntax::{Diagnostic, Diagnostics};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Engine, imports};
+
+/// How long a reload waits for components to apply their arguments.
+pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
+/// How many references a change is followed through. Exports that change constantly must not delay a reload
+/// until the timeout.
+const MAX_DEPTH: usize = 8;
+
+impl Engine {
+    /// Returns the errors of the components that did not apply their newest arguments by `deadline`.
+    ///
+    /// An update can change exports, and with them the arguments of other components, such as the certificate
+    /// that a `local.file` provides. Errors of those components count as well.
+    pub(super) async fn confirm(&mut self, deadline: Instant) -> Diagnostics {
+        let mut evaluations = BTreeMap::new();
+        let mut rejections = self.rejections(deadline).await;
+        for _ in 0..MAX_DEPTH {
+            self.take_changes();
+            if self.propagation.is_idle() || Instant::now() >= deadline {
+                break;
+            }
+            self.dispatch();
+            while let Ok(Some(done)) = timeout_at(deadline, self.propagation.next()).await {
+                evaluations.extend(self.finish(done));
+                self.dispatch();
+            }
+            rejections = self.rejections(deadline).await;
+        }
+        let mut errors = Diagnostics::new();
+        for (position, reason) in rejections {
+            let node = &self.graph.nodes()[position];
+            let message = format!("Failed to update component {}: {reason}", node.id);
+            if let Some(import) = node.module.origin.as_ref().and_then(|origin| self.graph.get(origin)) {
+                imports::say(import, Verdict::Refused(message.clone()));
+            }
+            errors.push(Diagnostic::error(node.block.file(), node.block.header_span(), message));
+        }
+        evaluations.into_values().for_each(|findings: Diagnostics| errors.extend(findings.split().0));
+        errors
+    }
+
+    /// Waits for all pending updates. Returns the position of each node whose update failed, and the reason.
+    async fn rejections(&self, deadline: Instant) -> Vec<(usize, String)> {
+        let mut rejections = Vec::new();
+        for (position, node) in self.graph.nodes().iter().enumerate() {
+            let Some(control) = node.live.control() else { continue };
+            let applied = timeout_at(deadline, control.applied()).await.unwrap_or_else(|_| {
+                Err(format!(
+                    "the component is busy and has not applied its arguments within {CONFIRM_TIMEOUT:?}; \
+                     reload again to see the result"
+                ))
+            });
+            rejections.extend(applied.err().map(|reason| (position, reason)));
+        }
+        rejections
+    }
+}

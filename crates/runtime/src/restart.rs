@@ -1,0 +1,113 @@
+//! When failed components are restarted: exponential backoff per component, and the timers of all of them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+
+/// The delay after the first failure. It doubles with each further one.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// The backoff is reset for a component that has run this long since its last restart.
+const RESET_AFTER: Duration = Duration::from_secs(120);
+
+/// The restart state of one component.
+#[derive(Default)]
+pub(crate) struct Backoff {
+    /// The delay after the last failure.
+    delay: Duration,
+    /// When the next attempt is due; `None` unless the component has failed.
+    due: Option<Instant>,
+    last_restart: Option<Instant>,
+    restarts: u64,
+}
+
+impl Backoff {
+    /// Records a failure of the component or of an attempt to restart it. Returns the delay until the next
+    /// attempt.
+    pub fn failed(&mut self) -> Duration {
+        if self.last_restart.take().is_some_and(|restart| restart.elapsed() >= RESET_AFTER) {
+            self.delay = Duration::ZERO;
+        }
+        self.delay = (self.delay * 2).clamp(MIN_BACKOFF, MAX_BACKOFF);
+        self.due = Some(Instant::now() + self.delay);
+        self.delay
+    }
+
+    /// Records that an instance was built. That is a restart if the component had failed.
+    pub fn built(&mut self) {
+        if self.due.take().is_some() {
+            self.restarts += 1;
+            self.last_restart = Some(Instant::now());
+        }
+    }
+
+    /// When the next attempt is due, if the component has failed.
+    pub fn due(&self) -> Option<Instant> {
+        self.due
+    }
+
+    /// The number of restarts so far.
+    pub fn restarts(&self) -> u64 {
+        self.restarts
+    }
+}
+
+/// The pending restarts of all components. Each failure adds one entry, for at most [`MAX_BACKOFF`].
+#[derive(Default)]
+pub(crate) struct Restarts {
+    pending: Mutex<BTreeSet<(Instant, Arc<str>)>>,
+    added: Notify,
+}
+
+impl Restarts {
+    /// Records a failure of the component `id` and schedules its restart.
+    pub fn schedule(&self, id: &Arc<str>, backoff: &mut Backoff) -> Duration {
+        let delay = backoff.failed();
+        self.pending.lock().extend(backoff.due().map(|due| (due, id.clone())));
+        self.added.notify_one();
+        delay
+    }
+
+    /// Waits until a restart is due and returns the component's ID. Cancel-safe.
+    pub async fn next(&self) -> Arc<str> {
+        loop {
+            let first = self.pending.lock().first().cloned();
+            let Some(first) = first else {
+                self.added.notified().await;
+                continue;
+            };
+            tokio::select! {
+                () = self.added.notified() => {}
+                () = sleep_until(first.0) => {
+                    self.pending.lock().remove(&first);
+                    return first.1;
+                }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_delay_doubles_up_to_a_limit_and_is_reset_after_a_long_run() {
+        let mut backoff = Backoff::default();
+        let mut delays = Vec::new();
+        for _ in 0..8 {
+            delays.push(backoff.failed().as_secs());
+            backoff.built();
+        }
+        assert_eq!(delays, [1, 2, 4, 8, 16, 32, 60, 60]);
+        tokio::time::advance(RESET_AFTER).await;
+        assert_eq!(backoff.failed(), MIN_BACKOFF);
+        // A restart that fails is not a long run, however long ago the last successful one was.
+        tokio::time::advance(RESET_AFTER).await;
+        assert_eq!((backoff.failed(), backoff.restarts()), (2 * MIN_BACKOFF, 8));
+    }
+}

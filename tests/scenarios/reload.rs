@@ -1,0 +1,193 @@
+//! A reload that would make the next start fail returns 400, and the last good state stays.
+
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+
+use loadtest::local_cluster::metric_sum;
+use loadtest::process::Process;
+use testkit::server::{Server, answer};
+
+use crate::logs::start;
+use crate::support::{PATIENCE, free_port, get, until};
+
+/// A collector whose configuration is replaced and reloaded.
+struct Collector {
+    _process: Process,
+    api: String,
+    config: PathBuf,
+}
+
+impl Collector {
+    async fn start(directory: &tempfile::TempDir, config: &str) -> Self {
+        let (process, api) = start(directory.path(), "reload", config);
+        process.ready(&format!("http://{api}/-/ready"), PATIENCE).await.unwrap();
+        Self { _process: process, api, config: directory.path().join("reload.alloy") }
+    }
+
+    async fn get(&self, path: &str) -> (u16, String) {
+        get(&format!("http://{}{path}", self.api)).await
+    }
+
+    /// Returns the response to the reload, after checking that the metric agrees with it.
+    async fn reload(&self, config: &str) -> (u16, String) {
+        let next = self.config.with_extension("next");
+        std::fs::write(&next, config).unwrap();
+        std::fs::rename(next, &self.config).unwrap();
+        let (status, body) = self.get("/-/reload").await;
+        let successful = metric_sum(&self.get("/metrics").await.1, "alloy_config_last_load_successful");
+        assert_eq!(successful, Some(f64::from(status == 200)), "{status} {body}\n{config}");
+        (status, body)
+    }
+
+    /// Checks that `bad` is rejected with `cause`, also when it is unchanged.
+    async fn assert_rejects(&self, bad: &str, cause: &str) {
+        for _ in 0..2 {
+            let (status, body) = self.reload(bad).await;
+            assert!(status == 400 && body.contains(cause), "{status} {body}\n{bad}");
+        }
+    }
+
+    async fn assert_accepts(&self, good: &str) {
+        let (status, body) = self.reload(good).await;
+        assert_eq!(status, 200, "{body}\n{good}");
+    }
+}
+
+fn is_listening(port: u16) -> bool {
+    TcpStream::connect(("127.0.0.1", port)).is_ok()
+}
+
+/// One component of each implementation that listens on TCP, with `PORT` as a placeholder.
+const LISTENERS: [&str; 5] = [
+    "prometheus.receive_http \"x\" {\nforward_to = []\n\
+     http {\nlisten_address = \"127.0.0.1\"\nlisten_port = PORT\n}\n}\n",
+    "loki.source.api \"x\" {\nforward_to = []\n\
+     http {\nlisten_address = \"127.0.0.1\"\nlisten_port = PORT\n}\n}\n",
+    "pyroscope.receive_http \"x\" {\nforward_to = []\n\
+     http {\nlisten_address = \"127.0.0.1\"\nlisten_port = PORT\n}\n}\n",
+    "otelcol.receiver.otlp \"x\" {\noutput { }\nhttp {\nendpoint = \"127.0.0.1:PORT\"\n}\n}\n",
+    "loki.source.syslog \"x\" {\nforward_to = []\nlistener {\naddress = \"127.0.0.1:PORT\"\n}\n}\n",
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_port_in_use_fails_the_reload_until_it_is_free() {
+    let directory = tempfile::tempdir().unwrap();
+    let collector = Collector::start(&directory, "").await;
+    for listener in LISTENERS {
+        let on = |port: u16| listener.replace("PORT", &port.to_string());
+        let [old, new] = [free_port(), free_port()];
+        collector.assert_accepts(&on(old)).await;
+        let in_use = TcpListener::bind(("127.0.0.1", new)).unwrap();
+        collector.assert_rejects(&on(new), &format!("can't listen on 127.0.0.1:{new}")).await;
+        assert!(is_listening(old), "{listener}");
+        assert_eq!(collector.get("/-/healthy").await.0, 500, "{listener}");
+        drop(in_use);
+        collector.assert_accepts(&on(new)).await;
+        assert!(is_listening(new) && !is_listening(old), "{listener}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listener_that_fails_undoes_the_changes_to_the_others() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = |grpc: u16, http: u16| {
+        format!(
+            "otelcol.receiver.otlp \"x\" {{\noutput {{ }}\ngrpc {{\nendpoint = \"127.0.0.1:{grpc}\"\n}}\n\
+             http {{\nendpoint = \"127.0.0.1:{http}\"\n}}\n}}\n"
+        )
+    };
+    let [grpc, http, free, taken] = [(); 4].map(|()| free_port());
+    let collector = Collector::start(&directory, &config(grpc, http)).await;
+    let _in_use = TcpListener::bind(("127.0.0.1", taken)).unwrap();
+    for bad in [config(free, taken), config(taken, free)] {
+        collector.assert_rejects(&bad, "can't listen on").await;
+        assert!(is_listening(grpc) && is_listening(http) && !is_listening(free));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_port_can_move_to_another_component_in_one_reload() {
+    let directory = tempfile::tempdir().unwrap();
+    let config = |ports: [u16; 2]| -> String {
+        LISTENERS
+            .iter()
+            .zip(ports)
+            .map(|(listener, port)| listener.replace("PORT", &port.to_string()))
+            .collect()
+    };
+    let [first, second, third] = [(); 3].map(|()| free_port());
+    let collector = Collector::start(&directory, &config([first, second])).await;
+    collector.assert_accepts(&config([second, third])).await;
+    assert!(!is_listening(first) && is_listening(second) && is_listening(third));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn bad_tls_settings_fail_the_reload() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(|_| answer(200, "[]")).await;
+    let (url, address) = (server.url("/"), server.address());
+    let ca = "tls_config {\nca_pem = \"not a certificate\"\n}";
+    let certificate = "tls {\ncert_pem = \"not a certificate\"\nkey_pem = \"not a key\"\n}";
+    let port = free_port();
+    let collector = Collector::start(&directory, "").await;
+    for (config, bad) in [
+        ("prometheus.scrape \"x\" {\ntargets = []\nforward_to = []\nTLS\n}".to_owned(), ca),
+        ("pyroscope.scrape \"x\" {\ntargets = []\nforward_to = []\nTLS\n}".to_owned(), ca),
+        (format!("discovery.http \"x\" {{\nurl = {url:?}\nTLS\n}}"), ca),
+        (format!("remote.http \"x\" {{\nurl = {url:?}\nclient {{\nTLS\n}}\n}}"), ca),
+        (format!("loki.write \"x\" {{\nendpoint {{\nurl = {url:?}\nTLS\n}}\n}}"), ca),
+        (
+            format!(
+                "loki.source.docker \"x\" {{\nhost = \"http://{address}\"\ntargets = []\nforward_to = []\n\
+                 http_client_config {{\nTLS\n}}\n}}"
+            ),
+            ca,
+        ),
+        (LISTENERS[1].replace("PORT", &format!("{port}\nTLS")), certificate),
+    ] {
+        let good = config.replace("TLS", "");
+        collector.assert_accepts(&good).await;
+        collector.assert_rejects(&config.replace("TLS", bad), "certificate").await;
+        collector.assert_accepts(&good).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_that_is_missing_or_has_a_bad_certificate_fails_the_reload() {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("empty"), "").unwrap();
+    std::fs::write(directory.path().join("bad"), "not a certificate").unwrap();
+    let config = |name: &str| {
+        format!(
+            "local.file \"ca\" {{\nfilename = {:?}\n}}\nprometheus.scrape \"x\" {{\n\
+             targets = []\nforward_to = []\ntls_config {{\nca_pem = local.file.ca.content\n}}\n}}\n",
+            directory.path().join(name)
+        )
+    };
+    let collector = Collector::start(&directory, &config("empty")).await;
+    collector.assert_rejects(&config("missing"), "failed to read file").await;
+    collector.assert_rejects(&config("bad"), "certificate").await;
+    collector.assert_accepts(&config("empty")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_endpoint_keeps_delivering_if_its_successor_cannot_open_its_queue() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(|_| answer(204, "")).await;
+    let log = directory.path().join("app.log");
+    std::fs::write(&log, "").unwrap();
+    let config = |name: &str| {
+        format!(
+            "loki.source.file \"x\" {{\ntargets = [{{__path__ = {log:?}}}]\n\
+             forward_to = [loki.write.x.receiver]\n}}\n\
+             loki.write \"x\" {{\nendpoint {{\nname = {name:?}\nurl = {:?}\nbatch_wait = \"10ms\"\n}}\n}}\n",
+            server.url(&format!("/{name}"))
+        )
+    };
+    let collector = Collector::start(&directory, &config("old")).await;
+    std::fs::write(directory.path().join("reload/loki.write.x/queue/new"), "not a directory").unwrap();
+    collector.assert_rejects(&config("new"), "for the disk queue").await;
+    std::fs::write(&log, "line\n").unwrap();
+    let is_delivered = || server.take().iter().any(|request| request.uri().path() == "/old");
+    until("the previous endpoint delivers", PATIENCE, || std::future::ready(is_delivered())).await;
+}
