@@ -103,7 +103,7 @@ impl Metrics {
                 .counter("prometheus_target_scrapes_sample_out_of_order_total", "Samples rejected as their series had a later one.")?,
             out_of_bounds: add.counter(
                 "prometheus_target_scrapes_sample_out_of_bounds_total",
-                "Samples rejected as their timestamp is too far in the future.",
+                "Samples rejected as their timestamp is too far in the future or in the past.",
             )?,
             invalid: add.counter(
                 "collector_scrape_samples_invalid_total",

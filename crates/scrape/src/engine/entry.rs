@@ -129,7 +129,7 @@ pub(super) struct Active {
 
 impl Active {
     pub(super) fn new(target: Arc<Target>, job: Arc<Job>, handover: Option<Handover>) -> Self {
-        let mut series = TargetSeries::new(target.key, target.labels.clone(), rules(&target, &job));
+        let mut series = target_series(&target, &job);
         let last_timestamp = handover.as_ref().map_or(i64::MIN, |handover| handover.last_timestamp);
         if let Some(handover) = handover {
             series.inherit(handover.live, last_timestamp);
@@ -158,7 +158,7 @@ impl Active {
             self.series.set_rules(rules(target, job));
         } else {
             let mut chunks = self.series.live().chunks().to_vec();
-            let mut series = TargetSeries::new(target.key, target.labels.clone(), rules(target, job));
+            let mut series = target_series(target, job);
             let report = report(target, job);
             chunks.extend(self.report.vanishing(&report));
             series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
@@ -247,6 +247,11 @@ fn rules(target: &Target, job: &Job) -> Arc<Rules> {
         return job.rules.clone();
     }
     Arc::new(Rules { histograms: target.histograms, ..Rules::clone(&job.rules) })
+}
+
+fn target_series(target: &Target, job: &Job) -> TargetSeries {
+    TargetSeries::new(target.key, target.labels.clone(), rules(target, job))
+        .with_report(job.config.extra_metrics)
 }
 
 fn report(target: &Target, job: &Job) -> ReportSeries {

@@ -1,6 +1,7 @@
 //! The engine in virtual time, over HTTP in memory; and a little over real sockets.
 
 mod formats;
+mod generated;
 mod keys;
 mod loopback;
 mod outcome;

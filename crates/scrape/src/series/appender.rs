@@ -351,6 +351,10 @@ impl Appender<'_> {
             return Ok(LEFT_OUT);
         }
         labels::check(merged, rules)?;
+        let name = merged.get(METRIC_NAME).unwrap_or_default();
+        if self.target.generated.contains(name, merged.iter(), &self.target.labels) {
+            return Err(SeriesError::Generated { series: labels::shown(merged.iter()) });
+        }
         let wanted = rules.honor_metadata.then(|| merged.get(METRIC_NAME)).flatten();
         let metadata = wanted.and_then(|name| families.of(name, &self.target.layout));
         let text = series.text();

@@ -15,7 +15,7 @@ use super::layouts::{self, Finder};
 use super::new_series;
 use super::plan::Plan;
 use super::session::Scraped;
-use super::stamps::Stamp;
+use super::stamps::{self, MAX_AGE_MS, Stamp};
 use super::state::Rows;
 
 /// Takes over what a scrape brought.
@@ -47,7 +47,7 @@ pub(super) fn commit(mut visit: Appender<'_>) -> Scraped {
     visit.remember_stamps();
     (visit.target.alive, visit.target.last_time) = (true, visit.timestamp);
     let main = (!main.is_empty()).then_some(main);
-    scraped.batches.extend([zeros, main, extras].into_iter().flatten());
+    scraped.batches.extend([zeros, main, extras].into_iter().flatten().flat_map(stamps::separate_late));
     let stale = stale.finish();
     if !stale.is_empty() {
         scraped.batches.push(Batch::markers(visit.target.source, Arc::new(stale), visit.timestamp));
@@ -225,7 +225,8 @@ impl Appender<'_> {
                     .map_or(i64::MIN, |stamp| stamp.at)
             };
             let is_news = |(row, start): &&(u32, i64)| {
-                *start < time_of(*row) && *start > last(*row).max(target.last_time)
+                let oldest = timestamp.saturating_sub(MAX_AGE_MS);
+                *start < time_of(*row) && *start > last(*row).max(target.last_time).max(oldest)
             };
             let starts: Vec<(u32, i64)> = details.created.iter().filter(is_news).copied().collect();
             details::zeros(target.source, &target.layout, &starts, details, *timestamp)

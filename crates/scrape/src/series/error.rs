@@ -31,6 +31,14 @@ pub enum SeriesError {
         /// How the series begins.
         series: Box<str>,
     },
+    /// An exposed series equals one that the scrape generates, such as `up`.
+    #[error(
+        "series {series}: the scrape generates a series with the same labels; rename the target's metric"
+    )]
+    Generated {
+        /// The first labels of the series.
+        series: Box<str>,
+    },
     /// `sample_limit` is breached.
     #[error("sample_limit exceeded (samples: {samples}, limit: {limit})")]
     SampleLimit {
@@ -118,6 +126,7 @@ impl SeriesError {
             self,
             Self::DuplicateLabel { .. }
                 | Self::NoName
+                | Self::Generated { .. }
                 | Self::InvalidName { .. }
                 | Self::TooManyLabels { .. }
         )

@@ -23,6 +23,32 @@ const SERIES: [(&str, &str, &str); 8] = [
 ];
 const BASIC: usize = 5;
 
+/// The generated series of a target, which its exposed series must not duplicate. The default is none.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Generated {
+    /// The length of the prefix of [`SERIES`] that is generated.
+    count: usize,
+}
+
+impl Generated {
+    pub(super) fn new(extra: bool) -> Self {
+        Self { count: if extra { SERIES.len() } else { BASIC } }
+    }
+
+    /// Whether the series `name` with `labels`, in name order, is generated for a target with the labels
+    /// `target`.
+    pub(super) fn contains<'a>(
+        self,
+        name: &str,
+        labels: impl Iterator<Item = (&'a str, &'a str)>,
+        target: &'a Labels,
+    ) -> bool {
+        let is_not_name = |(label, _): &(&str, &str)| *label != METRIC_NAME;
+        SERIES[..self.count].iter().any(|(generated, ..)| *generated == name)
+            && labels.filter(is_not_name).eq(target.iter().filter(is_not_name))
+    }
+}
+
 /// What is reported about one scrape.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Report {
@@ -58,7 +84,7 @@ impl ReportSeries {
     #[must_use]
     pub fn new(source: u64, labels: &Labels, extra: bool, metadata: bool) -> Self {
         let mut builder = LayoutBuilder::default();
-        for (name, help, unit) in SERIES.into_iter().take(if extra { SERIES.len() } else { BASIC }) {
+        for (name, help, unit) in SERIES.into_iter().take(Generated::new(extra).count) {
             let mut set = labels.to_builder();
             set.set(METRIC_NAME, name);
             let said = || {

@@ -22,7 +22,7 @@ pub struct Counts {
     pub duplicates: usize,
     /// Samples whose own timestamp is before the last one of their series.
     pub out_of_order: usize,
-    /// Samples whose own timestamp is more than ten minutes in the future.
+    /// Samples whose own timestamp is more than ten minutes in the future or a year in the past.
     pub out_of_bounds: usize,
     /// Samples of series that can't be taken, and histograms that contradict themselves.
     pub invalid: usize,
@@ -48,7 +48,7 @@ pub struct Dropped {
 pub struct Scraped {
     /// In the order in which they are to be handed on: zero samples at start times; the samples; further
     /// samples of series that came more than once with different timestamps; staleness markers. Those that
-    /// would be empty are not there.
+    /// would be empty are not there. Samples more than an hour old precede the rest in separate batches.
     pub batches: Vec<Batch>,
     /// What was counted.
     pub counts: Counts,

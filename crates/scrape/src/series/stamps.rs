@@ -2,7 +2,7 @@
 //! refuse a whole request for one sample that goes back in its series' time or changes what was told of it,
 //! so such samples are dropped here.
 
-use model::{Counts, Histogram};
+use model::{Batch, Counts, Histogram};
 
 use super::appender::Appender;
 use super::columns::Extra;
@@ -10,6 +10,37 @@ use super::columns::Extra;
 /// Timestamps that are further in the future than this are refused, in milliseconds (Prometheus:
 /// `maxAheadTime`).
 const MAX_AHEAD_MS: i64 = 10 * 60 * 1000;
+/// Older timestamps are dropped. They come from a wrong unit or an unset clock, whereas exporters for cloud
+/// services legitimately lag by days.
+pub(super) const MAX_AGE_MS: i64 = 365 * 24 * 60 * 60 * 1000;
+/// Older samples are late: Prometheus rejects them by default (`appendableMinValidTime` in
+/// `tsdb/head_append.go`), but other receivers accept them.
+const LATE_AFTER_MS: i64 = 60 * 60 * 1000;
+
+/// Why `timestamp` is not acceptable in a scrape at `now`, if it is not.
+fn out_of_bounds(timestamp: i64, now: i64) -> Option<&'static str> {
+    if timestamp > now.saturating_add(MAX_AHEAD_MS) {
+        Some("its timestamp is more than 10 minutes in the future")
+    } else if timestamp < now.saturating_sub(MAX_AGE_MS) {
+        Some("its timestamp is more than a year in the past; check the target's clock and timestamp unit")
+    } else {
+        None
+    }
+}
+
+/// Moves late samples into a batch of their own that precedes the rest, so that a receiver can reject them
+/// without rejecting the target's current samples.
+pub(super) fn separate_late(batch: Batch) -> impl Iterator<Item = Batch> {
+    let is_late = |timestamp: &i64| *timestamp < batch.timestamp.saturating_sub(LATE_AFTER_MS);
+    let timestamps = batch.timestamps.as_deref().unwrap_or_default();
+    if !timestamps.iter().any(is_late) || timestamps.iter().all(is_late) {
+        return [None, Some(batch)].into_iter().flatten();
+    }
+    let (late, current): (Vec<u32>, Vec<u32>) =
+        (0..batch.len() as u32).partition(|row| is_late(&timestamps[*row as usize]));
+    let without = |rows: &[u32]| Some(batch.clone().without(rows, batch.layout.without(rows)));
+    [without(&current), without(&late)].into_iter().flatten()
+}
 
 /// The last sample of a series to which the target gave a timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,14 +79,18 @@ impl Appender<'_> {
         let last = self.last_stamp(at);
         let columns = &mut *self.columns;
         columns.stamps.resize(columns.values.len(), Stamp::NONE);
-        let (counter, why) = if timestamp > self.timestamp.saturating_add(MAX_AHEAD_MS) {
-            (&mut self.counts.out_of_bounds, "its timestamp is more than 10 minutes in the future")
+        let (counter, why) = if let Some(why) = out_of_bounds(timestamp, self.timestamp) {
+            (&mut self.counts.out_of_bounds, why)
         } else if timestamp < last.at {
             (&mut self.counts.out_of_order, "its timestamp is before that of its last sample")
         } else if timestamp == last.at && bits != last.bits {
             (&mut self.counts.duplicates, "it has another value than before and the same timestamp")
         } else {
             columns.stamps[at] = Stamp { at: timestamp, bits };
+            // This sample was already forwarded. Repeating it once it is late would only cause rejections.
+            if timestamp == last.at && timestamp < self.timestamp.saturating_sub(LATE_AFTER_MS) {
+                columns.omitted.push(row);
+            }
             return;
         };
         *counter += 1;
@@ -89,8 +124,8 @@ impl Appender<'_> {
         let first = columns.stamps.get(at).copied().filter(Stamp::is_given);
         let first = first.unwrap_or(Stamp { at: self.timestamp, bits: columns.values[at].to_bits() });
         let last = columns.last.get(&row).copied().unwrap_or(first);
-        let (counter, why) = if timestamp > self.timestamp.saturating_add(MAX_AHEAD_MS) {
-            (&mut self.counts.out_of_bounds, "its timestamp is more than 10 minutes in the future")
+        let (counter, why) = if let Some(why) = out_of_bounds(timestamp, self.timestamp) {
+            (&mut self.counts.out_of_bounds, why)
         } else if timestamp < last.at {
             (&mut self.counts.out_of_order, "its timestamp is before that of its last sample")
         } else if timestamp > last.at {

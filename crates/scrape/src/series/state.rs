@@ -11,6 +11,7 @@ use super::exemplars::Memory;
 use super::format::Format;
 use super::index::SeriesIndex;
 use super::new_series;
+use super::report::Generated;
 use super::rules::Rules;
 use super::session::{Scratch, Session};
 use super::stamps::Stamp;
@@ -74,6 +75,7 @@ pub struct TargetSeries {
     pub(super) rules: Arc<Rules>,
     /// The target's labels that go to every series.
     pub(super) labels: Labels,
+    pub(super) generated: Generated,
     pub(super) layout: Arc<Layout>,
     pub(super) rows: Rows,
     /// Per row the last timestamp that the target gave, or [`Stamp::NONE`]; only if any series has one.
@@ -113,6 +115,7 @@ impl TargetSeries {
             source,
             rules,
             labels,
+            generated: Generated::default(),
             layout: Arc::default(),
             rows: Rows::default(),
             stamps: None,
@@ -130,6 +133,13 @@ impl TargetSeries {
         }
     }
 
+    /// Drops exposed series that equal one of the target's [`ReportSeries`](super::ReportSeries), such as
+    /// `up`. `extra` is as for those.
+    #[must_use]
+    pub fn with_report(self, extra: bool) -> Self {
+        Self { generated: Generated::new(extra), ..self }
+    }
+
     /// Takes other rules, which may differ from the last ones only in limits.
     pub fn set_rules(&mut self, rules: Arc<Rules>) {
         self.rules = rules;
@@ -139,6 +149,13 @@ impl TargetSeries {
     /// bring get staleness markers.
     pub fn inherit(&mut self, layout: Arc<Layout>, last_time: i64) {
         self.last_time = self.last_time.max(last_time);
+        // Generated series continue, so a staleness marker would collide with their next value.
+        let generated: Vec<u32> = (0..)
+            .zip(layout.iter())
+            .filter(|(_, series)| self.generated.contains(series.metric_name(), series.iter(), &self.labels))
+            .map(|(row, _)| row)
+            .collect();
+        let layout = layout.without(&generated);
         self.inherited = if layout.is_empty() { None } else { Some(layout) };
     }
 

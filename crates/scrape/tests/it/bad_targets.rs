@@ -57,7 +57,8 @@ async fn labels_of_a_megabyte_are_taken_or_refused_as_the_limit_says() {
 
 #[tokio::test]
 async fn duplicates_and_times_out_of_range_are_counted_and_the_rest_is_taken() {
-    let body = "a 1\na 2\nb 1 9223372036854775807\nc 3\nd 4 1\nd 5 1\n";
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let body = format!("a 1\na 2\nb 1 9223372036854775807\nc 3\nd 4 {now}\nd 5 {now}\ne 6 1\n");
     let bench = Bench::start(&fixed(TEXT, body).await, Rules::default()).await;
     bench.until("a good scrape", |bad, _| bad.health == Health::Up).await;
     let batch = bench.sink.0.lock()[0].clone();
@@ -65,7 +66,7 @@ async fn duplicates_and_times_out_of_range_are_counted_and_the_rest_is_taken() {
         batch.iter().map(|(series, _, value)| (series.metric_name().to_owned(), value)).collect();
     assert_eq!(taken, [("a".to_owned(), 1.0), ("c".to_owned(), 3.0), ("d".to_owned(), 4.0)]);
     assert_eq!(bench.counted("prometheus_target_scrapes_sample_duplicate_timestamp_total"), 2.0);
-    assert_eq!(bench.counted("prometheus_target_scrapes_sample_out_of_bounds_total"), 1.0);
+    assert_eq!(bench.counted("prometheus_target_scrapes_sample_out_of_bounds_total"), 2.0);
     let bench = Bench::start(&fixed(TEXT, "a 1 9223372036854775808\n").await, Rules::default()).await;
     assert!(bench.error().await.contains("line 1: timestamp out of range"));
 }

@@ -349,3 +349,14 @@ fn a_zero_never_comes_before_what_was_sent() {
     off.now = 5000;
     assert_eq!(lines(&off.tell("c 0\n", created).batches), ["c @6000 1"], "only if it is asked for");
 }
+
+#[test]
+fn a_start_timestamp_in_1970_gets_no_zero_sample() {
+    let mut target = Target::new(Rules { start_zeros: true, ..Rules::default() });
+    target.now = 1_800_000_000_000;
+    let scraped = target.tell("c 0\n", |visit, rows| {
+        visit.sample(rows[0], 1.0, None);
+        visit.created(rows[0], 1_800_000_000);
+    });
+    assert_eq!(lines(&scraped.batches), ["c @1800000001000 1"]);
+}

@@ -164,3 +164,43 @@ fn a_series_that_comes_twice_is_named() {
         );
     }
 }
+
+/// A target whose next scrape is at [`NOW`].
+fn in_the_present(rules: Rules) -> Target {
+    Target { now: NOW - 1000, ..Target::new(rules) }
+}
+
+const NOW: i64 = 1_800_000_000_000;
+const HOUR: i64 = 3_600_000;
+
+#[test]
+fn timestamps_more_than_a_year_old_are_dropped_and_counted() {
+    for timestamp in [NOW / 1000, 0, -5, i64::MIN + 1, NOW - 365 * 24 * HOUR - 1] {
+        let mut target = in_the_present(Rules::default());
+        let scraped = target.scrape(&format!("old 1 {timestamp}\nold 2 {timestamp}\ngood 3\n"));
+        assert_eq!(lines(&scraped.batches), [format!("good @{NOW} 3")], "{timestamp}");
+        assert_eq!(scraped.counts.out_of_bounds, 2, "{timestamp}");
+        assert!(scraped.bad.unwrap().first.contains("more than a year in the past"));
+        let corrected = target.scrape(&format!("old 4 {NOW}\n"));
+        assert_eq!(lines(&corrected.batches)[0], format!("old @{NOW} 4"));
+    }
+}
+
+#[test]
+fn late_samples_are_forwarded_first_in_a_separate_batch() {
+    let mut target = in_the_present(Rules::default());
+    let (late, recent) = (NOW - HOUR - 1, NOW - HOUR);
+    let scraped = target.scrape(&format!("a 1\nlate 2 {late}\nrecent 3 {recent}\n"));
+    assert_eq!(lines(&scraped.batches[..1]), [format!("late @{late} 2")]);
+    assert_eq!(lines(&scraped.batches[1..]), [format!("a @{NOW} 1"), format!("recent @{recent} 3")]);
+    assert!(scraped.bad.is_none());
+}
+
+#[test]
+fn a_late_sample_is_forwarded_only_once() {
+    let mut target = in_the_present(Rules::default());
+    let body = format!("late 1 {}\n", NOW - 2 * HOUR);
+    assert_eq!(lines(&target.scrape(&body).batches).len(), 1);
+    let repeated = target.scrape(&body);
+    assert!(repeated.batches.is_empty() && repeated.bad.is_none());
+}
