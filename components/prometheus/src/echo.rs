@@ -92,7 +92,10 @@ struct Entrance(Inbox<Batch>);
 
 impl Consume<Samples> for Entrance {
     fn consume(&self, batch: Batch) {
-        self.0.put(batch);
+        // The text formats cannot represent an exemplar without a sample.
+        if !batch.is_exemplars_only() {
+            self.0.put(batch);
+        }
     }
 
     fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {

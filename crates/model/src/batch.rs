@@ -2,9 +2,13 @@
 
 use std::sync::Arc;
 
-use crate::details::Details;
+use crate::details::{Details, Exemplar};
 use crate::layout::Layout;
 use crate::stale::STALE_NAN;
+
+/// The value of every row of an exemplar-only batch: a NaN that differs from the staleness marker and from
+/// the NaN of scrapes. Disk queues store it like any other value, so the bits must not change.
+const NO_SAMPLE_BITS: u64 = 0x7ff8_0000_6e6f_6e65;
 
 /// One value for each series of a layout, at one time. Owned by whoever holds it; fan-out clones `Arc`s of
 /// the layout and copies of the column only where two receivers want one.
@@ -45,6 +49,27 @@ impl Batch {
     pub fn markers(source: u64, layout: Arc<Layout>, timestamp: i64) -> Self {
         let values: Arc<[f64]> = std::iter::repeat_n(STALE_NAN, layout.len()).collect();
         Self::new(source, layout, timestamp, values)
+    }
+
+    /// A batch that has exemplars but no samples, for exemplars that arrive later than their samples.
+    /// `exemplars` must be in row order. `timestamp` applies to exemplars that have none.
+    #[must_use]
+    pub fn exemplars_only(
+        source: u64,
+        layout: Arc<Layout>,
+        timestamp: i64,
+        exemplars: Vec<(u32, Exemplar)>,
+    ) -> Self {
+        let values: Arc<[f64]> = std::iter::repeat_n(f64::from_bits(NO_SAMPLE_BITS), layout.len()).collect();
+        let details = Details { exemplars: exemplars.into(), ..Details::default() };
+        Self::new(source, layout, timestamp, values).with_details(details)
+    }
+
+    /// Whether the batch was made by [`Batch::exemplars_only`]. Its values are placeholders that must not be
+    /// written as samples.
+    #[must_use]
+    pub fn is_exemplars_only(&self) -> bool {
+        !self.is_empty() && self.values.iter().all(|value| value.to_bits() == NO_SAMPLE_BITS)
     }
 
     /// How many samples there are.

@@ -267,7 +267,8 @@ impl Signal for Samples {
 
     fn items<'a, 'b: 'a>(batch: &'a Batch) -> impl Iterator<Item = ItemRef<'a>> {
         let histogram = |row| batch.details.as_deref()?.histogram(row);
-        batch.iter().enumerate().map(move |(row, (series, time, value))| {
+        let samples = if batch.is_exemplars_only() { 0 } else { batch.len() };
+        batch.iter().take(samples).enumerate().map(move |(row, (series, time, value))| {
             let content = match histogram(row as u32) {
                 Some(histogram) => Content::Histogram { count: histogram.counts.total(), sum: histogram.sum },
                 None => Content::Value(value),

@@ -66,6 +66,9 @@ impl Bridge for Prometheus {
     }
 
     fn convert(&self, batch: Batch, next: &Fanout<Otlp>) {
+        if batch.is_exemplars_only() {
+            return; // OTLP cannot represent an exemplar without a data point
+        }
         let mut targets: Vec<Target<'_>> = Vec::new();
         for (row, (series, time, value)) in batch.iter().enumerate() {
             let key = [series.get("job").unwrap_or_default(), series.get("instance").unwrap_or_default()];

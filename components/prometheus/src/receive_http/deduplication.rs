@@ -7,7 +7,7 @@ use std::collections::{HashMap, VecDeque};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-/// Requests that are remembered: those of some minutes for a few senders, in half a megabyte.
+/// Requests that are remembered: those of some minutes for a few senders, in about a megabyte.
 const MAX_KNOWN: usize = 8192;
 
 /// How many samples of a request were written, as remote write 2.0 tells its sender.
@@ -16,6 +16,8 @@ pub(super) struct Written {
     pub samples: u64,
     pub histograms: u64,
     pub exemplars: u64,
+    /// The number of rejected samples and histograms, if any part of the request was rejected.
+    pub rejected: Option<u64>,
 }
 
 /// See the module.
@@ -63,7 +65,7 @@ impl Deduplication {
 mod tests {
     use super::*;
 
-    const WRITTEN: Written = Written { samples: 1, histograms: 2, exemplars: 3 };
+    const WRITTEN: Written = Written { samples: 1, histograms: 2, exemplars: 3, rejected: None };
 
     #[test]
     fn what_was_taken_is_remembered_and_told_apart() {

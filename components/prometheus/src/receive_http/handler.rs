@@ -24,6 +24,9 @@ pub(super) const PATH: &str = "/api/v1/metrics/write";
 pub(super) const ROUTE: &str = "api_v1_metrics_write";
 /// Refused series are logged this often at most.
 const LOG_EVERY: Duration = Duration::from_secs(10);
+/// Why exemplars are dropped. As in Prometheus, they do not fail their request.
+const INVALID_EXEMPLAR: &str =
+    "exemplar labels exceed 128 characters or are not UTF-8, or the timestamp is in the future";
 
 /// Told by senders that send a request again (remote write 2.0, "Retries & Backoff").
 const RETRY_ATTEMPT: HeaderName = HeaderName::from_static("retry-attempt");
@@ -63,13 +66,13 @@ async fn write(intake: &Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>)
         && let Some(written) = component.deduplication.taken(key)
     {
         component.metrics.repeated.inc();
-        return Ok(written_reply(StatusCode::NO_CONTENT, version, written, Bytes::new()));
+        return Ok(written_reply(version, written, "the reasons were in the response to the first attempt"));
     }
     let size = body.len();
     intake.process(body, size, move |intake, body| take(intake, body, key, packing, version)).await
 }
 
-/// Reads a request and hands on what is in it: all of it, or nothing.
+/// Decodes a request and forwards all of its valid samples, or none if there is no capacity for them.
 fn take(
     intake: &Intake<ReceiveHttp>,
     body: &[u8],
@@ -88,22 +91,20 @@ fn take(
     intake.forward(|| batches.into_iter().for_each(|batch| next.consume(batch)))?;
     component.metrics.invalid_samples.inc_by(refusals.invalid_samples);
     component.metrics.dropped_exemplars.inc_by(dropped_exemplars);
-    let written = Written { samples, histograms, exemplars };
-    if refusals.count == 0 {
-        component.deduplication.note_taken(key, written);
-        return Ok(written_reply(StatusCode::NO_CONTENT, version, written, Bytes::new()));
+    component.metrics.rejected_samples.inc_by(refusals.samples);
+    let rejected = (refusals.count > 0).then_some(refusals.samples);
+    let written = Written { samples, histograms, exemplars, rejected };
+    component.deduplication.note_taken(key, written);
+    if rejected.is_some() {
+        component.metrics.rejected.with_label_values(&["partial"]).inc();
     }
-    log(intake, &refusals);
-    // Remote write 1.0 has no way to tell of a part, so Prometheus leaves such series out without a word.
-    if version == Version::V1 {
-        component.deduplication.note_taken(key, written);
-        return Ok(written_reply(StatusCode::NO_CONTENT, version, written, Bytes::new()));
+    if rejected.is_some() || dropped_exemplars > 0 {
+        log(intake, &refusals, dropped_exemplars);
     }
-    component.metrics.rejected.with_label_values(&["partial"]).inc();
-    Ok(written_reply(StatusCode::BAD_REQUEST, version, written, (refusals.text() + "\n").into()))
+    Ok(written_reply(version, written, &refusals.text()))
 }
 
-fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals) {
+fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals, dropped_exemplars: u64) {
     let now = now_ms() as u64;
     let logged = &intake.push.logged;
     let last = logged.load(Relaxed);
@@ -112,7 +113,9 @@ fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals) {
         tracing::warn!(
             component_id = &*intake.id,
             left_out = refusals.count,
-            reason = refusals.text(),
+            samples = refusals.samples,
+            exemplars = dropped_exemplars,
+            reason = if refusals.count > 0 { refusals.text() } else { INVALID_EXEMPLAR.to_owned() },
             "left out what can't be stored"
         );
     }
@@ -174,7 +177,16 @@ fn message(version: Version) -> &'static str {
 
 /// The answer to a request that was taken, at least in part. Only senders of 2.0 are told how much was
 /// written: those of 1.0 would take such headers for a receiver of 2.0.
-fn written_reply(status: StatusCode, version: Version, written: Written, body: Bytes) -> Reply {
+///
+/// If a part was rejected, the status is 400 and the body lists the `reasons`. The body must not start with a
+/// reason: senders take that for the response of Prometheus, which rolls the whole request back, and resend
+/// the accepted samples.
+fn written_reply(version: Version, written: Written, reasons: &str) -> Reply {
+    let (status, body) = written.rejected.map_or((StatusCode::NO_CONTENT, Bytes::new()), |rejected| {
+        let accepted = written.samples + written.histograms;
+        let body = format!("partial write: {accepted} samples accepted, {rejected} rejected\n{reasons}\n");
+        (StatusCode::BAD_REQUEST, body.into())
+    });
     let mut reply = Response::new(body.into());
     *reply.status_mut() = status;
     if version == Version::V2 {

@@ -14,6 +14,8 @@ use super::decoder::RequestDecoder;
 pub(super) struct Metrics {
     /// Samples whose series' labels can't be; Prometheus' own name.
     pub invalid_samples: IntCounter,
+    /// Samples and histograms that were rejected for any reason while the rest of their request was accepted.
+    pub rejected_samples: IntCounter,
     /// Requests that were not taken, by reason.
     pub rejected: IntCounterVec,
     /// Requests that had been taken before.
@@ -28,6 +30,10 @@ impl Metrics {
                 "prometheus_api_remote_write_invalid_labels_samples_total",
                 "The total number of received remote write samples and histogram samples which were rejected due to invalid labels.",
             )?,
+            rejected_samples: IntCounter::new(
+                "collector_receive_http_rejected_samples_total",
+                "Invalid samples and histograms that were rejected with status 400.",
+            )?,
             rejected: IntCounterVec::new(
                 Opts::new(
                     "collector_receive_http_rejected_requests_total",
@@ -41,10 +47,11 @@ impl Metrics {
             )?,
             dropped_exemplars: IntCounter::new(
                 "collector_receive_http_dropped_exemplars_total",
-                "Exemplars that were too long, too far in the future, or without a sample in their request.",
+                "Exemplars that were too long, too far in the future, or of an invalid series.",
             )?,
         };
         registry.register(Box::new(metrics.invalid_samples.clone()))?;
+        registry.register(Box::new(metrics.rejected_samples.clone()))?;
         registry.register(Box::new(metrics.rejected.clone()))?;
         registry.register(Box::new(metrics.repeated.clone()))?;
         registry.register(Box::new(metrics.dropped_exemplars.clone()))?;

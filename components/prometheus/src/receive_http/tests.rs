@@ -346,3 +346,63 @@ async fn a_push_that_makes_a_receiver_panic_gets_503_and_its_retry_is_forwarded(
     assert_eq!(stage.send(v1().header("retry-attempt", "2"), body).await.status, 204);
     assert_eq!(stage.collected(0).samples(), 1, "the retry is not a duplicate");
 }
+
+#[tokio::test]
+async fn a_request_with_rejected_samples_gets_400_and_its_valid_samples_are_forwarded() {
+    let bad = |change: &dyn Fn(&mut TimeSeries)| {
+        let mut message = message(3);
+        change(&mut message.timeseries[0]);
+        message
+    };
+    let malformed = proto::prometheus::Histogram { schema: 99, timestamp: now(), ..Default::default() };
+    for (message, forwarded, reason) in [
+        (bad(&|series| series.samples[0].timestamp += 3_600_000), 2, "too far in the future (metric \"up\")"),
+        (bad(&|series| series.histograms.push(malformed.clone())), 3, "got 99"),
+        (bad(&|series| drop(series.labels.remove(0))), 2, "no metric name"),
+        (bad(&|series| series.samples.push(Sample { value: 9.0, ..series.samples[0] })), 3, "several values"),
+    ] {
+        let stage = Stage::new(1, "");
+        let response = stage.push(&message).await;
+        assert_eq!(response.status, 400, "{reason}");
+        assert!(response.text.contains(reason), "{}", response.text);
+        let summary = format!("partial write: {forwarded} samples accepted, 1 rejected\n");
+        assert!(response.text.starts_with(&summary), "{}", response.text);
+        // A retry after a lost response gets the same status and is not forwarded again.
+        let retried = stage.send(v1().header("retry-attempt", "1"), packed(&message)).await;
+        assert_eq!((retried.status, stage.collected(0).samples()), (400, forwarded), "{reason}");
+        assert!(stage.metric("collector_receive_http_rejected_samples_total 1"), "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn an_exemplar_in_a_later_request_than_its_sample_is_forwarded() {
+    let stage = Stage::new(1, "");
+    let mut message = message(1);
+    assert_eq!(stage.push(&message).await.status, 204);
+    let labels = vec![Label { name: "trace_id".into(), value: "abc".into() }];
+    message.timeseries[0].samples.clear();
+    message.timeseries[0].exemplars.push(proto::prometheus::Exemplar {
+        labels,
+        value: 0.5,
+        timestamp: now(),
+    });
+    assert_eq!(stage.push(&message).await.status, 204);
+    let batches = stage.collected(0).take();
+    let [sample, exemplar] = &batches[..] else { panic!("{batches:?}") };
+    assert_eq!(sample.source, exemplar.source, "the exemplar must not overtake its sample");
+    assert_eq!(exemplar.details.as_ref().unwrap().exemplars(0)[0].1.labels.get("trace_id"), Some("abc"));
+}
+
+#[tokio::test]
+async fn an_invalid_exemplar_is_counted_and_does_not_fail_the_request() {
+    let stage = Stage::new(1, "");
+    let mut message = message(1);
+    let labels = vec![Label { name: "trace_id".into(), value: "x".repeat(200) }];
+    message.timeseries[0].exemplars.push(proto::prometheus::Exemplar {
+        labels,
+        value: 0.5,
+        timestamp: now(),
+    });
+    assert_eq!((stage.push(&message).await.status, stage.collected(0).samples()), (204, 1));
+    assert!(stage.metric("collector_receive_http_dropped_exemplars_total 1"));
+}

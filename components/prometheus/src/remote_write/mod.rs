@@ -215,7 +215,9 @@ struct Entrance {
 
 impl Consume<Samples> for Entrance {
     fn consume(&self, batch: Batch) {
-        self.series.note(&batch.layout);
+        if !batch.is_exemplars_only() {
+            self.series.note(&batch.layout);
+        }
         self.outputs.consume(batch);
     }
 

@@ -102,6 +102,8 @@ struct Part<'a> {
     timestamps: Option<&'a [i64]>,
     extras: Extras<'a>,
     oldest: i64,
+    /// See [`Batch::is_exemplars_only`].
+    exemplars_only: bool,
 }
 
 /// The template that a part is sent by.
@@ -151,6 +153,7 @@ impl Encoder {
         oldest: i64,
         scratch: &mut Scratch,
     ) -> usize {
+        let exemplars_only = batch.is_exemplars_only();
         let mut first = 0;
         for chunk in batch.layout.chunks() {
             let rows = first..first + chunk.len();
@@ -158,7 +161,15 @@ impl Encoder {
                 let timestamps = batch.timestamps.as_ref().map(|timestamps| &timestamps[rows.clone()]);
                 let values = &batch.values[rows.clone()];
                 let extras = Extras::of(batch.details.as_deref(), &rows);
-                let part = Part { chunk, values, timestamp: batch.timestamp, timestamps, extras, oldest };
+                let part = Part {
+                    chunk,
+                    values,
+                    timestamp: batch.timestamp,
+                    timestamps,
+                    extras,
+                    oldest,
+                    exemplars_only,
+                };
                 let done = self.add_part(request, &part, from.saturating_sub(first), scratch);
                 if done < chunk.len() {
                     return first + done;
@@ -211,7 +222,7 @@ impl Encoder {
 
     /// The template to use, if the part fits one.
     fn choose(&self, part: &Part<'_>) -> Option<Chosen> {
-        let stamps = part.stamps()?;
+        let stamps = part.stamps().filter(|_| !part.exemplars_only)?;
         let build = |before: &[f64]| {
             let style = Style { outgoing: &self.outgoing, message: self.message, step: self.step() };
             Template::build(

@@ -28,6 +28,7 @@ struct Row<'a> {
     exemplars: &'a [(u32, Exemplar)],
     created: Option<i64>,
     oldest: i64,
+    exemplars_only: bool,
 }
 
 /// What a row has to be sent.
@@ -103,7 +104,10 @@ impl Encoder {
                     return self.count_dropped(row, wanted, counted);
                 }
                 match self.point(row, wanted, counted) {
-                    Some(point) => row.put_v2(&point, scratch, symbols, counted),
+                    point @ Some(_) => row.put_v2(point, scratch, symbols, counted),
+                    None if row.exemplars_only && row.young().next().is_some() => {
+                        row.put_v2(None, scratch, symbols, counted);
+                    }
                     None => symbols.rewind(mark),
                 }
             }
@@ -112,7 +116,7 @@ impl Encoder {
 
     fn count_dropped(&self, row: &Row<'_>, wanted: Wanted, counted: &mut Counted) {
         let is_histogram = row.histogram.is_some();
-        counted.dropped.samples += usize::from(!is_histogram && wanted == Wanted::All);
+        counted.dropped.samples += usize::from(!is_histogram && !row.exemplars_only && wanted == Wanted::All);
         counted.dropped.histograms += usize::from(is_histogram && self.content.native_histograms);
         counted.dropped.exemplars += row.exemplars.len();
     }
@@ -122,6 +126,10 @@ impl Encoder {
         let is_old = row.timestamp < row.oldest;
         let point = match row.histogram {
             None if wanted == Wanted::Details => return None,
+            None if row.exemplars_only => {
+                counted.latest = counted.latest.max(row.timestamp);
+                return None;
+            }
             Some(_) if !self.content.native_histograms => return None,
             // Receivers of 1.0 don't know them, and refuse all that comes with them: as Prometheus does, they
             // are not sent.
@@ -161,6 +169,7 @@ impl<'a> Part<'a> {
             exemplars: if exemplars { self.extras.exemplars_of(row) } else { &[] },
             created: self.extras.created(row),
             oldest: self.oldest,
+            exemplars_only: self.exemplars_only,
         }
     }
 }
@@ -186,9 +195,16 @@ impl Row<'_> {
         }
     }
 
-    /// Appends what is in `scratch.labels` with `point`, exemplars and metadata: 2.0 has no series without a
-    /// sample or histogram.
-    fn put_v2(&self, point: &Point<'_>, scratch: &mut Scratch, symbols: &mut Symbols, counted: &mut Counted) {
+    /// Appends what is in `scratch.labels` with `point`, exemplars and metadata. The 2.0 specification
+    /// requires a point, so it is omitted only for exemplars that arrived without one. Prometheus sends those
+    /// in the same form (`populateV2TimeSeries` in `storage/remote/queue_manager.go`).
+    fn put_v2(
+        &self,
+        point: Option<Point<'_>>,
+        scratch: &mut Scratch,
+        symbols: &mut Symbols,
+        counted: &mut Counted,
+    ) {
         let Scratch { plain, labels, exemplar: refs, .. } = scratch;
         let metadata = self.series.metadata().map(|metadata| v2::MetadataRefs {
             kind: metadata.kind,
@@ -198,8 +214,9 @@ impl Row<'_> {
         self.count_exemplars(counted);
         v2::put_series(plain, labels, metadata, |out| {
             match point {
-                Point::Sample => v2::put_sample(out, self.value, self.timestamp, self.created),
-                Point::Histogram(histogram) => {
+                None => {}
+                Some(Point::Sample) => v2::put_sample(out, self.value, self.timestamp, self.created),
+                Some(Point::Histogram(histogram)) => {
                     v2::put_histogram_field(out, histogram, self.timestamp, self.created)
                 }
             }

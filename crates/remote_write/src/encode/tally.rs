@@ -24,7 +24,8 @@ impl Tally {
             .details
             .as_ref()
             .map_or((0, 0), |details| (details.histograms.len(), details.exemplars.len()));
-        Self { samples: batch.len().saturating_sub(histograms), histograms, exemplars }
+        let samples = if batch.is_exemplars_only() { 0 } else { batch.len().saturating_sub(histograms) };
+        Self { samples, histograms, exemplars }
     }
 
     /// All kinds together.

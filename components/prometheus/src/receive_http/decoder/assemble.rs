@@ -1,6 +1,6 @@
 //! From rows to batches: one for each way through the collector, its series in the order in which they came.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use model::{Batch, Chunk, Details, Exemplar, Layout, LayoutBuilder, Metadata};
@@ -9,8 +9,7 @@ use super::chunks::{self, KnownChunks, Run};
 use super::identity::{Identity, SOURCES, routing_key};
 use super::labels::Texts;
 use super::parsed::{Parsed, Row, Said, Series, reset};
-use super::v2::NOTHING;
-use super::{Options, Refusals, Rejected, Version, v1};
+use super::{MAX_AHEAD_MS, Options, Refusals, Rejected, v1};
 use proto::wire::{Malformed, Reader};
 
 /// Labels of all rows together, counting those of a series as often as it has rows: a chunk has four bytes
@@ -22,7 +21,7 @@ const LEFT_OUT: u32 = u32::MAX;
 /// What was made of a request.
 #[derive(Debug, Default)]
 pub struct Taken {
-    /// What to hand on, one for each routing key.
+    /// The batches to forward: one with samples for each routing key, then the exemplar-only ones.
     pub batches: Vec<Batch>,
     /// Float samples in them.
     pub samples: u64,
@@ -30,7 +29,7 @@ pub struct Taken {
     pub histograms: u64,
     /// Exemplars in them.
     pub exemplars: u64,
-    /// Exemplars that Prometheus would drop as well, or whose series has no sample in the request.
+    /// Exemplars that are invalid, or whose series is.
     pub dropped_exemplars: u64,
 }
 
@@ -253,17 +252,17 @@ impl<'a> Assembly<'a> {
             }
         }
         let elsewhere = self.rows_elsewhere();
-        for (series, from, to) in &self.parsed.exemplars {
-            let series = &self.parsed.series[*series as usize];
+        let mut standalone = Vec::new();
+        for (number, from, to) in &self.parsed.exemplars {
+            let series = &self.parsed.series[*number as usize];
+            let exemplar = self.exemplar(Reader::part(self.texts.request, *from as usize, *to as usize))?;
             let Some(row) = series.last_row.or_else(|| elsewhere.get(&series.key).copied()) else {
-                taken.dropped_exemplars += 1;
-                if self.texts.version == Version::V2 {
-                    refusals.add(|| NOTHING.to_owned());
-                }
+                taken.dropped_exemplars += u64::from(exemplar.is_none());
+                standalone.extend(exemplar.map(|exemplar| (*number, exemplar)));
                 continue;
             };
             let (source, place) = place(row);
-            match self.exemplar(Reader::part(self.texts.request, *from as usize, *to as usize))? {
+            match exemplar {
                 Some(exemplar) if place != LEFT_OUT => {
                     of_source[source].exemplars.push((place, exemplar));
                     taken.exemplars += 1;
@@ -275,6 +274,53 @@ impl<'a> Assembly<'a> {
             let source = (0..SOURCES).find(|source| routing_key(*source as u8) == batch.source);
             let collected = source.map(|source| std::mem::take(&mut of_source[source])).unwrap_or_default();
             batch.details = Some(collected.finish()).filter(|details| !details.is_empty()).map(Arc::new);
+        }
+        self.exemplar_batches(standalone, taken, refusals)
+    }
+
+    /// Adds batches for exemplars whose series has no sample in the request; Prometheus often sends the
+    /// sample in an earlier one. Each exemplar comes with the number of its series. The batches have the
+    /// routing keys of the samples, so they cannot overtake them.
+    fn exemplar_batches(
+        &self,
+        mut exemplars: Vec<(u32, Exemplar)>,
+        taken: &mut Taken,
+        refusals: &mut Refusals,
+    ) -> Result<(), Rejected> {
+        // One row per series, because relabeling drops rows that repeat a series at the same timestamp.
+        let series = |number: u32| &self.parsed.series[number as usize];
+        exemplars.sort_by_key(|(number, _)| series(*number).key);
+        let mut by_source = BTreeMap::<u8, (LayoutBuilder, Vec<(u32, Exemplar)>)>::new();
+        let mut building = Building::default();
+        for group in exemplars.chunk_by(|a, b| series(a.0).key == series(b.0).key) {
+            building.look_at(group[0].0, self)?;
+            let labels = match &building.labels {
+                Ok(labels) => labels,
+                Err(reason) => {
+                    taken.dropped_exemplars += group.len() as u64;
+                    refusals.add(|| reason.clone());
+                    continue;
+                }
+            };
+            building.row_labels += labels.len();
+            if building.row_labels > MAX_ROW_LABELS {
+                return Err(
+                    Malformed("the exemplars' series have too many labels; send several requests").into()
+                );
+            }
+            let (layout, rows) = by_source.entry(series(group[0].0).source).or_default();
+            // Cannot fail: `look_at` has checked the number of labels.
+            if layout.push_with(labels.iter().copied(), building.metadata.as_ref()).is_ok() {
+                let row = rows.last().map_or(0, |(last, _)| last + 1);
+                rows.extend(group.iter().map(|(_, exemplar)| (row, exemplar.clone())));
+            }
+        }
+        let now = self.newest - MAX_AHEAD_MS;
+        for (source, (mut layout, rows)) in by_source {
+            let timestamp = rows.iter().map(|(_, one)| one.timestamp.unwrap_or(now)).max().unwrap_or(now);
+            taken.exemplars += rows.len() as u64;
+            let layout = Arc::new(layout.finish());
+            taken.batches.push(Batch::exemplars_only(routing_key(source), layout, timestamp, rows));
         }
         Ok(())
     }

@@ -29,11 +29,11 @@ impl Timed {
     pub fn push(self, newest: i64, into: &mut Parsed, refusals: &mut Refusals) -> Result<(), Malformed> {
         let histogram = match self.histogram {
             _ if self.timestamp > newest => {
-                refusals.add(|| TOO_FAR.to_owned());
+                refusals.sample(|| TOO_FAR.to_owned());
                 return Ok(());
             }
             Err(flaw) => {
-                refusals.add(|| flaw.to_string());
+                refusals.sample(|| flaw.to_string());
                 return Ok(());
             }
             Ok(histogram) => histogram,

@@ -93,6 +93,8 @@ pub struct Refusals {
     pub count: u64,
     /// Samples and histograms that were left out because their series' labels can't be.
     pub invalid_samples: u64,
+    /// All rejected samples and histograms, including `invalid_samples`.
+    pub samples: u64,
     named: Vec<String>,
 }
 
@@ -105,9 +107,25 @@ impl Refusals {
         }
     }
 
+    /// Records one rejected sample or histogram.
+    fn sample(&mut self, reason: impl FnOnce() -> String) {
+        self.samples += 1;
+        self.add(reason);
+    }
+
+    /// Appends the metric name to the reasons that were recorded since `count` had the value `since`.
+    #[inline]
+    fn name_metric(&mut self, since: u64, name: &[u8]) {
+        for reason in self.named.iter_mut().skip(since as usize) {
+            reason
+                .push_str(&format!(" (metric {:?})", String::from_utf8_lossy(&name[..name.len().min(100)])));
+        }
+    }
+
     /// Notes that a series' `samples` were left out because of its labels.
     fn invalid(&mut self, samples: usize, reason: impl FnOnce() -> String) {
         self.invalid_samples += samples as u64;
+        self.samples += samples as u64;
         self.add(reason);
     }
 

@@ -40,6 +40,7 @@ fn series<'a>(
     refusals: &mut Refusals,
 ) -> Result<(), Malformed> {
     let (first_row, first_exemplar) = (into.rows.len(), into.exemplars.len());
+    let rejected_before = refusals.count;
     let mut rest = message;
     let mut place = Place::default();
     while rest.rest().first() == Some(&LABEL) {
@@ -57,7 +58,7 @@ fn series<'a>(
             2 => {
                 let (value, timestamp) = sample(value.bytes()?)?;
                 if timestamp > newest {
-                    refusals.add(|| TOO_FAR.to_owned());
+                    refusals.sample(|| TOO_FAR.to_owned());
                 } else {
                     into.push_row(value, timestamp)?;
                 }
@@ -70,6 +71,7 @@ fn series<'a>(
             _ => {}
         }
     }
+    refusals.name_metric(rejected_before, place.name);
     if into.rows.len() == first_row && into.exemplars.len() == first_exemplar {
         return Ok(());
     }

@@ -76,6 +76,7 @@ fn series<'a>(
     refusals: &mut Refusals,
 ) -> Result<(), Rejected> {
     let (first_row, first_exemplar) = (into.rows.len(), into.exemplars.len());
+    let rejected_before = refusals.count;
     let mut said = Said::default();
     let (mut labels, mut label_fields) = (None, 0);
     let mut rest = message;
@@ -100,7 +101,11 @@ fn series<'a>(
         Some(Value::Bytes(packed)) if label_fields == 1 => References::Packed(packed),
         _ => References::Fields(message),
     };
-    match identify(labels, request, said, reading, into)? {
+    let identified = identify(labels, request, said, reading, into)?;
+    if let Ok((_, place)) = &identified {
+        refusals.name_metric(rejected_before, place.name);
+    }
+    match identified {
         Err(reason) => {
             refusals.invalid(rows, || reason);
             into.take_back(first_row);
@@ -116,7 +121,7 @@ fn series<'a>(
 }
 
 /// Why a series without anything is refused.
-pub(super) const NOTHING: &str = "a time series must have at least one sample or histogram";
+const NOTHING: &str = "a time series must have at least one sample or histogram";
 
 fn sample(
     message: Reader<'_>,
@@ -126,7 +131,7 @@ fn sample(
 ) -> Result<(), Malformed> {
     let (value, timestamp, start) = read_sample(message)?;
     if timestamp > newest {
-        refusals.add(|| TOO_FAR.to_owned());
+        refusals.sample(|| TOO_FAR.to_owned());
         return Ok(());
     }
     let row = into.push_row(value, timestamp)?;

@@ -246,3 +246,29 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn an_exemplar_only_batch_is_sent_without_samples() {
+    let layout = node_like(3);
+    let exemplars = (0..3).map(|row| (row, exemplar(f64::from(row), None))).collect();
+    let batch = Batch::exemplars_only(1, layout, NOW, exemplars);
+    let expected = Tally { exemplars: 3, ..Tally::default() };
+    assert_eq!(Tally::of(&batch), expected);
+    for message in [Message::V1, Message::V2] {
+        let encoder = Encoder::new(Labels::empty(), None, ALL, message, 2000);
+        // A layout that repeats would otherwise get a template, which contains samples.
+        for _ in 0..3 {
+            let requests = encode(&encoder, std::slice::from_ref(&batch), i64::MIN);
+            assert_eq!(requests[0].counted.sent, expected);
+            let plain = snap::raw::Decoder::new().decompress_vec(&finish(requests)[0]).unwrap();
+            let counts: Vec<_> = if message == Message::V1 {
+                let series = WriteRequest::decode(&plain[..]).unwrap().timeseries;
+                series.iter().map(|series| (series.samples.len(), series.exemplars.len())).collect()
+            } else {
+                let series = proto::write_v2::Request::decode(&plain[..]).unwrap().timeseries;
+                series.iter().map(|series| (series.samples.len(), series.exemplars.len())).collect()
+            };
+            assert_eq!(counts, [(0, 1); 3], "{message:?}");
+        }
+    }
+}

@@ -351,7 +351,7 @@ fn exemplars_that_come_apart_from_their_sample_find_it() {
     };
     let sample = |name: &str| series(&[("__name__", name)], &[(1.0, NOW)]);
     let taken = taken(vec![apart("a"), sample("a"), sample("b"), apart("b"), apart("nowhere")]);
-    assert_eq!((taken.samples, taken.exemplars, taken.dropped_exemplars), (2, 2, 1));
+    assert_eq!((taken.samples, taken.exemplars, taken.dropped_exemplars), (2, 3, 0));
     for batch in &taken.batches {
         for (row, exemplar) in &batch.details.as_ref().unwrap().exemplars {
             let series = batch.layout.iter().nth(*row as usize).unwrap();
@@ -381,4 +381,27 @@ fn details_of_left_out_series_are_left_out_too() {
     let taken = taken.unwrap();
     assert_eq!((taken.samples, taken.histograms, taken.exemplars, taken.dropped_exemplars), (0, 1, 0, 1));
     assert_eq!(refusals.invalid_samples, 1);
+}
+
+#[test]
+fn exemplars_without_a_sample_form_batches_with_one_row_per_series() {
+    let alone = |labels: &[(&str, &str)], trace: &str| TimeSeries {
+        exemplars: vec![exemplar(trace, NOW - 5)],
+        ..series(labels, &[])
+    };
+    let (a, b) =
+        ([("__name__", "m"), ("job", "j"), ("le", "1")], [("__name__", "m"), ("job", "j"), ("le", "2")]);
+    let too_long = "x".repeat(200);
+    let all = vec![alone(&a, "1"), alone(&b, "2"), alone(&a, "3"), alone(&b, &too_long), alone(&a[1..], "4")];
+    let (taken, refusals) = take(&request(all), Version::V1);
+    let taken = taken.unwrap();
+    assert_eq!((taken.samples, taken.exemplars, taken.dropped_exemplars), (0, 3, 2));
+    assert!(refusals.text().contains("no metric name"), "{}", refusals.text());
+    let [batch] = &taken.batches[..] else { panic!("{:?}", taken.batches) };
+    assert!(batch.is_exemplars_only() && batch.len() == 2 && batch.timestamp == NOW - 5);
+    for (row, series) in (0..).zip(batch.layout.iter()) {
+        let exemplars = batch.details.as_ref().unwrap().exemplars(row);
+        let traces: String = exemplars.iter().filter_map(|(_, one)| one.labels.get("trace_id")).collect();
+        assert_eq!(traces, if series.get("le") == Some("1") { "13" } else { "2" });
+    }
 }

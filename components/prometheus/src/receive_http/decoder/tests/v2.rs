@@ -206,7 +206,7 @@ fn what_is_wrong_with_one_series_costs_only_that_series() {
 }
 
 #[test]
-fn an_exemplar_alone_is_refused_unless_its_sample_is_there() {
+fn an_exemplar_is_accepted_with_or_without_its_sample() {
     let mut symbols = Symbols::default();
     let labels_refs = symbols.labels(&[("trace_id", "abc")]);
     let apart = |symbols: &mut Symbols, name: &str| TimeSeries {
@@ -220,9 +220,9 @@ fn an_exemplar_alone_is_refused_unless_its_sample_is_there() {
         apart(&mut symbols, "b"),
     ];
     let (taken, refusals) = take(&symbols.request(all), Version::V2);
-    assert_eq!(taken.unwrap().exemplars, 1);
-    assert_eq!((refusals.count, refusals.invalid_samples), (1, 0));
-    assert!(refusals.text().contains("at least one sample"));
+    let taken = taken.unwrap();
+    assert_eq!((taken.samples, taken.exemplars, refusals.count), (1, 2, 0));
+    assert_eq!(taken.batches.iter().map(Batch::is_exemplars_only).collect::<Vec<_>>(), [false, true]);
 }
 
 #[test]
