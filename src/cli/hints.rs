@@ -73,7 +73,7 @@ const FLAGS: &[(&[&str], &str)] = &[
 ];
 
 /// Commands that only the whole program has.
-const OF_THE_WHOLE: [&str; 6] = ["completion", "convert", "loadtest", "man", "rbac", "test"];
+const OF_THE_WHOLE: [&str; 7] = ["completion", "convert", "loadtest", "man", "queue", "rbac", "test"];
 
 /// Commands of other collectors and guesses, and what to do instead.
 const COMMANDS: &[(&[&str], &str)] = &[

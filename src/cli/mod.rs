@@ -18,6 +18,8 @@ mod log_level;
 mod manual;
 mod play;
 #[cfg(feature = "all")]
+mod queue;
+#[cfg(feature = "all")]
 mod rbac;
 mod run;
 mod spelling;
@@ -86,6 +88,9 @@ enum Command {
     /// Print the rights that a configuration needs in Kubernetes
     #[cfg(feature = "all")]
     Rbac(rbac::Rbac),
+    /// List, verify or drain the disk queues in a storage directory
+    #[cfg(feature = "all")]
+    Queue(queue::Queue),
     /// Show or set the level of the log of a collector that runs on this machine
     LogLevel(log_level::LogLevel),
     /// Print a script that completes commands and flags in a shell
@@ -160,6 +165,8 @@ pub fn main() -> ExitCode {
         Command::Convert(convert) => convert.execute(),
         #[cfg(feature = "all")]
         Command::Rbac(rbac) => rbac.execute(),
+        #[cfg(feature = "all")]
+        Command::Queue(queue) => queue.execute(),
         Command::LogLevel(level) => level.execute(),
         #[cfg(feature = "all")]
         Command::Completion(completion) => completion.execute(Cli::command()),

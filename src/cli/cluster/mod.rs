@@ -6,7 +6,7 @@ mod explain;
 mod nodes;
 mod reason;
 mod simulate;
-mod table;
+pub(super) mod table;
 mod targets;
 mod watch;
 

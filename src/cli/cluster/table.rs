@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 /// Columns as wide as they must be, two spaces apart.
-pub(super) fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
+pub fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
     let head = head.map(str::to_owned);
     let rows: Vec<[String; COLUMNS]> = rows.into_iter().map(|row| row.map(|cell| printable(&cell))).collect();
     let width = |column: usize| {
@@ -25,7 +25,7 @@ pub(super) fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[Stri
 
 /// Labels and errors come from elsewhere: what would steer a terminal or begin a line is shown as it is
 /// written in Rust.
-pub(super) fn printable(text: &str) -> String {
+pub fn printable(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })
         .collect()

@@ -7,6 +7,7 @@ pub mod node;
 pub mod papers;
 pub mod pipe;
 pub mod promql;
+pub mod pushed;
 pub mod scenario;
 
 use std::collections::BTreeMap;

@@ -38,7 +38,8 @@ use metrics::{Backend, Metrics};
 use protocol::{Form, Options, Sender};
 pub use queue::{Retry, SendingQueue};
 use route::{Router, RoutingKey};
-use waiting::{ORDERED, Waiting};
+use waiting::ORDERED;
+pub use waiting::Waiting;
 
 /// An exporter that sends OTLP.
 pub trait Exporting: Send + Sync + 'static {

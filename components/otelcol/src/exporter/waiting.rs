@@ -82,7 +82,7 @@ impl Waiting {
     }
 
     /// Bytes of the request that it makes.
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.content.parts.iter().map(Bytes::len).sum()
     }
 

@@ -25,7 +25,7 @@ use crate::names::{NAME, SERVICE};
 pub use arguments::Arguments;
 use arguments::Endpoint;
 use protocol::{Metrics, Pyroscope, VERSION};
-use waiting::Waiting;
+pub use waiting::Waiting;
 
 /// Requests that may be under way at a time.
 const WAYS: usize = 10;

@@ -4,6 +4,7 @@
 //! nodes.
 
 mod acknowledged;
+mod inspect;
 mod log;
 mod peek;
 mod record;
@@ -18,6 +19,7 @@ use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 use tracing::{info, warn};
 
+pub use inspect::{Backlog, Cause, Inspection, Problem, inspect};
 pub use log::{Log, Losses};
 pub use peek::{is_drained, is_in_use, rows_on_disk};
 pub(crate) use record::put as put_record;

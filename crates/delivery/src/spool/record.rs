@@ -57,6 +57,11 @@ impl Records {
         Ok(Self { file: BufReader::with_capacity(WINDOW, File::open(path)?), at: 0 })
     }
 
+    /// The offset at which the next record should start.
+    pub fn position(&self) -> u64 {
+        self.at
+    }
+
     /// The next record that lies before `end`, the length of the file as far as it is written.
     pub fn next(&mut self, end: u64) -> io::Result<Next> {
         if self.at >= end {

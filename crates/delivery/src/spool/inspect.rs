@@ -1,0 +1,312 @@
+//! Reads every record of a disk queue without modifying it, to count unsent data and find corruption.
+//!
+//! The queue may be in use. Its writer can then append to the newest file and delete older ones at any time.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use super::acknowledged::Acknowledged;
+use super::peek::is_in_use;
+use super::record::{Next, Records};
+use super::segment::Segment;
+use crate::payload::{Codec as _, Payload};
+
+/// The subdirectory of a queue that contains its partitions, each of which is a queue directory itself.
+const PARTITIONS: &str = "partitions";
+/// Further problems are only counted.
+const MAX_PROBLEMS: usize = 1000;
+/// The data of further tenants is added up under [`OTHER_TENANTS`].
+const MAX_TENANTS: usize = 10_000;
+const OTHER_TENANTS: &str = "(other)";
+/// How long a writer gets to finish an incomplete record before the record counts as corrupt.
+const APPEND_GRACE: Duration = Duration::from_millis(200);
+
+/// The contents of a queue and its partitions.
+#[derive(Debug, Default)]
+pub struct Inspection {
+    /// The readable, unacknowledged data by [`Payload::tenant`].
+    pub tenants: BTreeMap<Option<String>, Backlog>,
+    /// The number of segment files.
+    pub files: u64,
+    /// The number of records with a valid checksum, including acknowledged ones.
+    pub records: u64,
+    /// The first 1,000 problems.
+    pub problems: Vec<Problem>,
+    /// The number of all problems.
+    pub problem_count: u64,
+    /// Whether a writer holds the queue's lock.
+    pub in_use: bool,
+}
+
+/// The unacknowledged data of one tenant.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Backlog {
+    /// Samples, log entries, OTLP items or profiles.
+    pub items: u64,
+    /// The size of their records on disk.
+    pub bytes: u64,
+    /// The lowest [`Payload::time`], in milliseconds since the epoch.
+    pub oldest: Option<i64>,
+}
+
+/// A part of a queue that cannot be read.
+#[derive(Debug)]
+pub struct Problem {
+    /// The affected file or directory.
+    pub file: PathBuf,
+    /// The offset of the first affected byte.
+    pub offset: u64,
+    /// The length of the affected range; 0 if it is unknown.
+    pub bytes: u64,
+    /// What is wrong.
+    pub cause: Cause,
+}
+
+/// The cause of a [`Problem`].
+#[derive(Debug, thiserror::Error)]
+pub enum Cause {
+    /// The range contains no record with a valid checksum.
+    #[error("corrupt or truncated record")]
+    Corrupt,
+    /// The checksum is valid, but the codec rejects the record.
+    #[error("the record is malformed or depends on a corrupt record")]
+    Undecodable,
+    /// The name of the next file shows that this many more items were written.
+    #[error("{0} items are missing: this file was truncated or the next one was deleted")]
+    Missing(u64),
+    /// The file of acknowledgements is corrupt.
+    #[error("corrupt acknowledgements: delivered items that are still on disk will be sent again")]
+    Acknowledgements,
+    /// Reading failed. The data may be intact.
+    #[error("cannot read: {0}")]
+    Io(io::Error),
+}
+
+impl Problem {
+    /// Whether reading failed, as opposed to finding corrupt data.
+    #[must_use]
+    pub fn is_io_error(&self) -> bool {
+        matches!(self.cause, Cause::Io(_))
+    }
+}
+
+/// Reads the queue in `directory` and its partitions. Blocks, and holds one record in memory at a time, in
+/// addition to the state of the codec.
+#[must_use]
+pub fn inspect<P: Payload>(directory: &Path) -> Inspection {
+    let mut inspection = Inspection { in_use: is_in_use(directory), ..Inspection::default() };
+    inspection.read_directory::<P>(directory);
+    for partition in inspection.entries(&directory.join(PARTITIONS)) {
+        if partition.is_dir() {
+            inspection.read_directory::<P>(&partition);
+        }
+    }
+    inspection
+}
+
+impl Inspection {
+    /// The readable, unacknowledged items of all tenants.
+    #[must_use]
+    pub fn items(&self) -> u64 {
+        self.tenants.values().map(|backlog| backlog.items).sum()
+    }
+
+    fn report(&mut self, file: &Path, offset: u64, bytes: u64, cause: Cause) {
+        self.problem_count += 1;
+        let problem = Problem { file: file.to_owned(), offset, bytes, cause };
+        if self.problems.len() < MAX_PROBLEMS {
+            self.problems.push(problem);
+        } else if problem.is_io_error() {
+            // Callers rely on I/O errors to detect incomplete counts.
+            self.problems[MAX_PROBLEMS - 1] = problem;
+        }
+    }
+
+    /// Reports an I/O error, unless it means that the writer has deleted or truncated the file.
+    fn report_io(&mut self, file: &Path, offset: u64, error: io::Error) {
+        let truncated = self.in_use && error.kind() == io::ErrorKind::UnexpectedEof;
+        if error.kind() != io::ErrorKind::NotFound && !truncated {
+            self.report(file, offset, 0, Cause::Io(error));
+        }
+    }
+
+    fn entries(&mut self, directory: &Path) -> Vec<PathBuf> {
+        let paths: io::Result<Vec<PathBuf>> =
+            fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+        let mut paths = paths.map_err(|error| self.report_io(directory, 0, error)).unwrap_or_default();
+        paths.sort_unstable();
+        paths
+    }
+
+    fn read_directory<P: Payload>(&mut self, directory: &Path) {
+        let found = self.entries(directory).into_iter().filter_map(|path| Segment::<P>::found(path, 0));
+        let mut segments: Vec<_> = found.collect();
+        segments.sort_unstable_by_key(|segment| segment.first);
+        let acknowledged = Acknowledged::load(directory).unwrap_or_else(|error| {
+            let is_corrupt = error.kind() == io::ErrorKind::InvalidData;
+            let cause = if is_corrupt { Cause::Acknowledgements } else { Cause::Io(error) };
+            self.report(&directory.join("acknowledged"), 0, 0, cause);
+            Acknowledged::default()
+        });
+        for (index, segment) in segments.iter().enumerate() {
+            let mut offset = 0;
+            if let Err(error) =
+                self.read_segment(segment, segments.get(index + 1), &acknowledged, &mut offset)
+            {
+                self.report_io(&segment.path, offset, error);
+            }
+        }
+    }
+
+    /// Reads one file. After an error, `offset` is the start of the record that could not be read.
+    fn read_segment<P: Payload>(
+        &mut self,
+        segment: &Segment<P>,
+        next: Option<&Segment<P>>,
+        acknowledged: &Acknowledged,
+        offset: &mut u64,
+    ) -> io::Result<()> {
+        let path = &segment.path;
+        let length = path.metadata()?.len();
+        let mut records = Records::open(path)?;
+        let mut codec = P::Codec::default();
+        self.files += 1;
+        let problems_before = self.problem_count;
+        // Records without a payload, such as labels, count towards the size of the next payload.
+        let (mut rows, mut shared_bytes) = (0, 0);
+        while *offset < length {
+            let found = records.next(length)?;
+            let start = std::mem::replace(offset, records.position());
+            let bytes = *offset - start;
+            let Next::Record(content) = found else {
+                if !(self.in_use && next.is_none() && *offset >= length && is_being_written(path, length)) {
+                    self.report(path, start, bytes, Cause::Corrupt);
+                }
+                continue;
+            };
+            self.records += 1;
+            match codec.read(&content) {
+                Ok(None) => shared_bytes += bytes,
+                Ok(Some(head)) => {
+                    rows += u64::from(head.rows);
+                    let size = bytes + std::mem::take(&mut shared_bytes);
+                    match codec.unpack(&content) {
+                        Ok(_) if acknowledged.contains(head.record) => {}
+                        Ok(payload) => self.add(&payload, size),
+                        Err(_) => self.report(path, start, bytes, Cause::Undecodable),
+                    }
+                }
+                Err(_) => self.report(path, start, bytes, Cause::Undecodable),
+            }
+        }
+        // Checksums cannot reveal a truncation at a record boundary or a deleted file.
+        if let Some(next) = next.filter(|next| acknowledged.below() < next.first) {
+            let missing = next.rows_before.saturating_sub(segment.rows_before.saturating_add(rows));
+            if missing > 0 && self.problem_count == problems_before {
+                self.report(path, length, 0, Cause::Missing(missing));
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, payload: &impl Payload, bytes: u64) {
+        let mut tenant = payload.tenant().map(str::to_owned);
+        if self.tenants.len() >= MAX_TENANTS && !self.tenants.contains_key(&tenant) {
+            tenant = Some(OTHER_TENANTS.to_owned());
+        }
+        let backlog = self.tenants.entry(tenant).or_default();
+        backlog.items += payload.rows() as u64;
+        backlog.bytes += bytes;
+        backlog.oldest = Some(backlog.oldest.map_or(payload.time(), |oldest| oldest.min(payload.time())));
+    }
+}
+
+/// Whether a file that had `length` bytes changes its size within [`APPEND_GRACE`].
+fn is_being_written(path: &Path, length: u64) -> bool {
+    std::thread::sleep(APPEND_GRACE);
+    !path.metadata().is_ok_and(|metadata| metadata.len() == length)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spool::{Log, Losses};
+    use crate::testing::Rows;
+
+    /// Opens a queue and appends one record of ten rows for each of `times` to a new file.
+    fn append(directory: &Path, times: &[i64]) -> Log<Rows> {
+        let mut log = Log::open(directory, 1 << 20, false).unwrap();
+        log.recover(&mut Losses::default()).unwrap();
+        for &time in times {
+            log.append(&[(&Rows { source: 1, time, rows: 10 }, false)], &mut Losses::default()).unwrap();
+        }
+        log
+    }
+
+    /// The first file of a queue, and the size of each of its `records`.
+    fn first_file(directory: &Path, records: u64) -> (PathBuf, u64) {
+        let path = Segment::<Rows>::new(directory, 0, 0).path;
+        let size = path.metadata().unwrap().len() / records;
+        (path, size)
+    }
+
+    #[test]
+    fn unacknowledged_records_are_counted_in_the_queue_and_its_partitions() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut log = append(directory.path(), &[100, 300, 400]);
+        log.acknowledge(&[0]);
+        log.save().unwrap();
+        append(&directory.path().join("partitions/00ff"), &[200]);
+        let (_, record) = first_file(directory.path(), 3);
+        let inspection = inspect::<Rows>(directory.path());
+        assert_eq!(inspection.tenants[&None], Backlog { items: 30, bytes: 3 * record, oldest: Some(200) });
+        assert_eq!((inspection.files, inspection.records, inspection.problem_count), (2, 4, 0));
+        assert!(inspection.in_use);
+    }
+
+    #[test]
+    fn a_flipped_bit_is_reported_with_the_range_of_its_record() {
+        let directory = tempfile::tempdir().unwrap();
+        append(directory.path(), &[1, 2, 3]);
+        let (path, record) = first_file(directory.path(), 3);
+        let intact = fs::read(&path).unwrap();
+        for index in 0..intact.len() {
+            let mut bytes = intact.clone();
+            bytes[index] ^= 0x10;
+            fs::write(&path, bytes).unwrap();
+            let inspection = inspect::<Rows>(directory.path());
+            let [problem] = &inspection.problems[..] else { panic!("byte {index}: {inspection:?}") };
+            assert_eq!((problem.offset, problem.bytes), (index as u64 / record * record, record));
+            assert_eq!((&problem.file, inspection.items()), (&path, 20));
+        }
+    }
+
+    #[test]
+    fn every_truncation_of_an_older_file_is_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        append(directory.path(), &[1, 2]);
+        append(directory.path(), &[3]);
+        let (path, record) = first_file(directory.path(), 2);
+        for length in (0..2 * record).rev() {
+            fs::File::options().write(true).open(&path).unwrap().set_len(length).unwrap();
+            let inspection = inspect::<Rows>(directory.path());
+            let [problem] = &inspection.problems[..] else { panic!("{length} bytes: {inspection:?}") };
+            assert_eq!(problem.offset, length / record * record);
+            assert_eq!(matches!(problem.cause, Cause::Missing(_)), length % record == 0);
+        }
+    }
+
+    #[test]
+    fn corrupt_acknowledgements_and_unreadable_files_are_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        append(directory.path(), &[1]);
+        fs::write(directory.path().join("acknowledged"), "garbage").unwrap();
+        fs::write(directory.path().join(PARTITIONS), "not a directory").unwrap();
+        let inspection = inspect::<Rows>(directory.path());
+        let causes: Vec<_> = inspection.problems.iter().map(|problem| &problem.cause).collect();
+        assert!(matches!(causes[..], [Cause::Acknowledgements, Cause::Io(_)]), "{causes:?}");
+        assert_eq!(inspection.items(), 10);
+    }
+}

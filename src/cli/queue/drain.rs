@@ -1,0 +1,269 @@
+//! `collector queue drain`: sends one queue to a URL.
+//!
+//! The command runs the regular writer component in this process, so retries, splitting and acknowledgements
+//! work as in a running collector. The writer gets a temporary storage directory that contains only a
+//! symbolic link to the queue, which keeps it away from all other queues.
+
+use std::fs::{self, DirBuilder};
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, symlink};
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::Args;
+use component::Services;
+use prometheus::proto::{Metric, MetricFamily};
+use runtime::{Controller, Options, Source};
+use serde_json::{Value, json};
+use syntax::Stability;
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep};
+
+use super::Output;
+use super::discover::{DiskQueue, QUEUES, Selection};
+use super::receiver::{ReceiverFlags, WriterConfig};
+use super::verify::{print_problems, problems_json};
+use crate::cli::cluster::table::printable;
+use crate::cli::go_duration;
+use crate::shutdown::Signals;
+
+/// The shortest interval between two progress checks.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Longer than the writer's own shutdown deadline, so that it always saves its acknowledgements.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The file in which a writer records a hash of the URL that the queue belongs to.
+const RECEIVER_FILE: &str = "receiver";
+/// The counters of items that a writer removes from its queue without having delivered them.
+const REJECTED: [&str; 9] = [
+    "prometheus_remote_storage_samples_failed_total",
+    "prometheus_remote_storage_samples_dropped_total",
+    "prometheus_remote_storage_histograms_failed_total",
+    "prometheus_remote_storage_histograms_dropped_total",
+    "loki_write_dropped_entries_total",
+    "otelcol_exporter_send_failed_spans_total",
+    "otelcol_exporter_send_failed_metric_points_total",
+    "otelcol_exporter_send_failed_log_records_total",
+    "pyroscope_write_dropped_profiles_total",
+];
+
+#[derive(Args)]
+pub struct Drain {
+    #[command(flatten)]
+    selection: Selection,
+    /// Stop after this time and leave the remaining items on disk; 0 for no limit
+    #[arg(long, value_parser = go_duration, default_value = "5m", value_name = "DURATION")]
+    timeout: Duration,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t = Output::Text)]
+    output: Output,
+    #[command(flatten)]
+    receiver: ReceiverFlags,
+}
+
+/// What was observed while the writer ran.
+#[derive(Default)]
+struct Progress {
+    rejected: u64,
+    /// The writer's most recent error.
+    last_error: Option<String>,
+    /// `timeout` or `signal`, if the writer was stopped before the queue was empty.
+    stopped_by: Option<&'static str>,
+}
+
+impl Drain {
+    /// Returns whether every item was delivered.
+    pub fn execute(self) -> Result<bool> {
+        let queue = only_queue(self.selection.queues()?)?;
+        let config = self.receiver.config(&queue)?;
+        check_access(&queue.path)?;
+        let before = queue.inspect();
+        if let Some(problem) = before.problems.iter().find(|problem| problem.is_io_error()) {
+            bail!("{}: {}", problem.file.display(), problem.cause);
+        }
+        let mut progress = Progress::default();
+        if before.items() > 0 {
+            let storage = TemporaryStorage::new(&queue, &config.id)?;
+            let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+            progress = runtime.block_on(self.send(&queue, config, &storage.0))?;
+        }
+        let after = queue.inspect();
+        if let Some(problem) = after.problems.iter().find(|problem| problem.is_io_error()) {
+            bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
+        }
+        let Progress { rejected, last_error, stopped_by } = progress;
+        let remaining = after.items();
+        let delivered = before.items().saturating_sub(remaining + rejected);
+        let complete = remaining + rejected + before.problem_count == 0 && stopped_by.is_none();
+        let last_error = last_error.filter(|_| !complete);
+        if self.output == Output::Json {
+            let report = json!({
+                "delivered": delivered,
+                "rejected": rejected,
+                "remaining": remaining,
+                "stoppedBy": stopped_by,
+                "lastError": last_error,
+                "problems": problems_json(&before),
+            });
+            println!("{:#}", queue.to_json(report));
+        } else {
+            println!("Delivered: {delivered}\nRejected:  {rejected}\nRemaining: {remaining}");
+            if let Some(cause) = stopped_by {
+                println!("Stopped by {cause}. Run the command again to send the remaining items.");
+            }
+            if let Some(error) = last_error {
+                println!("Last error: {}", printable(&error));
+            }
+            print_problems(&before);
+        }
+        Ok(complete)
+    }
+
+    /// Runs the writer until the queue is empty, the timeout expires or a signal arrives.
+    async fn send(&self, queue: &DiskQueue, config: WriterConfig, storage: &Path) -> Result<Progress> {
+        let mut signals = Signals::listen()?;
+        let controller = start_writer(queue, config.text, storage).await?;
+        let started = Instant::now();
+        let mut progress = Progress::default();
+        loop {
+            let check_started = Instant::now();
+            // A single check can miss records that move to a partition while it reads.
+            let is_empty = queue.is_empty() && queue.is_empty();
+            progress.observe(&controller, &config.id).await;
+            let left = self.timeout.checked_sub(started.elapsed());
+            if is_empty {
+                break;
+            } else if left.is_none() && !self.timeout.is_zero() {
+                progress.stopped_by = Some("timeout");
+                break;
+            }
+            // A check reads up to 128 MiB, so leave most of the disk's time to the writer.
+            let interval = POLL_INTERVAL.max(4 * check_started.elapsed());
+            tokio::select! {
+                () = sleep(interval.min(left.unwrap_or(interval))) => {}
+                _ = signals.next() => {
+                    progress.stopped_by = Some("signal");
+                    break;
+                }
+            }
+        }
+        // The writer keeps sending while it shuts down, and then unregisters its metrics.
+        let mut shutdown = pin!(controller.shutdown(SHUTDOWN_TIMEOUT));
+        loop {
+            progress.count_rejected(&controller);
+            tokio::select! {
+                _ = &mut shutdown => return Ok(progress),
+                () = sleep(Duration::from_millis(5)) => {}
+            }
+        }
+    }
+}
+
+fn only_queue(mut queues: Vec<DiskQueue>) -> Result<DiskQueue> {
+    if queues.len() > 1 {
+        let line = |queue: &DiskQueue| {
+            format!(
+                "\n  --component {} --endpoint {} ({})",
+                queue.component,
+                queue.endpoint,
+                queue.path.display()
+            )
+        };
+        let choices: String = queues.iter().map(line).collect();
+        bail!("{} queues match; select one with these flags, or pass its directory:{choices}", queues.len());
+    }
+    queues.pop().context("no queue found; set --storage.path to the collector's storage directory")
+}
+
+/// Checks that this process can take the queue over and leave it usable for the collector.
+fn check_access(queue: &Path) -> Result<()> {
+    ensure!(
+        !delivery::is_in_use(queue),
+        "the queue {} is in use; stop the collector that writes to it first",
+        queue.display()
+    );
+    let owner = queue.metadata().with_context(|| format!("cannot read {}", queue.display()))?.uid();
+    ensure!(
+        owner == rustix::process::geteuid().as_raw(),
+        "the queue {} belongs to user {owner}; run the command as that user, so that the collector can still \
+         read the files that it writes",
+        queue.display()
+    );
+    Ok(())
+}
+
+async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Result<Controller> {
+    let controller = Controller::start(Options {
+        families: crate::registry::families(),
+        stability: Stability::Experimental,
+        version: crate::release::VERSION.to_owned(),
+        storage: storage.to_owned(),
+        services: Services::default(),
+        data: Handle::current(),
+        cluster_name: String::new(),
+        removal_deadline: SHUTDOWN_TIMEOUT,
+        on_logging: Arc::new(|_| {}),
+    })?;
+    // The writer records its URL in the queue, but the remaining items still belong to the original URL.
+    let receiver_file = queue.path.join(RECEIVER_FILE);
+    let original = fs::read(&receiver_file);
+    let loaded = controller.load(Source::text("drain", config)).await;
+    // Best effort, as in the writer: the file only matters when the component is renamed.
+    drop(original.map_or_else(|_| fs::remove_file(&receiver_file), |hash| fs::write(&receiver_file, hash)));
+    // `Display` omits the source excerpt, which would contain the credentials.
+    loaded.map_err(|error| anyhow!("cannot start the writer: {error}"))?;
+    Ok(controller)
+}
+
+impl Progress {
+    async fn observe(&mut self, controller: &Controller, id: &str) {
+        self.count_rejected(controller);
+        let component = controller.component_json(id).await.unwrap_or_default();
+        if let Some(error) = endpoint_error(&component["debugInfo"]) {
+            self.last_error = Some(error.to_owned());
+        }
+    }
+
+    fn count_rejected(&mut self, controller: &Controller) {
+        // Corrupt records are reported separately and are not among the counted items.
+        let is_corrupt = |metric: &Metric| {
+            metric.get_label().iter().any(|label| label.name() == "reason" && label.value() == "corrupt")
+        };
+        let families = controller.gather_receivers();
+        let counters = families.iter().filter(|family| REJECTED.contains(&family.name()));
+        let metrics = counters.flat_map(MetricFamily::get_metric).filter(|metric| !is_corrupt(metric));
+        let total: f64 = metrics.map(|metric| metric.get_counter().get_value()).sum();
+        self.rejected = self.rejected.max(total as u64);
+    }
+}
+
+/// The first nonempty `error` attribute of the `endpoint` blocks in a writer's debug information.
+fn endpoint_error(debug_info: &Value) -> Option<&str> {
+    let attributes = debug_info.as_array()?.iter().filter_map(|block| block["body"].as_array()).flatten();
+    let errors = attributes.filter(|attribute| attribute["name"] == "error");
+    errors.filter_map(|error| error["value"]["value"].as_str()).find(|error| !error.is_empty())
+}
+
+/// The writer's storage directory. Dropping it removes the link to the queue, not the queue.
+struct TemporaryStorage(PathBuf);
+
+impl TemporaryStorage {
+    fn new(queue: &DiskQueue, component_id: &str) -> Result<Self> {
+        let path = std::env::temp_dir().join(format!("collector-drain-{:016x}", rand::random::<u64>()));
+        let failed = || format!("cannot create {}; set TMPDIR to a writable directory", path.display());
+        DirBuilder::new().mode(0o700).create(&path).with_context(failed)?;
+        let storage = Self(path.clone());
+        let queues = path.join(component_id).join(QUEUES);
+        fs::create_dir_all(&queues).with_context(failed)?;
+        symlink(&queue.path, queues.join(queue.signal)).with_context(failed)?;
+        Ok(storage)
+    }
+}
+
+impl Drop for TemporaryStorage {
+    fn drop(&mut self) {
+        // The directory holds no data, so a failure needs no report.
+        drop(fs::remove_dir_all(&self.0));
+    }
+}

@@ -1,0 +1,94 @@
+//! `collector queue list`: the unsent data of each queue, by tenant.
+
+use anyhow::Result;
+use clap::Args;
+use delivery::Backlog;
+use serde_json::{Value, json};
+
+use super::Output;
+use super::discover::{DiskQueue, Selection};
+use crate::cli::cluster::table::{printable, table};
+use crate::cli::tell;
+
+#[derive(Args)]
+pub struct List {
+    #[command(flatten)]
+    selection: Selection,
+    /// Output format
+    #[arg(long, short, value_enum, default_value_t = Output::Text)]
+    output: Output,
+}
+
+/// The data of one tenant in one queue.
+struct Row<'a> {
+    queue: &'a DiskQueue,
+    tenant: Option<String>,
+    backlog: Backlog,
+    in_use: bool,
+}
+
+impl List {
+    /// Returns false if a file could not be read, because the counts are incomplete in that case.
+    pub fn execute(self) -> Result<bool> {
+        let queues = self.selection.queues()?;
+        let (mut rows, mut complete) = (Vec::new(), true);
+        for queue in &queues {
+            let mut inspection = queue.inspect();
+            complete &= !inspection.problems.iter().any(delivery::Problem::is_io_error);
+            if !inspection.problems.is_empty() {
+                tell(format_args!(
+                    "Warning: {} has corrupt or unreadable files; run `collector queue verify` for details",
+                    printable(&queue.path.to_string_lossy())
+                ));
+            }
+            if inspection.tenants.is_empty() {
+                inspection.tenants.insert(None, Backlog::default());
+            }
+            let in_use = inspection.in_use;
+            let row = |(tenant, backlog)| Row { queue, tenant, backlog, in_use };
+            rows.extend(inspection.tenants.into_iter().map(row));
+        }
+        match self.output {
+            Output::Json => println!("{:#}", rows.iter().map(Row::to_json).collect::<Value>()),
+            Output::Text if rows.is_empty() => println!("No queues found."),
+            Output::Text => {
+                let head =
+                    ["COMPONENT", "ENDPOINT", "SIGNAL", "TENANT", "ITEMS", "BYTES", "OLDEST", "IN USE"];
+                print!("{}", table(head, rows.iter().map(Row::cells).collect()));
+            }
+        }
+        Ok(complete)
+    }
+}
+
+impl Row<'_> {
+    /// The timestamp of the oldest item in RFC 3339 format.
+    fn oldest(&self) -> Option<String> {
+        let timestamp = jiff::Timestamp::from_second(self.backlog.oldest?.div_euclid(1000));
+        timestamp.ok().map(|timestamp| timestamp.to_string())
+    }
+
+    fn to_json(&self) -> Value {
+        self.queue.to_json(json!({
+            "tenant": self.tenant,
+            "items": self.backlog.items,
+            "bytes": self.backlog.bytes,
+            "oldest": self.oldest(),
+            "inUse": self.in_use,
+        }))
+    }
+
+    fn cells(&self) -> [String; 8] {
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        [
+            self.queue.component.clone(),
+            self.queue.endpoint.clone(),
+            self.queue.signal.to_owned(),
+            or_dash(self.tenant.clone()),
+            self.backlog.items.to_string(),
+            self.backlog.bytes.to_string(),
+            or_dash(self.oldest()),
+            if self.in_use { "yes" } else { "no" }.to_owned(),
+        ]
+    }
+}

@@ -1,0 +1,265 @@
+//! `collector queue` on queues that a real collector wrote while its receivers were down.
+
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use serde_json::{Value, json};
+use testkit::server::{Server, answer};
+use tokio::process::Command;
+
+use crate::support::pushed::{Pushed, contains, series, write_request};
+use crate::support::{PATIENCE, collector, free_port, until};
+
+/// A token that a sender forwards, and that the OTLP queue stores.
+const TOKEN: &str = "s3cr3t-t0ken";
+const MODULE_WRITER: &str = "logs.nested/loki.write.w";
+
+/// Runs `collector queue` on the storage directory and the `otelcol.storage.file` directory.
+async fn queue(root: &Path, arguments: &[&str]) -> Output {
+    let mut command = Command::new(collector());
+    command.arg("queue").args(arguments).args(["--storage.path=data", "otelcol"]);
+    command.current_dir(root).kill_on_drop(true);
+    let output = tokio::time::timeout(PATIENCE, command.output()).await.unwrap().unwrap();
+    assert!(!contains(&output.stdout, TOKEN) && !contains(&output.stderr, TOKEN), "{output:?}");
+    output
+}
+
+/// Returns the exit code and the JSON output.
+async fn queue_json(root: &Path, arguments: &[&str]) -> (i32, Value) {
+    let output = queue(root, &[arguments, &["--output=json"]].concat()).await;
+    let json = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    (output.status.code().unwrap(), json)
+}
+
+/// The rows of `list` that have items, as `component endpoint tenant items`.
+async fn backlog(root: &Path) -> Vec<String> {
+    let (code, rows) = queue_json(root, &["list"]).await;
+    assert_eq!(code, 0);
+    let line = |row: &Value| {
+        assert!(row["bytes"].as_u64() > Some(0) && row["oldest"].is_string(), "{row}");
+        let text = |field: &str| row[field].as_str().unwrap_or("-");
+        format!("{} {} {} {}", text("component"), text("endpoint"), text("tenant"), row["items"])
+    };
+    rows.as_array().unwrap().iter().filter(|row| row["items"] != 0).map(line).collect()
+}
+
+const BACKLOG: [&str; 5] = [
+    "logs.nested/loki.write.w main team-a 2",
+    "logs.nested/loki.write.w main team-b 1",
+    "otelcol.exporter.otlphttp.w traces team-c 1",
+    "prometheus.remote_write.w main - 3",
+    "pyroscope.write.w main - 1",
+];
+
+/// Starts a collector whose receiver is down, and waits until [`BACKLOG`] is on disk.
+async fn collector_with_backlog() -> (Pushed, Server) {
+    let down = Server::start(|_| answer(503, "down")).await;
+    let url = down.url("");
+    let [metrics, logs, traces, profiles] = [(); 4].map(|()| free_port());
+    let http = |port: u16| format!("http {{\nlisten_address = \"127.0.0.1\"\nlisten_port = {port}\n}}");
+    let endpoint = format!("endpoint {{\nname = \"main\"\nurl = \"{url}\"\n}}");
+    let config = format!(
+        r#"
+prometheus.receive_http "in" {{
+  {}
+  forward_to = [prometheus.remote_write.w.receiver]
+}}
+prometheus.remote_write "w" {{
+  {endpoint}
+}}
+declare "logs" {{
+  loki.source.api "in" {{
+    {}
+    forward_to = [loki.write.w.receiver]
+  }}
+  loki.write "w" {{
+    {endpoint}
+  }}
+}}
+logs "nested" {{ }}
+pyroscope.receive_http "in" {{
+  {}
+  forward_to = [pyroscope.write.w.receiver]
+}}
+pyroscope.write "w" {{
+  {endpoint}
+}}
+otelcol.receiver.otlp "in" {{
+  http {{
+    endpoint         = "127.0.0.1:{traces}"
+    include_metadata = true
+  }}
+  output {{ traces = [otelcol.exporter.otlphttp.w.input] }}
+}}
+otelcol.auth.headers "forward" {{
+  header {{
+    key          = "Authorization"
+    from_context = "authorization"
+  }}
+  header {{
+    key          = "X-Scope-OrgID"
+    from_context = "x-scope-orgid"
+  }}
+}}
+otelcol.storage.file "s" {{ directory = "otelcol" }}
+otelcol.exporter.otlphttp "w" {{
+  client {{
+    endpoint = "{url}"
+    auth     = otelcol.auth.headers.forward.handler
+  }}
+  sending_queue {{ storage = otelcol.storage.file.s.handler }}
+}}
+"#,
+        http(metrics),
+        http(logs),
+        http(profiles)
+    );
+    let collector = Pushed::start(&config).await;
+    let json = ("content-type", "application/json");
+    collector.accept(metrics, "/api/v1/metrics/write", &[], write_request(series("queued", 3))).await;
+    for (tenant, lines) in [("team-a", json!([["1", "a"], ["2", "b"]])), ("team-b", json!([["3", "c"]]))] {
+        let body = json!({ "streams": [{ "stream": { "job": "j" }, "values": lines }] }).to_string();
+        collector.accept(logs, "/loki/api/v1/push", &[json, ("x-scope-orgid", tenant)], body.into()).await;
+    }
+    let span = json!({ "traceId": "01".repeat(16), "spanId": "02".repeat(8), "name": "span" });
+    let body = json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span] }] }] }).to_string();
+    let headers = [json, ("authorization", TOKEN), ("x-scope-orgid", "team-c")];
+    collector.accept(traces, "/v1/traces", &headers, body.into()).await;
+    collector.accept(profiles, "/ingest?name=app", &[], b"main;work 1".to_vec()).await;
+    until("the backlog is on disk", PATIENCE, || async {
+        backlog(collector.root()).await.len() == BACKLOG.len()
+    })
+    .await;
+    (collector, down)
+}
+
+/// The first segment file of the remote write queue.
+fn metrics_segment(root: &Path) -> PathBuf {
+    root.join(format!("data/prometheus.remote_write.w/queue/main/{0:020}-{0:020}.v1", 0))
+}
+
+fn counts(report: &Value) -> [u64; 3] {
+    ["delivered", "rejected", "remaining"].map(|field| report[field].as_u64().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn list_and_verify_work_on_queues_in_use_and_drain_rejects_them() {
+    let (collector, down) = collector_with_backlog().await;
+    let root = collector.root();
+    assert_eq!(backlog(root).await, BACKLOG);
+    let table = queue(root, &["list"]).await.stdout;
+    assert!(contains(&table, "TENANT") && contains(&table, "team-c") && contains(&table, "yes"));
+    assert!(queue(root, &["verify"]).await.status.success());
+    let url = format!("--url={}", down.url(""));
+    let secret_without_name = format!("--header=Bearer {TOKEN}");
+    for (flags, error) in [
+        (&["--component", MODULE_WRITER][..], "is in use"),
+        (&[], "select one"),
+        (&["--component=loki.write.other"], "no queue matches"),
+        (&["--component", MODULE_WRITER, "--protocol=otlp-grpc"], "--protocol"),
+        (&["--component", MODULE_WRITER, &secret_without_name], "NAME: VALUE"),
+        (&["--component", MODULE_WRITER, "--bearer-token-file=missing"], "--bearer-token-file"),
+    ] {
+        let output = queue(root, &[&["drain", &url][..], flags].concat()).await;
+        assert!(output.status.code() == Some(1) && contains(&output.stderr, error), "{output:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drain_delivers_each_signal_once_with_the_given_credentials() {
+    let (collector, _down) = collector_with_backlog().await;
+    collector.kill().await;
+    let root = collector.root();
+    std::fs::write(root.join("key"), format!("{TOKEN}\n")).unwrap();
+    let receiver = Server::start(|_| answer(200, "")).await;
+    let url = format!("--url={}", receiver.url("/new"));
+    let drain = ["drain", &url, "--header=X-Note: drained", "--header-file=X-Key=key"];
+    for (flags, items, path, header) in [
+        (
+            &[
+                "--component=prometheus.remote_write.w",
+                "--bearer-token-file=key",
+                "--external-label=dc=north",
+            ][..],
+            3,
+            "/new",
+            ("authorization", &*format!("Bearer {TOKEN}")),
+        ),
+        (&["--component", MODULE_WRITER], 3, "/new", ("x-scope-orgid", "team-b")),
+        (&["--endpoint=traces"], 1, "/new/v1/traces", ("x-scope-orgid", "team-c")),
+        (
+            &["--component=pyroscope.write.w", "--username=u", "--password-file=key"],
+            1,
+            "/new/ingest",
+            ("authorization", "Basic dTpzM2NyM3QtdDBrZW4="),
+        ),
+    ] {
+        let (code, report) = queue_json(root, &[&drain[..], flags].concat()).await;
+        assert_eq!((code, counts(&report)), (0, [items, 0, 0]), "{report}");
+        let requests = receiver.take();
+        for request in &requests {
+            assert_eq!(request.uri().path(), path);
+            assert!(request.headers()["x-note"] == "drained" && request.headers()["x-key"] == TOKEN);
+        }
+        assert!(requests.iter().any(|request| request.headers()[header.0] == header.1), "{requests:?}");
+        assert_eq!(contains(requests[0].body(), "north"), flags.contains(&"--external-label=dc=north"));
+        let (code, report) = queue_json(root, &[&drain[..], flags].concat()).await;
+        assert_eq!((code, counts(&report), receiver.take().len()), (0, [0, 0, 0], 0), "{report}");
+    }
+    assert!(backlog(root).await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drain_keeps_undelivered_items_and_counts_rejected_ones() {
+    let (collector, down) = collector_with_backlog().await;
+    collector.kill().await;
+    let root = collector.root();
+    let receiver_file = metrics_segment(root).with_file_name("receiver");
+    let receiver_hash = std::fs::read(&receiver_file).unwrap();
+    let url = format!("--url={}", down.url("/other"));
+    let (code, report) =
+        queue_json(root, &["drain", &url, "--component=prometheus.remote_write.w", "--timeout=2s"]).await;
+    assert_eq!((code, counts(&report), &report["stoppedBy"]), (1, [0, 0, 3], &json!("timeout")), "{report}");
+    assert_eq!(backlog(root).await, BACKLOG);
+    assert_eq!(std::fs::read(&receiver_file).unwrap(), receiver_hash);
+
+    let rejecting = Server::start(|_| answer(400, "invalid data")).await;
+    let url = format!("--url={}", rejecting.url("/v1/traces"));
+    for (flag, items) in [
+        ("--component=prometheus.remote_write.w", 3),
+        (&*format!("--component={MODULE_WRITER}"), 3),
+        ("--endpoint=traces", 1),
+        ("--component=pyroscope.write.w", 1),
+    ] {
+        let (code, report) = queue_json(root, &["drain", &url, flag]).await;
+        assert_eq!((code, counts(&report)), (1, [0, items, 0]), "{report}");
+        assert!(report["lastError"].as_str().is_some_and(|error| error.contains("400")), "{report}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
+    let (collector, _down) = collector_with_backlog().await;
+    collector.kill().await;
+    let root = collector.root();
+    let segment = metrics_segment(root).canonicalize().unwrap();
+    let mut bytes = std::fs::read(&segment).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    std::fs::write(&segment, &bytes).unwrap();
+    let (code, queues) = queue_json(root, &["verify"]).await;
+    let problems: Vec<_> =
+        queues.as_array().unwrap().iter().flat_map(|queue| queue["problems"].as_array().unwrap()).collect();
+    let [problem] = problems[..] else { panic!("{queues}") };
+    assert_eq!((code, problem["file"].as_str()), (1, segment.to_str()));
+    let offset = problem["offset"].as_u64().unwrap();
+    assert_eq!(offset + problem["bytes"].as_u64().unwrap(), bytes.len() as u64);
+    let text = queue(root, &["verify"]).await.stdout;
+    assert!(contains(&text, &format!("{}: offset {offset}", segment.display())));
+    assert!(contains(&queue(root, &["list"]).await.stderr, "queue verify"));
+    assert_eq!(std::fs::read(&segment).unwrap(), bytes, "neither command modifies the queue");
+
+    let receiver = Server::start(|_| answer(200, "")).await;
+    let url = format!("--url={}", receiver.url(""));
+    let (code, report) = queue_json(root, &["drain", &url, "--component=prometheus.remote_write.w"]).await;
+    assert_eq!((code, report["problems"].as_array().unwrap().len()), (1, 1), "{report}");
+}
