@@ -29,6 +29,7 @@ mod opentelemetry;
 mod partition;
 mod pod_logs;
 mod promises;
+mod pushed_metrics;
 mod queue;
 mod real_parts;
 mod released;

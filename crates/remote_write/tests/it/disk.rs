@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::receiver::{Answer, NOW, Receiver, Target, metric, start, with_disk};
 use model::Batch;
+use model::flow::{Downstream as _, Room};
 use prometheus::Registry;
 use remote_write::{Config, Delivery, Drained, Metrics, StartError};
 use tokio::runtime::Handle;
@@ -257,6 +258,7 @@ async fn at_the_size_limit_the_oldest_samples_go_and_are_counted() {
     }
     let dropped = metric(&registry, "prometheus_remote_storage_samples_dropped_total", "reason=disk_full");
     assert!(dropped >= 100_000.0, "{dropped}");
+    assert_eq!(delivery.consumer().room(()), Room::Free, "the size limit causes no backpressure");
     let told = delivery.status().dropping.unwrap().message;
     assert_eq!(
         *told,
@@ -313,6 +315,7 @@ async fn samples_that_find_neither_disk_nor_memory_are_told_until_there_is_room(
         delivery.consumer().consume(target.batch(scrape));
         sleep(SECOND).await;
     }
+    assert_eq!(delivery.consumer().room(()), Room::Full, "sources that can wait get backpressure");
     let refused = metric(&registry, "collector_remote_write_refused_samples_total", "");
     let told = delivery.status().dropping.unwrap().message;
     assert!(

@@ -1,0 +1,116 @@
+//! What happens to samples that `prometheus.receive_http` has acknowledged when the process or its receiver
+//! fails.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+
+use parking_lot::Mutex;
+use prost::Message as _;
+use proto::prometheus::{Exemplar, TimeSeries, WriteRequest};
+use testkit::server::{Server, answer};
+use tokio::process::Command;
+
+use crate::support::pushed::{Pushed, series, write_request};
+use crate::support::{PATIENCE, collector, free_port, until};
+
+/// `prometheus.receive_http` in front of `prometheus.remote_write` and a mock receiver.
+struct Pipeline {
+    collector: Pushed,
+    port: u16,
+    receiver_is_up: Arc<AtomicBool>,
+    stored: Arc<Mutex<Vec<TimeSeries>>>,
+    _receiver: Server,
+}
+
+impl Pipeline {
+    async fn start(receiver_is_up: bool, batch_send_deadline: &str) -> Self {
+        let receiver_is_up = Arc::new(AtomicBool::new(receiver_is_up));
+        let stored = Arc::new(Mutex::new(Vec::new()));
+        let (is_up, store) = (receiver_is_up.clone(), stored.clone());
+        let receiver = Server::start(move |request| {
+            if !is_up.load(SeqCst) {
+                return answer(503, "down");
+            }
+            let plain = snap::raw::Decoder::new().decompress_vec(request.body()).unwrap();
+            store.lock().extend(WriteRequest::decode(&plain[..]).unwrap().timeseries);
+            answer(204, "")
+        })
+        .await;
+        let (port, url) = (free_port(), receiver.url("/write"));
+        let config = format!(
+            r#"
+prometheus.receive_http "in" {{
+  http {{
+    listen_address = "127.0.0.1"
+    listen_port    = {port}
+  }}
+  forward_to = [prometheus.remote_write.out.receiver]
+}}
+prometheus.remote_write "out" {{
+  endpoint {{
+    url = "{url}"
+    queue_config {{ batch_send_deadline = "{batch_send_deadline}" }}
+  }}
+}}
+"#
+        );
+        Self { collector: Pushed::start(&config).await, port, receiver_is_up, stored, _receiver: receiver }
+    }
+
+    async fn push(&self, timeseries: Vec<TimeSeries>) {
+        self.collector.accept(self.port, "/api/v1/metrics/write", &[], write_request(timeseries)).await;
+    }
+
+    /// The numbers of samples and exemplars that the receiver has stored.
+    fn stored(&self) -> (usize, usize) {
+        let stored = self.stored.lock();
+        let count = |of: fn(&TimeSeries) -> usize| stored.iter().map(of).sum();
+        (count(|series| series.samples.len()), count(|series| series.exemplars.len()))
+    }
+
+    async fn items_on_disk(&self) -> u64 {
+        let mut command = Command::new(collector());
+        command.args(["queue", "list", "--output=json"]).arg(self.collector.root());
+        let rows: serde_json::Value =
+            serde_json::from_slice(&command.output().await.unwrap().stdout).unwrap();
+        rows[0]["items"].as_u64().unwrap()
+    }
+
+    /// Restarts the stopped collector with a working receiver, and asserts what the receiver stores in total.
+    async fn recover(mut self, expected: (usize, usize)) {
+        self.receiver_is_up.store(true, SeqCst);
+        self.collector.restart().await;
+        until("the backlog is delivered", PATIENCE, || async { self.stored() >= expected }).await;
+        self.collector.terminate().await;
+        assert_eq!(self.stored(), expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_delivers_acknowledged_samples_without_waiting_for_the_batch_deadline() {
+    let pipeline = Pipeline::start(true, "1h").await;
+    pipeline.push(series("m", 50)).await;
+    pipeline.collector.terminate().await;
+    assert_eq!((pipeline.stored(), pipeline.items_on_disk().await), ((50, 0), 0));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_during_an_outage_keeps_acknowledged_samples_and_exemplars_on_disk() {
+    let pipeline = Pipeline::start(false, "100ms").await;
+    pipeline.push(series("m", 50)).await;
+    let exemplar = Exemplar { labels: Vec::new(), value: 0.5, timestamp: loadtest::clock::now_ms() };
+    let exemplar_only =
+        |series| TimeSeries { samples: Vec::new(), exemplars: vec![exemplar.clone()], ..series };
+    pipeline.push(series("m", 20).into_iter().map(exemplar_only).collect()).await;
+    pipeline.collector.terminate().await;
+    pipeline.recover((50, 20)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigkill_during_an_outage_keeps_the_samples_that_reached_the_disk() {
+    let pipeline = Pipeline::start(false, "100ms").await;
+    pipeline.push(series("m", 50)).await;
+    until("the samples are on disk", PATIENCE, || async { pipeline.items_on_disk().await == 50 }).await;
+    pipeline.collector.kill().await;
+    pipeline.recover((50, 0)).await;
+}
