@@ -47,6 +47,10 @@ pub fn judge(response: &Response, asked: Asked) -> Verdict {
     let Asked { dialect, confirmed, .. } = asked;
     let (zstd, v2) = (dialect.compression == Compression::Zstd, dialect.message == Message::V2);
     let text = response.body_excerpt.trim();
+    // Checked first, because the rest of that text quotes labels, which could match any other rule.
+    if let Some(rejected) = rejected_by_collector(text).filter(|_| response.status == 400) {
+        return Verdict::Data(Outcome::Partial(RejectedRows::Exactly(rejected)));
+    }
     let outcome = delivery::classify(response.status, text);
     let unwritten = unwritten(response, asked).map(|unwritten| unwritten.samples + unwritten.histograms);
     let is_about_samples = matches!(outcome, Outcome::Partial(_))
@@ -75,6 +79,12 @@ pub fn judge(response: &Response, asked: Asked) -> Verdict {
         }
         _ => outcome,
     })
+}
+
+/// Parses the first line of a partial write response from `prometheus.receive_http`.
+fn rejected_by_collector(text: &str) -> Option<usize> {
+    let (_, rest) = text.strip_prefix("partial write: ")?.split_once(" samples accepted, ")?;
+    rest.split_once(" rejected")?.0.parse().ok()
 }
 
 fn is_nothing(written: Written) -> bool {
@@ -190,6 +200,12 @@ mod tests {
         }
         let thanos = "2 errors: add 3 samples: out of order sample; add 4 samples: out of bounds";
         assert_eq!(verdict(409, thanos, plain()), Verdict::Data(Outcome::Partial(RejectedRows::AtLeast(7))));
+    }
+
+    #[test]
+    fn a_partial_write_to_another_collector_is_not_resent() {
+        let text = "partial write: 11 samples accepted, 2 rejected\nout of bounds (metric \"too large\")";
+        assert_eq!(verdict(400, text, plain()), exactly(2));
     }
 
     #[test]

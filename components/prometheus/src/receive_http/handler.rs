@@ -178,9 +178,8 @@ fn message(version: Version) -> &'static str {
 /// The answer to a request that was taken, at least in part. Only senders of 2.0 are told how much was
 /// written: those of 1.0 would take such headers for a receiver of 2.0.
 ///
-/// If a part was rejected, the status is 400 and the body lists the `reasons`. The body must not start with a
-/// reason: senders take that for the response of Prometheus, which rolls the whole request back, and resend
-/// the accepted samples.
+/// If a part was rejected, the status is 400 and the body lists the `reasons`. `prometheus.remote_write`
+/// parses the first line of the body, so that it does not resend the accepted samples.
 fn written_reply(version: Version, written: Written, reasons: &str) -> Reply {
     let (status, body) = written.rejected.map_or((StatusCode::NO_CONTENT, Bytes::new()), |rejected| {
         let accepted = written.samples + written.histograms;
