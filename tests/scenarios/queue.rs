@@ -263,3 +263,34 @@ async fn verify_reports_the_file_and_offset_of_a_corrupt_record() {
     let (code, report) = queue_json(root, &["drain", &url, "--component=prometheus.remote_write.w"]).await;
     assert_eq!((code, report["problems"].as_array().unwrap().len()), (1, 1), "{report}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drain_does_not_report_a_partial_write_as_delivered() {
+    let (collector, _down) = collector_with_backlog().await;
+    collector.kill().await;
+    let receiver = Server::start(|_| answer(400, "err-mimir-sample-out-of-order")).await;
+    let url = format!("--url={}", receiver.url(""));
+    let (code, report) =
+        queue_json(collector.root(), &["drain", &url, "--component=prometheus.remote_write.w"]).await;
+    assert_eq!((code, counts(&report), &report["unconfirmed"]), (1, [0, 1, 0], &json!(2)), "{report}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failing_tenant_stays_in_its_partition_until_a_later_drain() {
+    let (collector, _down) = collector_with_backlog().await;
+    collector.kill().await;
+    let root = collector.root();
+    let status = |tenant: &http::HeaderValue| if tenant == "team-a" { 401 } else { 204 };
+    let denying = Server::start(move |request| answer(status(&request.headers()["x-scope-orgid"]), "")).await;
+    let url = format!("--url={}", denying.url(""));
+    let (code, report) =
+        queue_json(root, &["drain", &url, "--component", MODULE_WRITER, "--timeout=5s"]).await;
+    assert_eq!((code, counts(&report)), (1, [1, 0, 2]), "{report}");
+    assert_eq!(backlog(root).await[..2], [BACKLOG[0], BACKLOG[2]]);
+
+    let receiver = Server::start(|_| answer(204, "")).await;
+    let url = format!("--url={}", receiver.url(""));
+    let (code, report) = queue_json(root, &["drain", &url, "--component", MODULE_WRITER]).await;
+    assert_eq!((code, counts(&report)), (0, [2, 0, 0]), "{report}");
+    assert_eq!(backlog(root).await, BACKLOG[2..]);
+}

@@ -47,6 +47,9 @@ const REJECTED: [&str; 9] = [
     "otelcol_exporter_send_failed_log_records_total",
     "pyroscope_write_dropped_profiles_total",
 ];
+/// The counters of items in partial writes that the receiver neither confirmed nor rejected.
+const UNCONFIRMED: [&str; 2] =
+    ["collector_remote_write_unconfirmed_samples_total", "collector_queue_unconfirmed_total"];
 
 #[derive(Args)]
 pub struct Drain {
@@ -66,6 +69,7 @@ pub struct Drain {
 #[derive(Default)]
 struct Progress {
     rejected: u64,
+    unconfirmed: u64,
     /// The writer's most recent error.
     last_error: Option<String>,
     /// `timeout` or `signal`, if the writer was stopped before the queue was empty.
@@ -92,15 +96,17 @@ impl Drain {
         if let Some(problem) = after.problems.iter().find(|problem| problem.is_io_error()) {
             bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
         }
-        let Progress { rejected, last_error, stopped_by } = progress;
+        let Progress { rejected, unconfirmed, last_error, stopped_by } = progress;
         let remaining = after.items();
-        let delivered = before.items().saturating_sub(remaining + rejected);
-        let complete = remaining + rejected + before.problem_count == 0 && stopped_by.is_none();
+        let undelivered = remaining + rejected + unconfirmed;
+        let delivered = before.items().saturating_sub(undelivered);
+        let complete = undelivered + before.problem_count == 0 && stopped_by.is_none();
         let last_error = last_error.filter(|_| !complete);
         if self.output == Output::Json {
             let report = json!({
                 "delivered": delivered,
                 "rejected": rejected,
+                "unconfirmed": unconfirmed,
                 "remaining": remaining,
                 "stoppedBy": stopped_by,
                 "lastError": last_error,
@@ -109,6 +115,9 @@ impl Drain {
             println!("{:#}", queue.to_json(report));
         } else {
             println!("Delivered: {delivered}\nRejected:  {rejected}\nRemaining: {remaining}");
+            if unconfirmed > 0 {
+                println!("Unconfirmed: {unconfirmed} (sent in requests that the receiver partly rejected)");
+            }
             if let Some(cause) = stopped_by {
                 println!("Stopped by {cause}. Run the command again to send the remaining items.");
             }
@@ -151,7 +160,7 @@ impl Drain {
         // The writer keeps sending while it shuts down, and then unregisters its metrics.
         let mut shutdown = pin!(controller.shutdown(SHUTDOWN_TIMEOUT));
         loop {
-            progress.count_rejected(&controller);
+            progress.read_counters(&controller);
             tokio::select! {
                 _ = &mut shutdown => return Ok(progress),
                 () = sleep(Duration::from_millis(5)) => {}
@@ -218,23 +227,26 @@ async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Resu
 
 impl Progress {
     async fn observe(&mut self, controller: &Controller, id: &str) {
-        self.count_rejected(controller);
+        self.read_counters(controller);
         let component = controller.component_json(id).await.unwrap_or_default();
         if let Some(error) = endpoint_error(&component["debugInfo"]) {
             self.last_error = Some(error.to_owned());
         }
     }
 
-    fn count_rejected(&mut self, controller: &Controller) {
+    fn read_counters(&mut self, controller: &Controller) {
         // Corrupt records are reported separately and are not among the counted items.
         let is_corrupt = |metric: &Metric| {
             metric.get_label().iter().any(|label| label.name() == "reason" && label.value() == "corrupt")
         };
         let families = controller.gather_receivers();
-        let counters = families.iter().filter(|family| REJECTED.contains(&family.name()));
-        let metrics = counters.flat_map(MetricFamily::get_metric).filter(|metric| !is_corrupt(metric));
-        let total: f64 = metrics.map(|metric| metric.get_counter().get_value()).sum();
-        self.rejected = self.rejected.max(total as u64);
+        let sum = |names: &[&str]| {
+            let counters = families.iter().filter(|family| names.contains(&family.name()));
+            let metrics = counters.flat_map(MetricFamily::get_metric).filter(|metric| !is_corrupt(metric));
+            metrics.map(|metric| metric.get_counter().get_value()).sum::<f64>() as u64
+        };
+        self.rejected = self.rejected.max(sum(&REJECTED));
+        self.unconfirmed = self.unconfirmed.max(sum(&UNCONFIRMED));
     }
 }
 

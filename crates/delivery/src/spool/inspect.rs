@@ -11,10 +11,9 @@ use super::acknowledged::Acknowledged;
 use super::peek::is_in_use;
 use super::record::{Next, Records};
 use super::segment::Segment;
+use crate::partitions::DIRECTORY as PARTITIONS;
 use crate::payload::{Codec as _, Payload};
 
-/// The subdirectory of a queue that contains its partitions, each of which is a queue directory itself.
-const PARTITIONS: &str = "partitions";
 /// Further problems are only counted.
 const MAX_PROBLEMS: usize = 1000;
 /// The data of further tenants is added up under [`OTHER_TENANTS`].
