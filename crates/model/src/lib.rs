@@ -21,6 +21,7 @@ mod receipt;
 pub mod relabel;
 mod short;
 pub mod stale;
+mod throttle;
 pub mod transform;
 
 pub use batch::Batch;
@@ -37,3 +38,4 @@ pub use layout::{Layout, LayoutBuilder, Repeated};
 pub use metadata::{Metadata, MetricType};
 pub use receipt::{Receipt, Rejection};
 pub use short::Short;
+pub use throttle::{Pause, Throttle};

@@ -4,6 +4,8 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use crate::throttle::{Handle, Pause, Throttle};
+
 /// Goes along with data until it is safe. Everybody who keeps a part of the data has a clone and settles it:
 /// delivered, on disk, or dropped and counted. A clone that is dropped without that means that a part is
 /// lost. [`Receipt::default`] is that of a source that can't send again.
@@ -40,9 +42,60 @@ impl Receipt {
     }
 
     fn with(is_kept: bool, done: Done) -> Self {
-        let share =
-            Share { settled: AtomicBool::new(true), rejection: OnceLock::new(), is_kept, done: Some(done) };
-        Self(Some(Arc::new(share)))
+        Self(Some(Arc::new(Share {
+            settled: AtomicBool::new(true),
+            rejection: OnceLock::new(),
+            is_kept,
+            done: Some(done),
+            streams: Vec::new(),
+            throttles: Vec::new(),
+        })))
+    }
+
+    /// Edits a receipt that has no clones yet.
+    fn edited(mut self, edit: impl FnOnce(&mut Share)) -> Self {
+        if let Some(share) = self.0.as_mut().and_then(Arc::get_mut) {
+            edit(share);
+        }
+        self
+    }
+
+    /// Lets stages pause the source with [`Receipt::pause_sources`]. Call it before the receipt is cloned.
+    #[must_use]
+    pub fn throttled_by(self, throttle: &Throttle) -> Self {
+        self.edited(|share| share.throttles.push(throttle.handle()))
+    }
+
+    /// Combines one receipt per stream of a batch, in the order of the streams. A stage that buffers a line
+    /// holds only [`Receipt::of_stream`], so the other streams are acknowledged without it.
+    #[must_use]
+    pub fn by_stream(streams: Vec<Self>) -> Self {
+        if !streams.iter().any(Self::is_wanted) {
+            return Self::default();
+        }
+        Self::with(streams.iter().all(Self::is_kept), Box::new(|_, _| {}))
+            .edited(|share| share.streams = streams)
+    }
+
+    /// The narrowest receipt that covers a stream of the batch: the stream's own, or else this one.
+    #[must_use]
+    pub fn of_stream(&self, stream: u32) -> &Self {
+        self.0.as_ref().and_then(|share| share.streams.get(stream as usize)).unwrap_or(self)
+    }
+
+    /// Pauses the sources of the data, if they have a [`Throttle`], until the guards are dropped.
+    pub fn pause_sources(&self) -> impl Iterator<Item = Pause> {
+        self.throttles().iter().filter_map(Handle::pause)
+    }
+
+    /// Whether a source of the data is paused.
+    #[must_use]
+    pub fn is_source_paused(&self) -> bool {
+        self.throttles().iter().any(Handle::is_paused)
+    }
+
+    fn throttles(&self) -> &[Handle] {
+        self.0.as_ref().map_or(&[], |share| &share.throttles)
     }
 
     /// One for all of these.
@@ -53,6 +106,8 @@ impl Receipt {
             return wanted.pop().unwrap_or_default();
         }
         let is_kept = wanted.iter().all(Self::is_kept);
+        let mut throttles: Vec<Handle> = wanted.iter().flat_map(Self::throttles).cloned().collect();
+        throttles.dedup_by(|a, b| a.is_same(b));
         let done = move |safe, rejection: Option<Rejection>| {
             if let Some(rejection) = rejection {
                 wanted.iter().for_each(|receipt| receipt.reject(&rejection));
@@ -61,7 +116,7 @@ impl Receipt {
                 wanted.into_iter().for_each(Self::settle);
             }
         };
-        Self::with(is_kept, Box::new(done))
+        Self::with(is_kept, Box::new(done)).edited(|share| share.throttles = throttles)
     }
 
     /// This clone's part of the data is safe.
@@ -110,10 +165,19 @@ struct Share {
     rejection: OnceLock<Rejection>,
     is_kept: bool,
     done: Option<Done>,
+    /// See [`Receipt::by_stream`].
+    streams: Vec<Receipt>,
+    throttles: Vec<Handle>,
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
+        if let Some(rejection) = self.rejection.get() {
+            self.streams.iter().for_each(|stream| stream.reject(rejection));
+        }
+        if self.settled.load(Ordering::Acquire) {
+            self.streams.drain(..).for_each(Receipt::settle);
+        }
         if let Some(done) = self.done.take() {
             done(self.settled.load(Ordering::Acquire), self.rejection.take());
         }

@@ -4,8 +4,6 @@ use model::flow::Consume;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 
-use crate::ledger::Ticket;
-
 /// A larger piece goes on by itself.
 pub(crate) const SMALL: usize = 32 << 10;
 /// What is gathered before it goes on.
@@ -19,7 +17,8 @@ pub(crate) struct Bundle {
     text: String,
     lines: Vec<Line>,
     streams: Vec<Labels>,
-    tickets: Vec<Ticket<u64>>,
+    /// One per stream, so that a stage that buffers a line delays only the position of that file.
+    receipts: Vec<Receipt>,
 }
 
 struct Line {
@@ -32,7 +31,7 @@ struct Line {
 
 impl Bundle {
     /// Takes the lines of a piece.
-    pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, ticket: Ticket<u64>) {
+    pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, receipt: Receipt) {
         let number = self.streams.len() as u32; // there are fewer than bytes
         for entry in entries {
             let from = self.text.len();
@@ -40,22 +39,20 @@ impl Bundle {
             self.lines.push(Line { time: entry.time, from, to: self.text.len(), stream: number });
         }
         self.streams.push(stream);
-        self.tickets.push(ticket);
+        self.receipts.push(receipt);
     }
 
     pub fn is_empty(&self) -> bool {
-        self.tickets.is_empty()
+        self.receipts.is_empty()
     }
 
     pub fn is_full(&self) -> bool {
-        self.text.len() >= FULL || self.tickets.len() >= PIECES
+        self.text.len() >= FULL || self.receipts.len() >= PIECES
     }
 
     /// Hands everything on. If a part is lost, all of the pieces come again, with the same times.
     pub fn hand_on(&mut self, next: &dyn Consume<Logs>) {
-        let tickets = std::mem::take(&mut self.tickets);
-        let receipt =
-            Receipt::kept(move |is_safe| tickets.into_iter().for_each(|ticket| ticket.settle(is_safe)));
+        let receipt = Receipt::by_stream(std::mem::take(&mut self.receipts));
         let entry = |line: &Line| Entry {
             time: line.time,
             line: &self.text[line.from..line.to],
@@ -84,8 +81,8 @@ mod tests {
         let (mut bundle, x, y) = (Bundle::default(), Ledger::new(0), Ledger::new(0));
         let stream = |file: &str| [("file", file)].into_iter().collect::<Labels>();
         let entry = |time, line| Entry { time, line, stream: 0, metadata: 0 };
-        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), x.ticket(4));
-        bundle.add(&[entry(1, "c")], stream("y"), y.ticket(2));
+        bundle.add(&[entry(1, "a"), entry(2, "b")], stream("x"), x.kept_receipt(4));
+        bundle.add(&[entry(1, "c")], stream("y"), y.kept_receipt(2));
         bundle.hand_on(&next);
         let came: Vec<_> = next.take().into_iter().map(|line| (line.time, line.text, line.labels)).collect();
         let line = |time, text: &str, file| (time, text.to_owned(), stream(file).to_string());

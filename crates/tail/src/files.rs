@@ -187,7 +187,7 @@ impl Files {
             } else if !follower.has_more && !is_last {
                 continue;
             }
-            if next.room(()) != Room::Free {
+            if next.room(()) != Room::Free || follower.readers.iter().any(|reader| reader.is_paused()) {
                 soon.get_or_insert(FULL.min(options.min_pause));
                 follower.has_more = true;
                 continue;

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use model::Receipt;
+use model::{Receipt, Throttle};
 use parking_lot::Mutex;
 
 /// Tickets of a source, in order. `P` is a position.
@@ -18,23 +18,36 @@ struct Inner<P> {
     first: u64,
     /// A part was lost: what is open has to be handed on again.
     is_lost: bool,
+    throttle: Throttle,
 }
 
 impl<P: Clone + Send + 'static> Ledger<P> {
     /// Everything before `safe` is safe.
     pub fn new(safe: P) -> Self {
         // Ten thousand files may have one part each.
-        Self(Arc::new(Mutex::new(Inner { safe, open: VecDeque::with_capacity(1), first: 0, is_lost: false })))
+        let open = VecDeque::with_capacity(1);
+        let throttle = Throttle::default();
+        Self(Arc::new(Mutex::new(Inner { safe, open, first: 0, is_lost: false, throttle })))
     }
 
     /// A receipt for what is handed on next, which ends at `end`.
     pub fn receipt(&self, end: P) -> Receipt {
         let ticket = self.ticket(end);
-        Receipt::new(move |is_safe| ticket.settle(is_safe))
+        Receipt::new(move |is_safe| ticket.settle(is_safe)).throttled_by(&self.0.lock().throttle)
     }
 
-    /// The same for whoever makes the receipt, perhaps one for the parts of several sources.
-    pub(crate) fn ticket(&self, end: P) -> Ticket<P> {
+    /// Like [`Ledger::receipt`], for data that stays in its file: see [`Receipt::kept`].
+    pub(crate) fn kept_receipt(&self, end: P) -> Receipt {
+        let ticket = self.ticket(end);
+        Receipt::kept(move |is_safe| ticket.settle(is_safe)).throttled_by(&self.0.lock().throttle)
+    }
+
+    /// Whether a stage has paused the source because it still delays earlier lines.
+    pub fn is_paused(&self) -> bool {
+        self.0.lock().throttle.is_paused()
+    }
+
+    fn ticket(&self, end: P) -> Ticket<P> {
         let mut inner = self.0.lock();
         let number = inner.first + inner.open.len() as u64;
         inner.open.push_back((end, false));
@@ -70,13 +83,13 @@ impl<P: Clone + Send + 'static> Ledger<P> {
 }
 
 /// A part that is open.
-pub(crate) struct Ticket<P> {
+struct Ticket<P> {
     ledger: Arc<Mutex<Inner<P>>>,
     number: u64,
 }
 
 impl<P> Ticket<P> {
-    pub fn settle(self, is_safe: bool) {
+    fn settle(self, is_safe: bool) {
         self.ledger.lock().settle(self.number, is_safe);
     }
 }

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use encoding_rs::Encoding;
+use model::Labels;
 use model::flow::Consume;
 use model::logs::{Lines, Logs};
-use model::{Labels, Receipt};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bundle::{Bundle, SMALL};
@@ -143,7 +143,7 @@ impl Reader {
             return Ok(());
         }
         let mut turn = 0;
-        while turn < TURN {
+        while turn < TURN && !self.is_paused() {
             let Some(writing) = self.writing(round.buffer)? else {
                 self.at_end = true;
                 return Ok(());
@@ -246,7 +246,7 @@ impl Reader {
         round.lines += entries.len() as u64;
         self.offset = end;
         if length <= SMALL {
-            round.bundle.add(&entries, stream, ledger.ticket(end));
+            round.bundle.add(&entries, stream, ledger.kept_receipt(end));
             if round.bundle.is_full() {
                 round.flush(positions);
             }
@@ -254,8 +254,7 @@ impl Reader {
         }
         // Earlier lines of the file may be in there.
         flush(round.bundle, round.next, positions, &mut round.unsaved);
-        let ticket = ledger.ticket(end);
-        let receipt = Receipt::kept(move |is_safe| ticket.settle(is_safe));
+        let receipt = ledger.kept_receipt(end);
         round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
         receipt.settle();
         Ok(())
@@ -318,6 +317,11 @@ impl Reader {
             Content::Plain(file) => file.metadata().is_ok_and(|found| found.nlink() == 0),
             Content::Packed(_) => true,
         }
+    }
+
+    /// Whether a stage has paused this file because it still delays earlier lines.
+    pub fn is_paused(&self) -> bool {
+        self.ledger.as_ref().is_some_and(Ledger::is_paused)
     }
 
     /// Whether everything that was handed on is safe.

@@ -159,7 +159,7 @@ impl Transform for SecretFilter {
                     continue;
                 }
                 if self.arguments.label_timed_out {
-                    entry.stream = marked(&mut streams, entry.stream);
+                    entry.stream = marked(&mut streams, lines.streams.len(), entry.stream);
                 }
             }
             entries.push(entry);
@@ -170,13 +170,14 @@ impl Transform for SecretFilter {
     }
 }
 
-/// The place of a stream with the label of lines that took too long.
-fn marked(streams: &mut Vec<Labels>, stream: u32) -> u32 {
+/// The place of a stream with the label of lines that took too long. It is never one of the first `original`
+/// streams, because each of those may have its own receipt.
+fn marked(streams: &mut Vec<Labels>, original: usize, stream: u32) -> u32 {
     let Some(labels) = streams.get(stream as usize) else { return stream };
     let mut labels = labels.to_builder();
     labels.set("secretfilter", "timed-out");
     let labels = labels.build();
-    let known = streams.iter().position(|known| *known == labels).unwrap_or_else(|| {
+    let known = (original..streams.len()).find(|at| streams[*at] == labels).unwrap_or_else(|| {
         streams.push(labels);
         streams.len() - 1
     });

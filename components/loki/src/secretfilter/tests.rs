@@ -100,5 +100,5 @@ fn a_line_that_takes_too_long_is_named_or_dropped() {
     assert!(filter.filter("a token=x", "").is_late);
     assert!(setup.metrics().text().contains("loki_secretfilter_lines_timed_out_total"));
     let mut streams = vec![[("app", "a")].into_iter().collect::<Labels>()];
-    assert_eq!((marked(&mut streams, 0), marked(&mut streams, 0), streams.len()), (1, 1, 2));
+    assert_eq!((marked(&mut streams, 1, 0), marked(&mut streams, 1, 0), streams.len()), (1, 1, 2));
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod acknowledgement;
 mod identity;
 mod pace;
 mod rotation;

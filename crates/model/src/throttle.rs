@@ -1,0 +1,47 @@
+//! Backpressure on a single source, such as one file or one connection.
+//!
+//! [`Room`](crate::flow::Room) applies to all sources of a component. A stage that delays the data of one
+//! source pauses only that source, through the [`Receipt`](crate::Receipt) of the data.
+
+use std::sync::{Arc, Weak};
+
+/// The source's side. The source attaches it to its receipts and does not read while it is paused.
+#[derive(Debug, Default)]
+pub struct Throttle(Arc<()>);
+
+impl Throttle {
+    /// Whether a [`Pause`] for this source exists.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
+    pub(crate) fn handle(&self) -> Handle {
+        Handle(Arc::downgrade(&self.0))
+    }
+}
+
+/// Pauses a source until it is dropped.
+#[derive(Debug)]
+pub struct Pause {
+    _throttle: Arc<()>,
+}
+
+/// A receipt's reference to the throttle of its source.
+#[derive(Clone)]
+pub(crate) struct Handle(Weak<()>);
+
+impl Handle {
+    /// Returns `None` if the source no longer exists.
+    pub fn pause(&self) -> Option<Pause> {
+        self.0.upgrade().map(|throttle| Pause { _throttle: throttle })
+    }
+
+    pub fn is_paused(&self) -> bool {
+        self.0.strong_count() > 1
+    }
+
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.0.ptr_eq(&other.0)
+    }
+}

@@ -1,0 +1,74 @@
+//! A stage that buffers or delays the lines of one file does not affect other files.
+
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
+
+use model::flow::{Consume, QueueControl};
+use model::logs::{Lines, Logs};
+use model::{Labels, Pause, Receipt};
+use tail::{Files, Options, Target};
+
+use crate::support::{Deaf, Sink};
+
+/// Buffers the lines that start with `held`, pauses their file, and acknowledges all other lines.
+#[derive(Default)]
+struct Stage {
+    sink: Sink,
+    held: Mutex<Vec<(Receipt, Vec<Pause>)>>,
+}
+
+impl Consume<Logs> for Stage {
+    fn consume(&self, lines: Lines<'_>) {
+        for entry in lines.entries.iter().filter(|entry| entry.line.starts_with("held")) {
+            let receipt = lines.receipt.of_stream(entry.stream);
+            self.held.lock().unwrap().push((receipt.clone(), receipt.pause_sources().collect()));
+        }
+        self.sink.consume(lines);
+        self.sink.settle();
+    }
+
+    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+}
+
+/// Starts to follow `job.log` and `web.log` at their saved positions.
+fn open(directory: &Path, now: Instant) -> Files {
+    let target =
+        |name| Target { path: directory.join(name).to_str().unwrap().into(), labels: Labels::empty() };
+    let mut files = Files::open(&directory.join("data"), Options::default()).unwrap();
+    files.follow(["job.log", "web.log"].map(target), now);
+    files
+}
+
+#[test]
+fn only_the_file_of_a_buffered_line_is_read_again_after_a_crash() {
+    let (directory, now) = (tempfile::tempdir().unwrap(), Instant::now());
+    std::fs::write(directory.path().join("job.log"), "held\n").unwrap();
+    std::fs::write(directory.path().join("web.log"), "delivered\n").unwrap();
+    let (before, after) = (Stage::default(), Sink::default());
+    open(directory.path(), now).round(now, &before, &mut Deaf);
+    assert_eq!(before.sink.lines().len(), 2);
+    open(directory.path(), now).round(now, &after, &mut Deaf);
+    assert_eq!(after.lines(), ["held"]);
+}
+
+#[test]
+fn a_paused_file_is_not_read_until_it_resumes_and_other_files_are() {
+    let (directory, mut now) = (tempfile::tempdir().unwrap(), Instant::now());
+    let backlog = format!("held\n{}", format!("{}\n", "x".repeat(99)).repeat(5000));
+    std::fs::write(directory.path().join("job.log"), backlog).unwrap();
+    let (mut files, stage) = (open(directory.path(), now), Stage::default());
+    let mut round = || {
+        now += Duration::from_secs(2);
+        files.round(now, &stage, &mut Deaf)
+    };
+    round();
+    let first = stage.sink.lines().len();
+    assert!((1..2000).contains(&first), "{first} lines are one piece");
+    std::fs::write(directory.path().join("web.log"), "delivered\n").unwrap();
+    assert!(!round().is_zero(), "a paused file does not cause a busy loop");
+    assert_eq!(stage.sink.lines()[first..], ["delivered"]);
+    stage.held.lock().unwrap().drain(..).for_each(|(receipt, _)| receipt.settle());
+    round();
+    assert_eq!(stage.sink.lines().len(), 5002);
+}
