@@ -8,6 +8,7 @@ use prometheus::IntCounter;
 use syntax::{Block, ByteSize};
 
 use super::regex::compile;
+use super::release::Release;
 use super::row::Row;
 use super::selector::Selector;
 use super::stage::{Edit, Pipeline, Stage, StageBlock, Tools};
@@ -75,8 +76,8 @@ impl Stage for Branch {
         if self.selector.selects(&row) { self.stages.run(row, next) } else { next(row) }
     }
 
-    fn release<'a>(&'a self, all: bool, next: &mut dyn FnMut(Row<'a>)) {
-        self.stages.release(all, next);
+    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
+        self.stages.release(which, next);
     }
 
     fn is_timed(&self) -> bool {

@@ -3,23 +3,28 @@
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
 use component::BuildError;
 use parking_lot::Mutex;
-use prometheus::IntCounter;
 use serde::Deserialize;
 use syntax::{Block, ByteSize};
 
+use super::release::Release;
 use super::row::{Origin, Row, Text};
 use super::stage::{Edit, Stage, Tools};
 use super::timestamp::rfc3339;
+use super::warning::Warning;
 
 /// A line that a runtime has split is held together up to this size: runtimes split what is longer than
 /// 16 KiB, also a line that never ends.
 const MAX_LINE: usize = 1 << 20;
+/// How long a partial line waits for its remainder. The log of a container that exits without a final newline
+/// ends with a partial record.
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Takes lines of container runtimes apart, as Kubernetes keeps them: time, stream, a flag, and the text. The
-/// label `stream` is set.
+/// label `stream` is set. A partial line is forwarded after 10 seconds, or when it reaches 1 MiB.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Cri::check")]
 pub struct Cri {
@@ -43,19 +48,24 @@ impl Cri {
 
     pub(super) fn build(&self, tools: &Tools<'_>) -> Result<CriStage, BuildError> {
         let max = usize::try_from(self.max_partial_line_size.0).unwrap_or(usize::MAX);
+        let flushed = tools.counter(
+            "loki_process_cri_partial_lines_flushed_total",
+            "A count of partial lines that were flushed prematurely due to the max_partial_lines limit being exceeded",
+        )?;
+        let cut = tools.counter(
+            "loki_process_cri_lines_truncated_total",
+            "A count of lines that were truncated due to the max_partial_line_size limit",
+        )?;
         Ok(CriStage {
             max_lines: self.max_partial_lines,
             max_size: self.max_partial_line_size_truncate.then_some(max),
             extracts: tools.has_readers,
             parts: Mutex::default(),
-            flushed: tools.counter(
-                "loki_process_cri_partial_lines_flushed_total",
-                "A count of partial lines that were flushed prematurely due to the max_partial_lines limit being exceeded",
-            )?,
-            cut: tools.counter(
-                "loki_process_cri_lines_truncated_total",
-                "A count of lines that were truncated due to the max_partial_line_size limit",
-            )?,
+            flushed: tools.warning(flushed, "stage.cri forwarded incomplete lines; raise max_partial_lines"),
+            cut: tools.warning(cut, "stage.cri truncated a line to max_partial_line_size"),
+            too_long: tools.limit("cri_line_size", "stage.cri split a line that is longer than 1 MiB")?,
+            timed_out: tools
+                .limit("cri_wait_time", "stage.cri forwarded a line that was still incomplete after 10s")?,
         })
     }
 }
@@ -66,9 +76,18 @@ pub(super) struct CriStage {
     /// Somebody may read what is extracted.
     extracts: bool,
     /// Lines that are not complete, by their labels.
-    parts: Mutex<HashMap<u64, Row<'static>>>,
-    flushed: IntCounter,
-    cut: IntCounter,
+    parts: Mutex<HashMap<u64, Partial>>,
+    flushed: Warning,
+    cut: Warning,
+    too_long: Warning,
+    timed_out: Warning,
+}
+
+/// The parts of a line that have arrived so far.
+struct Partial {
+    row: Row<'static>,
+    /// When the first part arrived.
+    since: Instant,
 }
 
 /// A line of a container runtime: where its parts are.
@@ -118,13 +137,15 @@ impl Stage for CriStage {
         }
         let key = key(&row);
         if is_part && parts.len() >= self.max_lines && !parts.contains_key(&key) {
-            self.flushed.inc_by(parts.len() as u64);
+            self.flushed.add(parts.len() as u64);
             let all = std::mem::take(&mut *parts);
             drop(parts);
-            all.into_values().for_each(&mut *next);
+            all.into_values().for_each(|partial| next(partial.row));
             parts = self.parts.lock();
         }
-        if let Some(before) = parts.remove(&key) {
+        let mut began = None;
+        if let Some(Partial { row: before, since }) = parts.remove(&key) {
+            began = Some(since);
             row.line = (before.line.into_owned() + &row.line).into();
             let mut held = before.origin.into_held();
             held.add(row.origin.into_held());
@@ -132,18 +153,27 @@ impl Stage for CriStage {
             self.truncate(&mut row);
         }
         if is_part && row.line.len() < MAX_LINE {
-            parts.insert(key, row.into_owned());
+            parts.insert(key, Partial { row: row.into_owned(), since: began.unwrap_or_else(Instant::now) });
             return;
         }
         drop(parts);
+        self.too_long.add(u64::from(is_part));
         next(row);
     }
 
-    fn release<'a>(&'a self, all: bool, next: &mut dyn FnMut(Row<'a>)) {
-        if all {
-            let parts = std::mem::take(&mut *self.parts.lock());
-            parts.into_values().for_each(next);
+    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
+        let is_due = |_: &u64, Partial { row, since }: &mut Partial| {
+            which.includes(since, MAX_WAIT, row.origin.receipts())
+        };
+        let due: Vec<_> = self.parts.lock().extract_if(is_due).collect();
+        if matches!(which, Release::Due(_)) {
+            self.timed_out.add(due.len() as u64);
         }
+        due.into_iter().for_each(|(_, partial)| next(partial.row));
+    }
+
+    fn is_timed(&self) -> bool {
+        true
     }
 
     fn keeps(&self) -> bool {
@@ -156,7 +186,7 @@ impl CriStage {
         if let Some(max) = self.max_size.filter(|max| row.line.len() > *max) {
             let end = row.line.floor_char_boundary(max);
             row.line.to_mut().truncate(end);
-            self.cut.inc();
+            self.cut.add(1);
         }
     }
 }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use ::regex::Regex;
+use component::BuildError;
 use jmespath::Expression;
+use prometheus::IntCounter;
 use serde::Deserializer as _;
 use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value as Json_;
@@ -13,7 +15,8 @@ use syntax::Block;
 
 use super::regex::compile;
 use super::row::{Row, Text, Value};
-use super::stage::{Edit, Stage};
+use super::stage::{Edit, Stage, Tools};
+use super::warning::Warning;
 
 /// Whether it is names with hyphens between them.
 fn is_difference(expression: &str) -> bool {
@@ -39,7 +42,7 @@ pub struct Json {
 
 impl Json {
     fn check(&self) -> Result<(), String> {
-        self.build().map(drop)
+        self.compile().map(drop)
     }
 
     /// Names with a hyphen have to be quoted.
@@ -50,7 +53,12 @@ impl Json {
         ))
     }
 
-    pub(super) fn build(&self) -> Result<JsonStage, String> {
+    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<JsonStage, BuildError> {
+        let malformed = self.drop_malformed.then(|| tools.dropped("malformed_json")).transpose()?;
+        Ok(JsonStage { malformed, ..self.compile().map_err(BuildError::new)? })
+    }
+
+    fn compile(&self) -> Result<JsonStage, String> {
         if self.expressions.is_empty() && self.regex.is_empty() {
             return Err("expressions or regex is required".to_owned());
         }
@@ -76,7 +84,7 @@ impl Json {
             searches,
             regex: (!self.regex.is_empty()).then(|| compile(&self.regex)).transpose()?,
             source: self.source.clone(),
-            drop_malformed: self.drop_malformed,
+            malformed: None,
         })
     }
 }
@@ -97,7 +105,8 @@ pub(super) struct JsonStage {
     searches: Vec<(String, Expression<'static>)>,
     regex: Option<Regex>,
     source: Option<String>,
-    drop_malformed: bool,
+    /// Counts dropped lines; `None` if malformed lines are kept.
+    malformed: Option<IntCounter>,
 }
 
 impl Edit for JsonStage {
@@ -115,7 +124,9 @@ impl Edit for JsonStage {
             let mended = String::from_utf8_lossy(&mended);
             self.read(&mended).map(owned)
         });
-        let Ok(found) = found else { return !self.drop_malformed };
+        let Ok(found) = found else {
+            return self.malformed.as_ref().inspect(|dropped| dropped.inc()).is_none();
+        };
         for (name, value) in found {
             row.extract(name, value);
         }
@@ -264,6 +275,12 @@ fn simple(value: Json_) -> Value<'static> {
     }
 }
 
+/// Each element of an array gets a copy of the line's structured metadata and extracted values, so the cost
+/// is quadratic in the size of the line. These are the limits for all copies of one line together. The one
+/// for values is higher because they are freed when an element leaves the pipeline.
+const MAX_COPIED_METADATA: usize = 64 << 20;
+const MAX_COPIED_VALUES: u64 = 16 << 30;
+
 /// Makes a line of each element of a JSON array. Other lines go on as they are.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "SplitJson::check")]
@@ -276,13 +293,38 @@ impl SplitJson {
     fn check(&self) -> Result<(), String> {
         if self.source.as_deref() == Some("") { Err("source must not be empty".to_owned()) } else { Ok(()) }
     }
+
+    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Splitter, BuildError> {
+        let message = "stage.split_json forwarded an array unsplit because its elements would be too large";
+        Ok(Splitter {
+            source: self.source.clone(),
+            empty: tools.dropped("empty_json_array")?,
+            too_large: tools.limit("split_json_size", message)?,
+        })
+    }
 }
 
-impl Stage for SplitJson {
+pub(super) struct Splitter {
+    source: Option<String>,
+    empty: IntCounter,
+    too_large: Warning,
+}
+
+fn is_too_large(row: &Row<'_>, copies: usize) -> bool {
+    row.metadata_bytes().saturating_mul(copies) > MAX_COPIED_METADATA
+        || (row.value_bytes() as u64).saturating_mul(copies as u64) > MAX_COPIED_VALUES
+}
+
+impl Stage for Splitter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let input = row.input(self.source.as_deref());
         let array = input.as_deref().filter(|text| text.trim_start().starts_with('['));
         match array.map(serde_json::from_str::<Vec<&RawValue>>) {
+            Some(Ok(elements)) if elements.is_empty() => self.empty.inc(),
+            Some(Ok(elements)) if is_too_large(&row, elements.len()) => {
+                self.too_large.add(1);
+                next(row);
+            }
             Some(Ok(elements)) => {
                 for element in elements {
                     next(row.with_line(element.get().to_owned().into()));

@@ -17,6 +17,7 @@ mod multiline;
 pub mod names;
 mod pattern;
 mod regex;
+mod release;
 mod row;
 mod sampling;
 mod selector;
@@ -25,25 +26,30 @@ mod streams;
 mod template;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 mod text;
 mod timestamp;
+mod warning;
 mod windows;
 mod words;
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use component::{BuildError, Fanout, Receiver, Setup, Transform};
-use model::Receipt;
-use model::flow::Room;
+use model::flow::{Downstream as _, Room};
 use model::logs::{Lines, Logs};
+use parking_lot::Mutex;
 use syntax::{Block, BlockEnum as _};
 
 pub use self::regex::compile;
+use release::{Release, Tick};
 use row::Row;
 pub use stage::StageBlock;
 use stage::{Pipeline, Tools};
 use streams::{Batch, Streams};
 pub use timestamp::rfc3339;
+pub use warning::Warning;
 
 /// Where log lines can be sent.
 type LogsReceiver = Receiver<Logs>;
@@ -78,7 +84,8 @@ pub struct Exports {
 fn rows_of<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
     lines.entries.iter().filter_map(move |entry| {
         let labels = lines.streams.get(entry.stream as usize)?;
-        Some(Row::new(entry.time, entry.line, labels, lines.metadata_of(entry), lines.receipt))
+        let receipt = lines.receipt.of_stream(entry.stream);
+        Some(Row::new(entry.time, entry.line, labels, lines.metadata_of(entry), receipt))
     })
 }
 
@@ -88,6 +95,50 @@ pub struct Process {
     /// The blocks of the stages.
     names: Vec<&'static str>,
     streams: Streams,
+    id: Box<str>,
+    /// When the timer last ran.
+    ticked: Mutex<Instant>,
+}
+
+impl Process {
+    /// Forwards the buffered lines that are due at `now`.
+    fn release_due(&self, now: Instant, next: &Fanout<Logs>) {
+        let before = std::mem::replace(&mut *self.ticked.lock(), now);
+        let tick = Tick {
+            now,
+            elapsed: now.saturating_duration_since(before),
+            has_capacity: next.room(()) == Room::Free,
+            is_exhausted: self.pipeline.is_exhausted(),
+        };
+        self.forward(Release::Due(tick), next);
+    }
+
+    fn forward(&self, which: Release, next: &Fanout<Logs>) {
+        let mut rows = Batch::new(&self.streams, 0);
+        self.pipeline.release(which, &mut |row| rows.push(row));
+        rows.hand_on(next);
+    }
+}
+
+/// A regular stop releases everything first. Lines that remain after a failure must not be acknowledged.
+impl Drop for Process {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            return; // `Held` does not acknowledge during a panic
+        }
+        let mut lines = 0_u64;
+        self.pipeline.release(Release::All, &mut |row| {
+            lines += 1;
+            drop(row.origin.into_held().take());
+        });
+        if lines > 0 {
+            tracing::warn!(
+                component_id = &*self.id,
+                lines,
+                "discarded buffered lines after an unclean stop; sources with a position read them again"
+            );
+        }
+    }
 }
 
 impl Transform for Process {
@@ -99,9 +150,15 @@ impl Transform for Process {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let tools = Tools { metrics: setup.metrics(), has_readers: false };
+        let tools = Tools { component_id: setup.id(), metrics: setup.metrics(), has_readers: false };
         let names = arguments.stage.iter().map(|stage| stage.to_named_value().0).collect();
-        Ok(Self { pipeline: Pipeline::new(&arguments.stage, &tools)?, names, streams: Streams::default() })
+        Ok(Self {
+            pipeline: Pipeline::new(&arguments.stage, &tools)?,
+            names,
+            streams: Streams::default(),
+            id: setup.id().into(),
+            ticked: Mutex::new(Instant::now()),
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -118,7 +175,7 @@ impl Transform for Process {
             row.labels.changes = std::mem::take(&mut rows.spare);
             self.pipeline.run(row, &mut |row| rows.push(row));
         }
-        rows.hand_on(lines.receipt, next);
+        rows.hand_on(next);
     }
 
     fn follow(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
@@ -126,7 +183,7 @@ impl Transform for Process {
         for row in rows_of(lines) {
             passed = self.pipeline.follow(row, &mut |row| rows.push(row));
         }
-        rows.hand_on(lines.receipt, next);
+        rows.hand_on(next);
         self.names.get(passed).map(|name| format!("stage {} ({name})", passed + 1))
     }
 
@@ -135,9 +192,7 @@ impl Transform for Process {
     }
 
     fn release(&self, all: bool, next: &Fanout<Logs>) {
-        let mut rows = Batch::new(&self.streams, 0);
-        self.pipeline.release(all, &mut |row| rows.push(row));
-        rows.hand_on(&Receipt::default(), next);
+        if all { self.forward(Release::All, next) } else { self.release_due(Instant::now(), next) }
     }
 
     fn keeps(&self) -> bool {

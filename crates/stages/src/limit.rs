@@ -1,18 +1,26 @@
 //! `stage.limit`: so many lines a second.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::time::Instant;
 
 use component::BuildError;
+use model::{Pause, Receipt};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use syntax::Block;
 
+use super::release::Release;
 use super::row::Row;
 use super::stage::{Stage, Tools};
+use super::warning::Warning;
 
 /// The least number of label values that are told apart, as in Alloy.
 const MIN_VALUES: usize = 10_000;
+/// The memory of delayed lines at which all sources of the component are blocked.
+const MAX_DELAYED_BYTES: usize = 64 << 20;
+/// Seconds of lines, at the configured rate, that may wait before their sources are paused. It covers the
+/// time that the timer and a resumed source need to react, so that the full rate is reached.
+const LEAD: f64 = 1.0;
 
 /// Lets so many lines a second pass. Others wait, or are dropped.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -24,7 +32,8 @@ pub struct Limit {
     /// How many may come at once.
     #[syntax(required)]
     pub burst: u32,
-    /// Whether others are dropped. If not, whoever sends them has to wait, or drops them itself.
+    /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of 64 MiB, and the
+    /// file, container or connection that they came from is paused.
     pub drop: bool,
     /// Counts for each value of this label by itself.
     pub by_label_name: String,
@@ -44,30 +53,38 @@ impl Limit {
         Ok(())
     }
 
-    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Limiter, BuildError> {
+    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Box<dyn Stage>, BuildError> {
+        let dropped = tools.dropped("ratelimit_drop_stage")?;
+        if !self.drop {
+            return Ok(Box::new(Delayer::new(self, tools)?));
+        }
         let help = "A count of all log lines dropped as a result of a pipeline stage";
         let names = &["label_name", "label_value"];
         let by_label = (!self.by_label_name.is_empty())
             .then(|| tools.metrics.counters("loki_process_dropped_lines_by_label_total", help, names));
-        Ok(Limiter {
+        let reset = "stage.limit reset its per-label limits; raise max_distinct_labels";
+        Ok(Box::new(Limiter {
             block: self.clone(),
             bucket: Mutex::new(Bucket::new(self)),
             buckets: Mutex::default(),
-            dropped: tools.dropped("ratelimit_drop_stage")?,
+            dropped,
             by_label: by_label.transpose().map_err(BuildError::new)?,
-        })
+            reset: tools.limit("limit_distinct_labels", reset)?,
+        }))
     }
 }
 
-pub(super) struct Limiter {
+/// Drops the lines above the rate.
+struct Limiter {
     block: Limit,
     bucket: Mutex<Bucket>,
     buckets: Mutex<HashMap<String, Bucket>>,
     dropped: IntCounter,
     by_label: Option<IntCounterVec>,
+    reset: Warning,
 }
 
-/// What may still pass. Below zero, whoever sends has to wait.
+/// A token bucket.
 struct Bucket {
     left: f64,
     at: Instant,
@@ -79,10 +96,13 @@ impl Bucket {
     }
 
     fn fill(&mut self, limit: &Limit) -> f64 {
-        let now = Instant::now();
-        let more = now.saturating_duration_since(self.at).as_secs_f64() * limit.rate;
-        self.left = (self.left + more).min(f64::from(limit.burst));
-        self.at = now;
+        self.fill_to(f64::from(limit.burst), limit.rate, Instant::now())
+    }
+
+    fn fill_to(&mut self, capacity: f64, rate: f64, now: Instant) -> f64 {
+        let more = now.saturating_duration_since(self.at).as_secs_f64() * rate;
+        self.left = (self.left + more).min(capacity);
+        self.at = self.at.max(now);
         self.left
     }
 
@@ -97,13 +117,6 @@ impl Bucket {
 impl Stage for Limiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let limit = &self.block;
-        if !limit.drop {
-            let mut bucket = self.bucket.lock();
-            bucket.fill(limit);
-            bucket.left -= 1.0;
-            drop(bucket);
-            return next(row);
-        }
         let Some(by_label) = &self.by_label else {
             if self.bucket.lock().take(limit) {
                 next(row)
@@ -114,8 +127,14 @@ impl Stage for Limiter {
         };
         let Some(value) = row.labels.get(&limit.by_label_name) else { return next(row) };
         let mut buckets = self.buckets.lock();
-        if buckets.len() >= limit.max_distinct_labels.max(MIN_VALUES) && !buckets.contains_key(&*value) {
+        let max = limit.max_distinct_labels.max(MIN_VALUES);
+        if buckets.len() >= max && !buckets.contains_key(&*value) {
             buckets.retain(|_, bucket| bucket.fill(limit) < f64::from(limit.burst));
+            // If most values are active, every new one would otherwise scan the map and then grow it.
+            if buckets.len() > max / 4 * 3 {
+                buckets.clear();
+                self.reset.add(1);
+            }
             by_label.reset();
         }
         let passes = match buckets.get_mut(&*value) {
@@ -129,9 +148,108 @@ impl Stage for Limiter {
         self.dropped.inc();
         by_label.with_label_values(&[&limit.by_label_name, &*value]).inc();
     }
+}
+
+/// Delays the lines above the rate.
+struct Delayer {
+    block: Limit,
+    queue: Mutex<Queue>,
+    delayed: IntCounter,
+    full: Warning,
+}
+
+struct Queue {
+    bucket: Bucket,
+    /// The delayed rows with their sizes, oldest first.
+    rows: VecDeque<(Row<'static>, usize)>,
+    bytes: usize,
+    /// How many rows have left the queue.
+    released: u64,
+    /// Paused sources, each with the value of `released` at which it resumes.
+    pauses: VecDeque<(u64, Pause)>,
+}
+
+impl Delayer {
+    fn new(block: &Limit, tools: &Tools<'_>) -> Result<Self, BuildError> {
+        let queue = Queue {
+            bucket: Bucket::new(block),
+            rows: VecDeque::new(),
+            bytes: 0,
+            released: 0,
+            pauses: VecDeque::new(),
+        };
+        Ok(Self {
+            block: block.clone(),
+            queue: Mutex::new(queue),
+            delayed: tools
+                .counter("collector_process_delayed_lines_total", "Lines that stage.limit has delayed.")?,
+            full: tools.limit(
+                "limit_buffer_size",
+                "the buffer of stage.limit is full and blocks all sources; raise rate or set drop = true",
+            )?,
+        })
+    }
+}
+
+impl Stage for Delayer {
+    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
+        let mut queue = self.queue.lock();
+        if queue.rows.is_empty() && queue.bucket.take(&self.block) {
+            drop(queue);
+            return next(row);
+        }
+        let excess = queue.rows.len().saturating_sub((self.block.rate * LEAD) as usize);
+        if excess > 0 {
+            let resume = queue.released + excess as u64;
+            let pauses = row.origin.receipts().iter().flat_map(Receipt::pause_sources);
+            queue.pauses.extend(pauses.map(|pause| (resume, pause)));
+        }
+        let bytes = row.bytes();
+        let fills = queue.bytes < MAX_DELAYED_BYTES && queue.bytes + bytes >= MAX_DELAYED_BYTES;
+        queue.bytes += bytes;
+        queue.rows.push_back((row.into_owned(), bytes));
+        drop(queue);
+        self.delayed.inc();
+        self.full.add(u64::from(fills));
+    }
+
+    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
+        let Limit { rate, burst, .. } = self.block;
+        let mut queue = self.queue.lock();
+        let count = match which {
+            Release::All => queue.rows.len(),
+            Release::Due(tick) if !tick.has_capacity || queue.rows.is_empty() => return,
+            Release::Due(tick) => {
+                // Tokens that accrue between two ticks count even if they exceed `burst`.
+                let tokens = queue.bucket.fill_to(f64::from(burst) + rate * LEAD, rate, tick.now);
+                let count = queue.rows.len().min(tokens as usize);
+                queue.bucket.left -= count as f64;
+                count
+            }
+        };
+        let due: Vec<_> = queue.rows.drain(..count).collect();
+        queue.bytes -= due.iter().map(|(_, bytes)| bytes).sum::<usize>();
+        queue.released += count as u64;
+        let released = queue.released;
+        while queue.pauses.pop_front_if(|(resume, _)| *resume <= released).is_some() {}
+        if queue.rows.is_empty() {
+            queue.rows.shrink_to_fit();
+            queue.pauses.shrink_to_fit();
+        }
+        drop(queue);
+        due.into_iter().for_each(|(row, _)| next(row));
+    }
+
+    fn is_timed(&self) -> bool {
+        true
+    }
+
+    fn keeps(&self) -> bool {
+        !self.queue.lock().rows.is_empty()
+    }
 
     fn is_exhausted(&self) -> bool {
-        !self.block.drop && self.bucket.lock().fill(&self.block) < 0.0
+        self.queue.lock().bytes >= MAX_DELAYED_BYTES
     }
 }
 
@@ -148,7 +266,7 @@ mod tests {
             out.metrics().contains("loki_process_dropped_lines_total{reason=\"ratelimit_drop_stage\"} 6")
         );
         let out = run("stage.limit {\nrate = 0.001\nburst = 4\n}", &lines);
-        assert_eq!((out.lines().len(), out.is_full()), (10, true));
+        assert_eq!((out.lines().len(), out.is_full()), (10, false));
         let out =
             run("stage.limit {\nrate = 0.001\nburst = 4\ndrop = true\nby_label_name = \"app\"\n}", &lines);
         assert!(

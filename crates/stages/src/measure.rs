@@ -14,13 +14,14 @@ use syntax::{Block, BlockEnum};
 use super::formats::key;
 use super::row::{Row, Value};
 use super::stage::{Edit, Tools};
+use super::warning::Warning;
 use crate::names::is_name;
 
 /// Streams that a metric is shown for. A label that is new in every line would fill the memory of everybody
 /// who scrapes it.
 const MAX_STREAMS: usize = 50_000;
 
-/// Makes metrics of lines. They have the labels of the lines.
+/// Makes metrics of lines. They have the labels of the lines. Each metric has at most 50,000 series.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Measure {
     /// The metrics.
@@ -184,11 +185,19 @@ impl Measure {
             let shown: Shown = shown.map_err(BuildError::new)?;
             Ok((block.clone(), shown.take_up(block)))
         };
-        self.metric.iter().map(metric).collect::<Result<_, _>>().map(Measuring)
+        let message = "stage.metrics ignored a line because the metric has 50000 series; \
+                       remove high-cardinality labels before the stage";
+        Ok(Measuring {
+            metrics: self.metric.iter().map(metric).collect::<Result<_, BuildError>>()?,
+            too_many_series: tools.limit("metrics_series", message)?,
+        })
     }
 }
 
-pub(super) struct Measuring(Vec<(MetricBlock, InUse)>);
+pub(super) struct Measuring {
+    metrics: Vec<(MetricBlock, InUse)>,
+    too_many_series: Warning,
+}
 
 /// A metric that a stage has. When no stage has it any more, it is no longer shown.
 struct InUse(Shown);
@@ -205,9 +214,11 @@ impl Drop for InUse {
 
 impl Edit for Measuring {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        for (block, shown) in &self.0 {
-            if let Some(change) = change(block, row) {
-                shown.0.change(row, change);
+        for (block, shown) in &self.metrics {
+            if let Some(change) = change(block, row)
+                && !shown.0.change(row, change)
+            {
+                self.too_many_series.add_with(&shown.0.desc.fq_name);
             }
         }
         true
@@ -307,12 +318,13 @@ impl Shown {
         InUse(self)
     }
 
-    fn change(&self, row: &Row<'_>, change: Change) {
+    /// Returns false if the row needs a new series and the metric is at its limit.
+    fn change(&self, row: &Row<'_>, change: Change) -> bool {
         let mut state = self.state.lock();
         let State { block, streams, .. } = &mut *state;
         let key = key(row);
         if streams.len() >= MAX_STREAMS && !streams.contains_key(&key) {
-            return;
+            return false;
         }
         let bounds = match block {
             Some(MetricBlock::Histogram(block)) => &block.buckets[..],
@@ -339,6 +351,7 @@ impl Shown {
                 }
             }
         }
+        true
     }
 }
 

@@ -4,18 +4,21 @@ use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use ::regex::Regex;
+use component::BuildError;
 use parking_lot::Mutex;
 use syntax::Block;
 
 use super::formats::key;
 use super::regex::compile;
+use super::release::Release;
 use super::row::{Held, Origin, Row};
-use super::stage::Stage;
+use super::stage::{Stage, Tools};
+use super::warning::Warning;
 
 /// Joined lines go on when they have so many bytes, whatever `max_lines` says.
 const MAX_BYTES: usize = 1 << 20;
 
-/// Joins lines, such as those of a stack trace.
+/// Joins lines, such as those of a stack trace. A record is split at 1 MiB.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Multiline::check")]
 pub struct Multiline {
@@ -35,17 +38,23 @@ pub struct Multiline {
 
 impl Multiline {
     fn check(&self) -> Result<(), String> {
-        self.build().map(drop)
-    }
-
-    pub(super) fn build(&self) -> Result<Joining, String> {
         if self.firstline.is_empty() {
             return Err("firstline must not be empty".to_owned());
         }
         if self.max_wait_time.is_zero() {
             return Err("max_wait_time must be greater than 0".to_owned());
         }
-        Ok(Joining { block: self.clone(), first: compile(&self.firstline)?, open: Mutex::default() })
+        compile(&self.firstline).map(drop)
+    }
+
+    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Joining, BuildError> {
+        Ok(Joining {
+            block: self.clone(),
+            first: compile(&self.firstline).map_err(BuildError::new)?,
+            open: Mutex::default(),
+            too_many_lines: tools.limit("multiline_lines", "stage.multiline ended a record at max_lines")?,
+            too_long: tools.limit("multiline_size", "stage.multiline ended a record at 1 MiB")?,
+        })
     }
 }
 
@@ -54,6 +63,8 @@ pub(super) struct Joining {
     first: Regex,
     /// By their labels.
     open: Mutex<HashMap<u64, Open>>,
+    too_many_lines: Warning,
+    too_long: Warning,
 }
 
 /// Lines that are being joined.
@@ -83,6 +94,7 @@ impl Stage for Joining {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let is_first = self.first.is_match(&row.line);
         let mut done = Vec::new();
+        let mut reached = None;
         {
             let mut all = self.open.lock();
             let key = key(&row);
@@ -103,16 +115,19 @@ impl Stage for Joining {
                 self.join(open, row);
             }
             if open.lines >= self.block.max_lines.max(1) || open.text.len() >= MAX_BYTES {
+                reached =
+                    Some(if open.text.len() >= MAX_BYTES { &self.too_long } else { &self.too_many_lines });
                 done.extend(open.take());
             }
         }
+        reached.inspect(|limit| limit.add(1));
         done.into_iter().for_each(next);
     }
 
-    fn release<'a>(&'a self, all: bool, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, which: Release, next: &mut dyn FnMut(Row<'a>)) {
         let mut done = Vec::new();
         self.open.lock().retain(|_, open| {
-            let stays = !all && open.seen.elapsed() < self.block.max_wait_time;
+            let stays = !which.includes(&mut open.seen, self.block.max_wait_time, open.held.receipts());
             if !stays {
                 done.extend(open.take());
             }
@@ -163,7 +178,7 @@ mod tests {
     fn the_clock_runs_only_for_stages_that_wait() {
         let is_timed = |stages: &str| process(stages, &setup()).tick().is_some();
         let multiline = "stage.multiline { firstline = \"^START\" }";
-        assert!(is_timed(multiline) && !is_timed("stage.cri { }"));
+        assert!(is_timed(multiline) && !is_timed("stage.docker { }"));
         assert!(is_timed(&format!("stage.match {{\nselector = `{{app=\"a\"}}`\n{multiline}\n}}")));
     }
 

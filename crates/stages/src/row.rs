@@ -159,6 +159,29 @@ impl<'a> Row<'a> {
         }
     }
 
+    /// The approximate memory that the row occupies while a stage buffers it.
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + self.line.len()
+            + pair_bytes(&self.labels.changes)
+            + self.value_bytes()
+            + self.metadata_bytes()
+    }
+
+    /// The approximate size of the extracted values.
+    pub fn value_bytes(&self) -> usize {
+        let bytes = |pair: &(Text<'_>, Option<Value<'_>>)| {
+            let text = if let Some(Value::Text(text)) = &pair.1 { text.len() } else { 0 };
+            size_of_val(pair) + pair.0.len() + text
+        };
+        self.values.iter().map(bytes).sum()
+    }
+
+    /// The approximate size of the structured metadata.
+    pub fn metadata_bytes(&self) -> usize {
+        pair_bytes(&self.metadata)
+    }
+
     /// Another row with the same labels, values and metadata.
     pub fn with_line(&self, line: Text<'a>) -> Self {
         Self {
@@ -173,6 +196,10 @@ impl<'a> Row<'a> {
             },
         }
     }
+}
+
+fn pair_bytes(pairs: &[(Text<'_>, Text<'_>)]) -> usize {
+    size_of_val(pairs) + pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
 }
 
 /// Labels that the line came with, and what is different.
@@ -256,6 +283,13 @@ pub(super) enum Origin<'a> {
 }
 
 impl Origin<'_> {
+    pub fn receipts(&self) -> &[Receipt] {
+        match self {
+            Self::Batch(receipt) => std::slice::from_ref(*receipt),
+            Self::Held(held) => held.receipts(),
+        }
+    }
+
     pub fn into_held(self) -> Held {
         match self {
             Self::Batch(receipt) => Held(vec![receipt.clone()]),
@@ -269,6 +303,10 @@ impl Origin<'_> {
 pub(super) struct Held(Vec<Receipt>);
 
 impl Held {
+    pub fn receipts(&self) -> &[Receipt] {
+        &self.0
+    }
+
     pub fn add(&mut self, mut other: Self) {
         self.0.append(&mut other.0);
     }

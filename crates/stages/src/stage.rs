@@ -7,7 +7,9 @@ use metrics::Metrics;
 use prometheus::IntCounter;
 use syntax::BlockEnum;
 
+use super::release::Release;
 use super::row::Row;
+use super::warning::Warning;
 use super::{
     choose, formats, geoip, json, labels, limit, logfmt, luhn, measure, metadata, multiline, pattern, regex,
 };
@@ -18,7 +20,7 @@ pub(super) trait Stage: Send + Sync {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>));
 
     /// Hands on rows that were kept for long enough, or all.
-    fn release<'a>(&'a self, _all: bool, _next: &mut dyn FnMut(Row<'a>)) {}
+    fn release<'a>(&'a self, _which: Release, _next: &mut dyn FnMut(Row<'a>)) {}
 
     /// Whether time alone makes it release rows.
     fn is_timed(&self) -> bool {
@@ -93,9 +95,9 @@ impl Pipeline {
     }
 
     /// See [`Stage::release`].
-    pub fn release<'a>(&'a self, all: bool, out: &mut dyn FnMut(Row<'a>)) {
+    pub fn release<'a>(&'a self, which: Release, out: &mut dyn FnMut(Row<'a>)) {
         for (number, stage) in self.0.iter().enumerate() {
-            stage.release(all, &mut |row| go(&self.0[number + 1..], row, out));
+            stage.release(which, &mut |row| go(&self.0[number + 1..], row, out));
         }
     }
 
@@ -136,6 +138,7 @@ impl StageBlock {
 
 /// What stages are built with.
 pub(super) struct Tools<'a> {
+    pub component_id: &'a str,
     pub metrics: &'a Metrics,
     /// Whether later stages may read what this one extracts.
     pub has_readers: bool,
@@ -147,6 +150,24 @@ impl Tools<'_> {
         let help = "A count of all log lines dropped as a result of a pipeline stage";
         let dropped = self.metrics.counters("loki_process_dropped_lines_total", help, &["reason"]);
         Ok(dropped.map_err(BuildError::new)?.with_label_values(&[reason]))
+    }
+
+    /// Counts and logs each time that a stage reaches `limit`.
+    pub fn limit(&self, limit: &str, message: &'static str) -> Result<Warning, BuildError> {
+        let help = "Number of times that a stage reached one of its size or time limits.";
+        let counters = self.metrics.counters("collector_process_limit_reached_total", help, &["limit"]);
+        Ok(self.warning(counters.map_err(BuildError::new)?.with_label_values(&[limit]), message))
+    }
+
+    /// Counts and logs the lines for which the template of `stage` fails.
+    pub fn template_errors(&self, stage: &str, message: &'static str) -> Result<Warning, BuildError> {
+        let help = "Lines that a stage left unchanged because its template failed.";
+        let counters = self.metrics.counters("collector_process_template_errors_total", help, &["stage"]);
+        Ok(self.warning(counters.map_err(BuildError::new)?.with_label_values(&[stage]), message))
+    }
+
+    pub fn warning(&self, counter: IntCounter, message: &'static str) -> Warning {
+        Warning::new(counter, self.component_id, message)
     }
 
     pub fn counter(&self, name: &str, help: &str) -> Result<IntCounter, BuildError> {
@@ -231,27 +252,27 @@ impl StageBlock {
             Self::Drop(block) => Box::new(block.build(tools)?),
             Self::Eventlogmessage(block) => Box::new(block.clone()),
             Self::Geoip(block) => Box::new(block.build(tools)?),
-            Self::Json(block) => Box::new(block.build().map_err(BuildError::new)?),
+            Self::Json(block) => Box::new(block.build(tools)?),
             Self::LabelDrop(block) => Box::new(block.clone()),
             Self::LabelKeep(block) => Box::new(block.clone()),
             Self::Labels(block) => Box::new(block.clone()),
-            Self::Limit(block) => Box::new(block.build(tools)?),
+            Self::Limit(block) => block.build(tools)?,
             Self::Logfmt(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::Luhn(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::Match(block) => block.build(tools)?,
             Self::Metrics(block) => Box::new(block.build(tools)?),
-            Self::Multiline(block) => Box::new(block.build().map_err(BuildError::new)?),
+            Self::Multiline(block) => Box::new(block.build(tools)?),
             Self::Output(block) => Box::new(block.clone()),
             Self::Pack(block) => Box::new(block.clone()),
             Self::Pattern(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::Regex(block) => Box::new(block.build().map_err(BuildError::new)?),
-            Self::Replace(block) => Box::new(block.build().map_err(BuildError::new)?),
+            Self::Replace(block) => Box::new(block.build(tools)?),
             Self::Sampling(block) => Box::new(block.build(tools)?),
-            Self::SplitJson(block) => Box::new(block.clone()),
+            Self::SplitJson(block) => Box::new(block.build(tools)?),
             Self::StaticLabels(block) => Box::new(block.clone()),
             Self::StructuredMetadata(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::StructuredMetadataDrop(block) => Box::new(block.clone()),
-            Self::Template(block) => Box::new(block.build().map_err(BuildError::new)?),
+            Self::Template(block) => Box::new(block.build(tools)?),
             Self::Tenant(block) => Box::new(block.clone()),
             Self::Timestamp(block) => Box::new(block.build().map_err(BuildError::new)?),
             Self::Truncate(block) => Box::new(block.build(tools)?),

@@ -51,10 +51,32 @@ pub(super) struct Batch<'a> {
     /// Lines come in few streams, mostly: the newest label sets, with their places.
     recent: VecDeque<(RowLabels<'a>, u32)>,
     metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
-    /// Those of earlier batches of which lines were kept.
-    receipts: Vec<Receipt>,
+    /// The receipts of the rows, by stream, so that a later component can buffer one stream by itself.
+    receipts: Vec<Receipts<'a>>,
     /// Room for the changes of labels that the last row has left, for the next one.
     pub spare: Vec<(Text<'a>, Text<'a>)>,
+}
+
+/// The receipts of the rows of one stream.
+#[derive(Default)]
+struct Receipts<'a> {
+    all: Vec<Receipt>,
+    /// The borrowed receipt that was added last. Consecutive rows usually share it.
+    last: Option<&'a Receipt>,
+}
+
+impl<'a> Receipts<'a> {
+    fn add(&mut self, origin: Origin<'a>) {
+        match origin {
+            Origin::Held(mut held) => self.all.append(&mut held.take()),
+            Origin::Batch(receipt) => {
+                if !self.last.is_some_and(|last| std::ptr::eq(last, receipt)) {
+                    self.last = Some(receipt);
+                    self.all.extend(receipt.is_wanted().then(|| receipt.clone()));
+                }
+            }
+        }
+    }
 }
 
 /// As [`Entry`], with a text that may be its own.
@@ -81,15 +103,13 @@ impl<'a> Batch<'a> {
     }
 
     pub fn push(&mut self, row: Row<'a>) {
-        if let Origin::Held(mut held) = row.origin {
-            self.receipts.append(&mut held.take());
-        }
         let mut metadata = 0;
         if !row.metadata.is_empty() {
             self.metadata.push(row.metadata);
             metadata = self.metadata.len() as u32;
         }
         let stream = self.place(row.labels);
+        self.receipts[stream as usize].add(row.origin);
         self.lines.push(Line { time: row.time, text: row.line, stream, metadata });
     }
 
@@ -102,6 +122,7 @@ impl<'a> Batch<'a> {
         let labels = self.known.labels(&of_row);
         let place = *self.places.entry_ref(&*labels).or_insert_with(|| {
             self.streams.push(labels.clone().into_owned());
+            self.receipts.push(Receipts::default());
             self.streams.len() as u32 - 1
         });
         self.recent.truncate(RECENT - 1);
@@ -109,13 +130,13 @@ impl<'a> Batch<'a> {
         place
     }
 
-    /// Hands the rows on. `receipt` is that of the batch that they came with.
-    pub fn hand_on(mut self, receipt: &Receipt, next: &Fanout<Logs>) {
+    /// Forwards the rows.
+    pub fn hand_on(self, next: &Fanout<Logs>) {
         if self.lines.is_empty() {
             return;
         }
-        self.receipts.push(receipt.clone());
-        let receipt = Receipt::of_all(self.receipts);
+        let receipts = self.receipts.into_iter().map(|receipts| Receipt::of_all(receipts.all));
+        let receipt = Receipt::by_stream(receipts.collect());
         let metadata: Vec<Vec<(&str, &str)>> = self
             .metadata
             .iter()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ::regex::Regex;
+use component::BuildError;
 use gotmpl::parse::{Expr, ListNode, Node, PipeNode};
 use gotmpl::{MissingKey, Value as Data};
 use syntax::Block;
@@ -11,7 +12,8 @@ use syntax::Block;
 use super::functions::{functions, is_function};
 use super::regex::groups;
 use super::row::Row;
-use super::stage::Edit;
+use super::stage::{Edit, Tools};
+use super::warning::Warning;
 
 /// Steps of a template's loops: no template may hold up its lines.
 const MAX_STEPS: u64 = 10_000;
@@ -64,20 +66,26 @@ pub struct Template {
 
 impl Template {
     fn check(&self) -> Result<(), String> {
-        self.build().map(drop)
-    }
-
-    pub(super) fn build(&self) -> Result<Making, String> {
         if self.source.is_empty() {
             return Err("source must not be empty".to_owned());
         }
-        Ok(Making { source: self.source.clone(), template: parse(&self.template, MissingKey::default())? })
+        parse(&self.template, MissingKey::default()).map(drop)
+    }
+
+    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Making, BuildError> {
+        let message = "stage.template failed and left its value unchanged; the debug log has the error";
+        Ok(Making {
+            source: self.source.clone(),
+            template: parse(&self.template, MissingKey::default()).map_err(BuildError::new)?,
+            failed: tools.template_errors("template", message)?,
+        })
     }
 }
 
 pub(super) struct Making {
     source: String,
     template: gotmpl::Template,
+    failed: Warning,
 }
 
 /// The extracted values as templates see them.
@@ -86,6 +94,12 @@ fn data(row: &Row<'_>) -> BTreeMap<Arc<str>, Data> {
     values
         .filter_map(|(name, value)| Some((Arc::from(&*name), Data::String(Arc::from(&*value.text()?)))))
         .collect()
+}
+
+/// The error can quote the line, which may contain a secret, so only the debug log has it.
+fn report(failed: &Warning, error: &dyn std::fmt::Display) {
+    failed.add(1);
+    tracing::debug!(%error, "a template failed");
 }
 
 impl Edit for Making {
@@ -98,7 +112,7 @@ impl Edit for Making {
         match self.template.execute_to_string(&Data::Map(Arc::new(data))) {
             Ok(text) if text.is_empty() => row.forget(&self.source),
             Ok(text) => row.extract(&self.source, text),
-            Err(error) => tracing::debug!(%error, "a template failed"),
+            Err(error) => report(&self.failed, &error),
         }
         true
     }
@@ -119,21 +133,24 @@ pub struct Replace {
 
 impl Replace {
     fn check(&self) -> Result<(), String> {
-        self.build().map(drop)
-    }
-
-    pub(super) fn build(&self) -> Result<Replacing, String> {
         if self.expression.is_empty() {
             return Err("expression must not be empty".to_owned());
         }
-        let (regex, names) = groups(&self.expression)?;
+        groups(&self.expression)?;
+        parse(&self.replace, MissingKey::ZeroValue).map(drop)
+    }
+
+    pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Replacing, BuildError> {
+        let message = "stage.replace failed and left the text unchanged; the debug log has the error";
+        let (regex, names) = groups(&self.expression).map_err(BuildError::new)?;
         Ok(Replacing {
             regex,
             names: names.into_iter().map(|name| name.map(Into::into)).collect(),
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
             is_plain: !self.replace.contains("{{"),
             text: self.replace.clone(),
-            template: parse(&self.replace, MissingKey::ZeroValue)?,
+            template: parse(&self.replace, MissingKey::ZeroValue).map_err(BuildError::new)?,
+            failed: tools.template_errors("replace", message)?,
         })
     }
 }
@@ -146,6 +163,7 @@ pub(super) struct Replacing {
     is_plain: bool,
     text: String,
     template: gotmpl::Template,
+    failed: Warning,
 }
 
 impl Edit for Replacing {
@@ -181,7 +199,8 @@ impl Replacing {
                     self.text.clone()
                 } else {
                     data.insert("Value".into(), Data::String(found.as_str().into()));
-                    self.template.execute_to_string(&Data::Map(Arc::new(data.clone()))).ok()?
+                    let new = self.template.execute_to_string(&Data::Map(Arc::new(data.clone())));
+                    new.inspect_err(|error| report(&self.failed, error)).ok()?
                 };
                 if let Some(name) = self.names.get(group).and_then(Option::as_ref).filter(|_| number == 0) {
                     first.push((name, new.clone()));

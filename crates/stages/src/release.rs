@@ -1,0 +1,41 @@
+//! When stages release the lines that they buffer.
+
+use std::time::{Duration, Instant};
+
+use model::Receipt;
+
+/// Which buffered lines a stage releases.
+#[derive(Clone, Copy)]
+pub(super) enum Release {
+    /// All of them, on shutdown or reload.
+    All,
+    /// Those that are due.
+    Due(Tick),
+}
+
+/// One run of the component's timer.
+#[derive(Clone, Copy)]
+pub(super) struct Tick {
+    pub now: Instant,
+    /// The time since the previous tick.
+    pub elapsed: Duration,
+    /// Whether the downstream queues accept lines.
+    pub has_capacity: bool,
+    /// Whether a stage is full, which blocks all sources.
+    pub is_exhausted: bool,
+}
+
+impl Release {
+    /// Whether an incomplete record, which has been waiting `since` then, is released.
+    ///
+    /// The rest of the record cannot arrive while its source is under backpressure. That time is added to
+    /// `since`, so that backpressure does not split records.
+    pub fn includes(self, since: &mut Instant, timeout: Duration, receipts: &[Receipt]) -> bool {
+        let Self::Due(tick) = self else { return true };
+        if !tick.has_capacity || tick.is_exhausted || receipts.iter().any(Receipt::is_source_paused) {
+            *since = tick.now.min(*since + tick.elapsed);
+            return false;
+        }
+        tick.now.saturating_duration_since(*since) >= timeout
+    }
+}
