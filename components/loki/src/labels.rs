@@ -9,6 +9,8 @@ pub(crate) use stages::names::{check_names, is_name};
 
 /// What components have for themselves: such labels are not sent.
 const INTERNAL: &str = "__";
+/// The most labels that [`parse`] accepts. Inserting unsorted labels takes quadratic time.
+const MAX_LABELS: usize = 1000;
 
 /// What the rules of a source make of labels; none if they drop the line. Labels that begin with `__` are for
 /// the rules only.
@@ -68,7 +70,7 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
         labels.set("__name__", metric);
     }
     rest = rest.trim_start().strip_prefix('{').ok_or_else(|| wrong(rest, "{"))?.trim_start();
-    loop {
+    for _ in 0..=MAX_LABELS {
         if let Some(after) = rest.strip_prefix('}') {
             check_names(labels.iter().map(|(name, _)| name))?;
             return if after.trim().is_empty() { Ok(labels) } else { Err(wrong(after, "the end")) };
@@ -93,6 +95,7 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
             None => return Err(wrong(rest, ", or }")),
         }
     }
+    Err(wrong(rest, &format!("at most {MAX_LABELS} labels")))
 }
 
 /// A name that needs no quotes, and what follows it.
@@ -153,6 +156,7 @@ mod tests {
             ("{a=\"b\" c=\"d\"}", "expected , or } at position 8"),
             ("{=\"b\"}", "expected a name"),
             ("{} x", "expected the end"),
+            (format!("{{{}}}", "a=\"b\",".repeat(1001)).as_str(), "expected at most 1000 labels"),
             ("{a:b=\"c\"}", "\"a:b\" can't be a label's name"),
             ("{\"k8s.pod\"=\"c\"}", "\"k8s.pod\" can't be"),
         ] {

@@ -18,7 +18,9 @@ pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use folders::of_endpoint as queue_folder;
 #[cfg(feature = "all")]
-pub use listening::{Datagrams, Intake, Listener, Push, Pushing, Refusal, text};
+pub use listening::{
+    Datagrams, Intake, Listener, Push, Pushing, Refusal, check_repeated_labels, json_items, text,
+};
 pub use names::{Addressed, check_each};
 pub use outputs::Outputs;
 pub use post::{Address, Answer, EXCERPT, Poster, headers};

@@ -1,11 +1,13 @@
 //! The shape of components that listen for what others push.
 
 mod datagrams;
+mod expansion;
 mod listeners;
 mod push;
 mod refusal;
 
 pub use datagrams::Datagrams;
+pub use expansion::{check_repeated_labels, json_items};
 pub use listeners::Listener;
 pub use push::{Intake, Push, Pushing};
 pub use refusal::{Refusal, text};

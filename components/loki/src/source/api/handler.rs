@@ -2,14 +2,16 @@
 //! (`internal/component/loki/source/api`).
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use endpoints::{Intake, Refusal};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Pairs, TENANT};
-use model::{Labels, Receipt};
+use model::{Labels, LabelsBuilder, Receipt};
 use net::server::{Reply, ReplyBody, RequestBody};
+use stages::Warning;
 
 use super::request::{self, Format, Stream};
 use super::{Api, Options};
@@ -66,10 +68,21 @@ pub(super) async fn answer(intake: Arc<Intake<Api>>, request: Request<RequestBod
     };
     let taken = async { take(&intake, format?, request).await };
     taken.await.unwrap_or_else(|refusal| {
-        intake.push.rejected.with_label_values(&[refusal.reason()]).inc();
-        tracing::debug!(component_id = &*intake.id, error = %refusal, "a request was not taken, or not wholly");
+        report(&intake, &refusal);
         refusal.reply()
     })
+}
+
+/// Counts a rejected request, and logs each reason at most once per minute.
+fn report(intake: &Intake<Api>, refusal: &Refusal) {
+    let new = || {
+        let counter = intake.push.rejected.with_label_values(&[refusal.reason()]);
+        Warning::new(counter, &intake.id, "rejected a push request or a part of it")
+    };
+    let warning = intake.push.rejections.lock().entry(refusal.reason()).or_insert_with(new).clone();
+    // A decoding error can quote the body, which may contain a secret, so only the debug log has it.
+    warning.add_with(refusal.reason());
+    tracing::debug!(component_id = &*intake.id, error = %refusal, "a request was not taken, or not wholly");
 }
 
 async fn take(
@@ -89,7 +102,7 @@ async fn take(
         let body = request::unpack(body, format, options.max_bytes)?;
         let (streams, error) = request::streams(&body, format)?;
         intake.ask_for_room(())?;
-        hand_on(intake, &options, &streams, (format != Format::Raw).then_some(tenant).flatten());
+        hand_on(intake, &options, &streams, (format != Format::Raw).then_some(tenant).flatten())?;
         error.map_or(Ok(()), |error| Err(Refusal::Malformed(error)))
     });
     taken.await?;
@@ -113,7 +126,16 @@ fn tenant(headers: &HeaderMap) -> Result<Option<String>, Refusal> {
 }
 
 /// Labels, times and the rest as configured.
-fn hand_on(intake: &Intake<Api>, options: &Options, pushed: &[Stream<'_>], tenant: Option<String>) {
+///
+/// # Errors
+/// The lines were lost downstream; or a stream has no labels, and only the other streams are forwarded.
+fn hand_on(
+    intake: &Intake<Api>,
+    options: &Options,
+    pushed: &[Stream<'_>],
+    tenant: Option<String>,
+) -> Result<(), Refusal> {
+    let mut has_unlabelled = false;
     let (mut streams, mut entries) = (Vec::new(), Vec::new());
     let metadata: Vec<Vec<(&str, &str)>> = pushed
         .iter()
@@ -126,6 +148,11 @@ fn hand_on(intake: &Intake<Api>, options: &Options, pushed: &[Stream<'_>], tenan
     let mut with_metadata = 0;
     for stream in pushed {
         let labels = labels(stream, options, tenant.as_deref());
+        // Without any labels, the stream is invalid. Otherwise the rules have dropped it, as configured.
+        has_unlabelled |= labels.is_none()
+            && !stream.entries.is_empty()
+            && options.labels.is_empty()
+            && stream.labels.as_ref().is_some_and(LabelsBuilder::is_empty);
         for entry in &stream.entries {
             with_metadata += u32::from(!entry.metadata.is_empty());
             if labels.is_none() {
@@ -143,11 +170,22 @@ fn hand_on(intake: &Intake<Api>, options: &Options, pushed: &[Stream<'_>], tenan
         streams.extend(labels);
     }
     if !entries.is_empty() {
-        let receipt = Receipt::default();
+        let is_lost = Arc::new(AtomicBool::new(false));
+        let outcome = is_lost.clone();
+        let receipt = Receipt::new(move |is_safe| outcome.store(!is_safe, Ordering::Release));
         let lines = Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt: &receipt };
         intake.next().consume(lines);
+        receipt.settle();
+        // A receiver can close after the capacity check. If another one is still open, it has the lines.
+        if is_lost.load(Ordering::Acquire) {
+            intake.ask_for_room(())?;
+        }
         intake.push.written.inc_by(entries.len() as u64);
     }
+    if has_unlabelled {
+        return Err(Refusal::Malformed("a stream has no labels; each stream needs at least one".to_owned()));
+    }
+    Ok(())
 }
 
 /// The labels of a stream as configured; none if the rules drop it.

@@ -4,7 +4,7 @@
 mod handler;
 mod request;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,9 @@ use http::Request;
 use model::Labels;
 use model::logs::Logs;
 use net::server::{HttpServerConfig, Reply, RequestBody, ServerConfig};
+use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
+use stages::Warning;
 use syntax::{Block, ByteSize};
 
 use crate::LogsReceiver;
@@ -60,6 +62,8 @@ pub struct Api {
     options: ArcSwap<Options>,
     written: IntCounter,
     rejected: IntCounterVec,
+    /// Increments `rejected` and logs, for each reason that has occurred.
+    rejections: Mutex<HashMap<&'static str, Warning>>,
     /// Lines that no stream takes.
     unlabelled: IntCounter,
 }
@@ -111,6 +115,7 @@ impl Push for Api {
             options: ArcSwap::from_pointee(arguments.into()),
             written: written.map_err(BuildError::new)?,
             rejected: rejected.map_err(BuildError::new)?,
+            rejections: Mutex::default(),
         })
     }
 

@@ -15,7 +15,30 @@ use serde::Deserialize;
 /// Most lines of a request: each takes memory, however short it is. Those of a request of 100 MiB have 50
 /// bytes then.
 const MAX_LINES: usize = 2_000_000;
-const TOO_MANY: &str = "the request has more than 2000000 lines";
+/// The same limit for lines, streams, labels and structured metadata pairs together.
+const MAX_ITEMS: usize = 4_000_000;
+
+/// Why a body cannot be decoded.
+enum Error {
+    Malformed(String),
+    TooMany,
+}
+
+impl From<Malformed> for Error {
+    fn from(error: Malformed) -> Self {
+        Self::Malformed(error.to_string())
+    }
+}
+
+/// How many more items of a kind a request may have.
+struct Budget(usize);
+
+impl Budget {
+    fn take(&mut self, count: usize) -> Result<(), Error> {
+        self.0 = self.0.checked_sub(count).ok_or(Error::TooMany)?;
+        Ok(())
+    }
+}
 
 /// A stream of a request.
 pub(super) struct Stream<'a> {
@@ -105,20 +128,31 @@ type Found<'a> = (Vec<Stream<'a>>, Option<String>);
 /// The streams of a body.
 ///
 /// # Errors
-/// The body can't be read at all, or has too many lines.
+/// The body can't be read at all, or expands to too much.
 pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal> {
-    let lines = match format {
-        Format::Raw => memchr::memchr_iter(b'\n', body).count(),
-        Format::Json(_) => memchr::memchr_iter(b'[', body).count(), // each has one at least
-        Format::Protobuf(_) => 0,                                   // counted as they are read
-    };
     let found = match format {
-        _ if lines > MAX_LINES => Err(TOO_MANY.to_owned()),
+        Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooMany),
         Format::Raw => Ok((vec![raw(body)], None)),
-        Format::Json(_) => json(body),
-        Format::Protobuf(_) => protobuf(body).map_err(|error| error.to_string()),
+        // Each item takes at least one byte, so ordinary requests need no counting pass.
+        Format::Json(_) if body.len() > MAX_ITEMS && endpoints::json_items(body) > MAX_ITEMS => {
+            Err(Error::TooMany)
+        }
+        Format::Json(_) => json(body).map_err(Error::Malformed),
+        Format::Protobuf(_) => protobuf(body),
     };
-    found.map_err(Refusal::Malformed)
+    let (streams, wrong) = found.map_err(|error| match error {
+        Error::Malformed(error) => Refusal::Malformed(error),
+        Error::TooMany => Refusal::TooLarge(format!(
+            "the request has more than {MAX_LINES} lines, or more than {MAX_ITEMS} lines, streams, labels \
+             and structured metadata pairs"
+        )),
+    })?;
+    let sizes = streams.iter().map(|stream| {
+        let labels = stream.labels.iter().flat_map(LabelsBuilder::iter);
+        (labels.map(|(name, value)| name.len() + value.len()).sum(), stream.entries.len())
+    });
+    endpoints::check_repeated_labels(body.len(), sizes)?;
+    Ok((streams, wrong))
 }
 
 fn raw(body: &[u8]) -> Stream<'_> {
@@ -130,11 +164,11 @@ fn raw(body: &[u8]) -> Stream<'_> {
 }
 
 /// `PushRequest` of Loki's `pkg/push/push.proto`.
-fn protobuf(body: &[u8]) -> Result<Found<'_>, Malformed> {
+fn protobuf(body: &[u8]) -> Result<Found<'_>, Error> {
     let mut request = Reader::new(body);
     let mut streams = Vec::new();
     let mut wrong = None;
-    let mut lines = 0;
+    let (mut lines, mut items) = (Budget(MAX_LINES), Budget(MAX_ITEMS));
     while let Some((number, value)) = request.field()? {
         if number != 1 {
             continue;
@@ -145,15 +179,17 @@ fn protobuf(body: &[u8]) -> Result<Found<'_>, Malformed> {
         while let Some((number, value)) = stream.field()? {
             match number {
                 1 => labels = text(value)?,
-                2 if lines == MAX_LINES => return Err(Malformed(TOO_MANY)),
                 2 => {
-                    lines += 1;
-                    entries.push(entry(value.bytes()?)?);
+                    lines.take(1)?;
+                    items.take(1)?;
+                    entries.push(entry(value.bytes()?, &mut items)?);
                 }
                 _ => {}
             }
         }
-        match crate::labels::parse(&labels) {
+        let labels = crate::labels::parse(&labels);
+        items.take(1 + labels.as_ref().map_or(0, LabelsBuilder::len))?;
+        match labels {
             Ok(labels) => streams.push(Stream { labels: Some(labels), entries }),
             Err(error) => wrong = Some(error),
         }
@@ -161,13 +197,16 @@ fn protobuf(body: &[u8]) -> Result<Found<'_>, Malformed> {
     Ok((streams, wrong))
 }
 
-fn entry(mut entry: Reader<'_>) -> Result<Pushed<'_>, Malformed> {
+fn entry<'a>(mut entry: Reader<'a>, items: &mut Budget) -> Result<Pushed<'a>, Error> {
     let mut pushed = Pushed { time: Some(0), line: Cow::default(), metadata: Vec::new() };
     while let Some((number, value)) = entry.field()? {
         match number {
             1 => pushed.time = Some(timestamp(value.bytes()?)?),
             2 => pushed.line = text(value)?,
-            3 => pushed.metadata.push(pair(value.bytes()?)?),
+            3 => {
+                items.take(1)?;
+                pushed.metadata.push(pair(value.bytes()?)?);
+            }
             _ => {}
         }
     }

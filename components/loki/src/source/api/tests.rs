@@ -7,7 +7,8 @@ use component::{Component as _, Services};
 use endpoints::Pushing;
 use http::request::Builder;
 use http_body_util::Full;
-use model::flow::Room;
+use model::flow::{Consume, NoQueue, QueueControl, Room, Signal as _};
+use model::logs::Lines;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedLines;
 
@@ -16,6 +17,7 @@ use super::*;
 struct Stage {
     component: Pushing<Api>,
     lines: CollectedLines,
+    to: LogsReceiver,
     setup: Setup,
 }
 
@@ -29,7 +31,7 @@ impl Stage {
         let arguments = syntax::decode_str(&format!("forward_to = to\n{http}\n{more}"), &scope).unwrap();
         let setup = Setup::detached("loki.source.api.x", Path::new("/nowhere"), Services::default());
         let (component, _) = Pushing::<Api>::build(arguments, &setup).unwrap();
-        Self { component, lines, setup }
+        Self { component, lines, to, setup }
     }
 
     async fn send(&self, request: Builder, path: &str, body: impl Into<Bytes>) -> (u16, String) {
@@ -102,4 +104,59 @@ async fn half_of_a_character_costs_no_line() {
     let stage = Stage::new("");
     assert_eq!(stage.push(&TWO.replacen("\"a\"", r#""cut \ud83d""#, 1)).await, (204, String::new()));
     assert_eq!(stage.lines.take().len(), 2);
+}
+
+#[tokio::test]
+async fn a_stream_without_labels_is_rejected_and_the_others_are_forwarded() {
+    let stage = Stage::new("");
+    let (status, text) = stage.push(&TWO.replacen('[', r#"[{"stream":{},"values":[["5","b"]]},"#, 1)).await;
+    assert!(status == 400 && text.contains("no labels"), "{status} {text}");
+    assert_eq!(stage.lines.len(), 2);
+}
+
+#[tokio::test]
+async fn lines_that_a_closing_receiver_loses_are_not_acknowledged() {
+    /// Has capacity, but closes before the lines arrive.
+    struct Closing(LogsReceiver);
+
+    impl Consume<Logs> for Closing {
+        fn consume(&self, lines: Lines<'_>) {
+            self.0.clear();
+            Logs::lose(lines);
+        }
+
+        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+            visit(&NoQueue(Room::Free));
+        }
+    }
+
+    let stage = Stage::new("");
+    stage.to.fill(Closing(stage.to.clone()));
+    assert_eq!(stage.push(TWO).await.0, 503);
+}
+
+/// A length-delimited protobuf field.
+fn field(number: u8, content: &[u8]) -> Vec<u8> {
+    let mut field = vec![(number << 3) | 2];
+    prost::encoding::encode_varint(content.len() as u64, &mut field);
+    field.extend_from_slice(content);
+    field
+}
+
+#[tokio::test]
+async fn small_requests_that_expand_are_rejected() {
+    let stage = Stage::new("");
+    let json = |label: &str, values: &str| {
+        format!(r#"{{"streams":[{{"stream":{{"a":"{label}"}},"values":[{values}null]}}]}}"#)
+    };
+    let repeated = json(&"x".repeat(200_000), &r#"["1","x"],"#.repeat(1000));
+    for body in [repeated, json("b", &"null,".repeat(4_000_000))] {
+        let (status, text) = stage.push(&body).await;
+        assert!(status == 413 && text.contains("send smaller requests"), "{status} {text}");
+    }
+    let empty_metadata = field(3, &[]).repeat(4_000_000);
+    let message = field(1, &[field(1, br#"{a="b"}"#), field(2, &empty_metadata)].concat());
+    let body = snap::raw::Encoder::new().compress_vec(&message).unwrap();
+    assert_eq!(stage.send(Request::post("/"), "/loki/api/v1/push", body).await.0, 413);
+    assert!(stage.lines.is_empty());
 }
