@@ -9,17 +9,20 @@ use model::Labels;
 use net::HttpClientConfig;
 use prometheus::IntCounter;
 use syntax::Block;
+use tokio::time::{Instant, timeout};
 
 use super::remote::{Batch, Cursor, Line, Log, Remote, Wanted};
 use crate::LogsReceiver;
 use crate::labels::ruled;
-use stages::rfc3339;
+use stages::{Warning, rfc3339};
 
 /// The engine splits what is longer; such a piece has no line end
 /// (`daemon/logger/copier.go`, `defaultBufSize`).
 const PIECE: usize = 16 << 10;
 /// A line that never ends goes on when it is so long.
 const MAX_LINE: usize = 1 << 20;
+/// How long the reader waits for the remainder of a partial line.
+const MAX_WAIT: Duration = Duration::from_secs(10);
 /// How the engine answers for the logging driver `none`, which a container has for good
 /// (`daemon/logger/logger.go`, `ErrReadLogsNotSupported`).
 const NO_LOG: &str = "logging driver does not support reading";
@@ -72,6 +75,7 @@ impl Arguments {
 /// See the module.
 pub struct Docker {
     errors: IntCounter,
+    incomplete: Warning,
 }
 
 impl Remote for Docker {
@@ -85,7 +89,15 @@ impl Remote for Docker {
             "loki_source_docker_target_parsing_errors_total",
             "Total number of parsing errors while receiving Docker messages",
         );
-        Ok(Self { errors: errors.map_err(BuildError::new)? })
+        let incomplete = setup.metrics().counter(
+            "collector_source_docker_incomplete_lines_total",
+            "Partial lines that were forwarded because they reached 1 MiB or were not completed within 10s.",
+        );
+        let message = "forwarded a partial line that reached 1 MiB or was not completed within 10s";
+        Ok(Self {
+            errors: errors.map_err(BuildError::new)?,
+            incomplete: Warning::new(incomplete.map_err(BuildError::new)?, setup.id(), message),
+        })
     }
 
     fn is_same(before: &Arguments, now: &Arguments) -> bool {
@@ -119,6 +131,7 @@ impl Remote for Docker {
                 has_terminal: false,
                 drops: streams.each_ref().map(Option::is_none),
                 errors: self.errors.clone(),
+                incomplete: self.incomplete.clone(),
             };
             let streams = streams.into_iter().map(Option::unwrap_or_default).collect();
             Wanted { key: id.to_owned(), streams, log }
@@ -142,6 +155,7 @@ pub struct ContainerLog {
     /// Whether the lines of its standard output and error are unwanted.
     drops: [bool; 2],
     errors: IntCounter,
+    incomplete: Warning,
 }
 
 impl Log for ContainerLog {
@@ -158,13 +172,17 @@ impl Log for ContainerLog {
             }
             frames => frames?,
         };
-        let joining = Joining::new(container.config.tty, self.drops, self.errors.clone());
+        let joining =
+            Joining::new(container.config.tty, self.drops, self.errors.clone(), self.incomplete.clone());
         Ok(frames.map(|frames| Reading { frames, joining }))
     }
 
     async fn read(open: &mut Reading) -> Result<Option<Batch>, String> {
         loop {
-            let Some(pieces) = open.frames.next().await? else {
+            let Some(next) = open.joining.wait(open.frames.next()).await else {
+                return Ok(Some(open.joining.expire().into()));
+            };
+            let Some(pieces) = next? else {
                 let rest = open.joining.end();
                 return Ok((!rest.is_empty()).then(|| rest.into()));
             };
@@ -184,7 +202,8 @@ impl Log for ContainerLog {
             return Ok(None);
         };
         // Both streams are dropped, because only the time is needed.
-        let joining = Joining::new(self.has_terminal, [true; 2], self.errors.clone());
+        let joining =
+            Joining::new(self.has_terminal, [true; 2], self.errors.clone(), self.incomplete.clone());
         let mut last = Reading { frames, joining };
         Ok(Self::read(&mut last).await.ok().and(last.joining.received))
     }
@@ -224,11 +243,52 @@ struct Joining {
     received: Option<i64>,
     drops: [bool; 2],
     errors: IntCounter,
+    incomplete: Warning,
+    /// The timestamp of the oldest partial line, and how long the reader has waited for its remainder.
+    waited: (i64, Duration),
 }
 
 impl Joining {
-    fn new(has_terminal: bool, drops: [bool; 2], errors: IntCounter) -> Self {
-        Self { has_terminal, open: [None, None], rest: Vec::new(), received: None, drops, errors }
+    fn new(has_terminal: bool, drops: [bool; 2], errors: IntCounter, incomplete: Warning) -> Self {
+        let waited = (0, Duration::ZERO);
+        Self {
+            has_terminal,
+            open: [None, None],
+            rest: Vec::new(),
+            received: None,
+            drops,
+            errors,
+            incomplete,
+            waited,
+        }
+    }
+
+    /// The timestamp of the oldest partial line.
+    fn oldest(&self) -> Option<i64> {
+        let head = memchr::memchr(b' ', &self.rest).map(|at| &self.rest[..at]);
+        let of_rest = head.and_then(|head| rfc3339(std::str::from_utf8(head).ok()?));
+        self.open.iter().flatten().map(|(time, _)| *time).chain(of_rest).min()
+    }
+
+    /// Awaits more of the log; `None` once a partial line has waited for [`MAX_WAIT`]. Only the time spent
+    /// here counts, so backpressure does not split lines.
+    async fn wait<T>(&mut self, more: impl Future<Output = T>) -> Option<T> {
+        let Some(oldest) = self.oldest() else { return Some(more.await) };
+        if self.waited.0 != oldest {
+            self.waited = (oldest, Duration::ZERO);
+        }
+        let start = Instant::now();
+        let more = timeout(MAX_WAIT.checked_sub(self.waited.1)?, more).await;
+        self.waited.1 += start.elapsed();
+        more.ok()
+    }
+
+    /// Gives up waiting for the remainder of partial lines.
+    fn expire(&mut self) -> Vec<Line> {
+        self.waited.1 = Duration::ZERO;
+        let lines = self.end();
+        self.incomplete.add(lines.len() as u64);
+        lines
     }
 
     fn lines(&mut self, pieces: &[Piece]) -> Vec<Line> {
@@ -247,6 +307,7 @@ impl Joining {
             }
             self.rest = rest[whole..].to_vec();
             if self.rest.len() >= MAX_LINE {
+                self.incomplete.add(1);
                 // What follows has the same time.
                 let rest = std::mem::take(&mut self.rest);
                 let time = memchr::memchr(b' ', &rest).map_or(0, |at| at + 1);
@@ -280,6 +341,7 @@ impl Joining {
             self.open[stream] = Some((time, bytes));
             return None;
         }
+        self.incomplete.add(u64::from(is_part));
         for end in [b'\n', b'\r'] {
             bytes.pop_if(|last| *last == end);
         }
@@ -317,11 +379,17 @@ mod tests {
             has_terminal: false,
             drops: [true; 2],
             errors: IntCounter::new("a", "a").unwrap(),
+            incomplete: joining(false).incomplete,
         };
         let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
         ContainerLog::read(&mut open).await.unwrap();
         assert_eq!(ContainerLog::received(&open), Some(1_000_000_000), "dropped lines count too");
         assert_eq!(log.newest().await, Ok(Some(2_000_000_000)));
+    }
+
+    fn joining(has_terminal: bool) -> Joining {
+        let counter = || IntCounter::new("a", "a").unwrap();
+        Joining::new(has_terminal, [false; 2], counter(), Warning::new(counter(), "x", "incomplete"))
     }
 
     #[test]
@@ -332,11 +400,28 @@ mod tests {
             let parts = written.as_bytes().chunks(PIECE).chain([&b"last"[..]]);
             let texts = parts.map(|part| [&b"2026-01-01T00:00:00.000000001Z "[..], part].concat());
             let pieces: Vec<Piece> = texts.map(|text| Piece { is_error: false, text: text.into() }).collect();
-            let mut joining = Joining::new(has_terminal, [false; 2], IntCounter::new("a", "a").unwrap());
+            let mut joining = joining(has_terminal);
             let mut lines = joining.lines(&pieces);
             lines.extend(joining.end());
             let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
             assert_eq!(texts, [long.as_str(), "last"], "with a terminal: {has_terminal}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_partial_line_is_released_although_the_container_keeps_running() {
+        for has_terminal in [false, true] {
+            let mut joining = joining(has_terminal);
+            let text = format!("2026-01-01T00:00:00Z {}", "x".repeat(PIECE));
+            assert!(joining.lines(&[Piece { is_error: false, text: text.into() }]).is_empty());
+            // Backpressure does not count, and output on the other stream does not restart the wait.
+            tokio::time::sleep(MAX_WAIT * 2).await;
+            for is_in_time in [true, true, false] {
+                let more = joining.wait(tokio::time::sleep(MAX_WAIT * 2 / 5)).await;
+                assert_eq!(more.is_some(), is_in_time);
+            }
+            assert_eq!(joining.expire()[0].text.len(), PIECE);
+            assert_eq!(joining.oldest(), None);
         }
     }
 }

@@ -13,6 +13,7 @@ use model::logs::Logs;
 use model::{LabelsBuilder, Receipt};
 use prometheus::IntCounter;
 use serde::Deserialize;
+use stages::Warning;
 use syntax::Block;
 
 use super::remote::{Batch, Line};
@@ -25,6 +26,12 @@ const CHUNKS: usize = 128;
 const WITHIN: Duration = Duration::from_secs(5);
 /// Messages that may be there in part.
 const PARTIAL: usize = 1000;
+/// Bytes of all their chunks together.
+const PARTIAL_BYTES: usize = 64 << 20;
+/// How often incomplete messages expire and health is updated.
+const TICK: Duration = Duration::from_secs(1);
+/// Bytes at which a batch is forwarded: each datagram can expand a thousandfold.
+const BATCH_BYTES: usize = 1 << 20;
 /// Bytes of a message when it is unpacked.
 const LARGEST: u64 = 16 << 20;
 const MAGIC: [u8; 2] = [0x1e, 0x0f];
@@ -55,8 +62,10 @@ pub struct Gelf {
     socket: Datagrams,
     partial: Partial,
     entries: IntCounter,
-    errors: IntCounter,
-    dropped: IntCounter,
+    errors: Warning,
+    dropped: Warning,
+    /// The last arguments were rejected, and health shows why.
+    is_rejected: bool,
 }
 
 /// What labels and time are made of.
@@ -77,40 +86,55 @@ impl Component for Gelf {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
+        let warning = |name, help, message| {
+            counter(name, help).map(|counter| Warning::new(counter, setup.id(), message))
+        };
         let gelf = Self {
             outputs: Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?,
             socket: listen(&arguments.listen_address).map_err(BuildError::new)?,
             arguments,
-            partial: Partial::default(),
+            is_rejected: false,
+            partial: Partial::new(warning(
+                "collector_source_gelf_dropped_chunks_total",
+                "Chunks that were invalid, did not fit the buffer, or whose message stayed incomplete.",
+                "dropped GELF chunks that were invalid or whose message could not be completed",
+            )?),
             entries: counter(
                 "loki_source_gelf_target_entries_total",
                 "Total number of successful entries sent to the gelf target",
             )?,
-            errors: counter(
+            errors: warning(
                 "loki_source_gelf_target_parsing_errors_total",
                 "Total number of parsing errors while receiving gelf messages",
+                "dropped a GELF message that is malformed or larger than 16 MiB; the debug log has the error",
             )?,
-            dropped: counter(
+            dropped: warning(
                 "collector_source_gelf_dropped_datagrams_total",
                 "Datagrams that were dropped as there was no room further down.",
+                "dropped GELF datagrams because the pipeline is full",
             )?,
         };
         Ok((gelf, NoExports {}))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        context.setup().health().healthy(format!("listening on {}", self.arguments.listen_address));
+        let mut ticks = tokio::time::interval(TICK);
         loop {
             tokio::select! {
                 biased;
                 event = context.next() => match event {
-                    Event::Update(arguments) => match self.update(arguments, context.setup()) {
-                        Ok(()) => context.setup().health().healthy(format!("listening on {}", self.arguments.listen_address)),
-                        Err(error) => context.setup().health().refused(error),
-                    },
+                    Event::Update(arguments) => {
+                        let updated = self.update(arguments, context.setup());
+                        self.is_rejected = updated.map_err(|error| context.health().refused(error)).is_err();
+                        self.report(context.setup());
+                    }
                     Event::Debug(reply) => reply.send(&NoExports {}),
                     Event::Stop(_) => break,
                 },
+                _ = ticks.tick() => {
+                    self.partial.expire(Instant::now());
+                    self.report(context.setup());
+                }
                 come = self.socket.next() => self.take(come.into_iter().map(|(_, datagram)| datagram)),
             }
         }
@@ -138,24 +162,47 @@ impl Gelf {
         Ok(())
     }
 
-    fn take(&mut self, datagrams: impl Iterator<Item = Vec<u8>>) {
-        if self.outputs.room(()) != Room::Free {
-            self.dropped.inc_by(datagrams.count() as u64);
+    fn report(&self, setup: &Setup) {
+        if self.is_rejected {
             return;
         }
-        let mut batch = Batch::default();
+        if self.outputs.room(()) == Room::Free {
+            setup.health().healthy(format!("listening on {}", self.arguments.listen_address));
+        } else {
+            setup.health().unhealthy("a downstream component is full: datagrams are dropped");
+        }
+    }
+
+    fn take(&mut self, datagrams: impl Iterator<Item = Vec<u8>>) {
+        if self.outputs.room(()) != Room::Free {
+            self.dropped.add(datagrams.count() as u64);
+            return;
+        }
+        let (mut batch, mut bytes) = (Batch::default(), 0);
         for message in datagrams {
             let Some(message) = self.partial.add(message) else { continue };
-            if let Err(error) = self.add(&message, &mut batch) {
-                self.errors.inc();
-                tracing::debug!(error, "a message of Graylog's format can't be read");
+            match self.add(&message, &mut batch) {
+                Ok(added) => bytes += added,
+                Err(error) => {
+                    self.errors.add(1);
+                    tracing::debug!(error, "a message of Graylog's format can't be read");
+                }
+            }
+            if bytes >= BATCH_BYTES {
+                self.forward(&std::mem::take(&mut batch));
+                bytes = 0;
             }
         }
+        self.forward(&batch);
+    }
+
+    fn forward(&self, batch: &Batch) {
         batch.send(&self.outputs, &[], &Receipt::default());
         self.entries.inc_by(batch.lines.len() as u64);
     }
 
-    fn add(&self, message: &[u8], batch: &mut Batch) -> Result<(), String> {
+    /// Adds the line of a message, unless the rules drop it, and returns its size.
+    fn add(&self, message: &[u8], batch: &mut Batch) -> Result<usize, String> {
         let text = unpacked(message).map_err(|error| error.to_string())?;
         let text = String::from_utf8_lossy(&text);
         let text = text.trim_matches(['\0', ' ', '\r', '\n']);
@@ -170,13 +217,18 @@ impl Gelf {
         ] {
             labels.set(name, value.unwrap_or_default());
         }
-        let Some(labels) = ruled(labels, self.arguments.relabel_rules.as_ref()) else { return Ok(()) };
+        // `ruled` drops an empty set, but a message may have none of these fields.
+        let labels = match &self.arguments.relabel_rules {
+            None => Some(LabelsBuilder::default()),
+            rules => ruled(labels, rules.as_ref()),
+        };
+        let Some(labels) = labels else { return Ok(0) };
         let stream = batch.stream(labels.build());
         let sent = message.timestamp.filter(|time| self.arguments.use_incoming_timestamp && *time > 0.0);
         let now = crate::now() + batch.lines.len() as i64;
         let time = sent.map_or(now, |seconds| (seconds * 1e9) as i64);
         batch.lines.push(Line { time, text: text.to_owned(), stream });
-        Ok(())
+        Ok(text.len())
     }
 }
 
@@ -188,49 +240,118 @@ fn unpacked(message: &[u8]) -> std::io::Result<Vec<u8>> {
         _ => return Ok(message.to_vec()),
     };
     let mut text = Vec::new();
-    packed.take(LARGEST).read_to_end(&mut text)?;
+    if packed.take(LARGEST + 1).read_to_end(&mut text)? as u64 > LARGEST {
+        return Err(std::io::Error::other("the decompressed message is larger than 16 MiB"));
+    }
     Ok(text)
 }
 
 /// Messages that have come in part.
-#[derive(Default)]
-struct Partial(HashMap<[u8; 8], (Instant, Chunks)>);
+struct Partial {
+    messages: HashMap<[u8; 8], Chunks>,
+    /// The size of all buffered chunks.
+    bytes: usize,
+    dropped: Warning,
+}
 
 /// The chunks of a message in their order, as far as they have come.
-type Chunks = Vec<Option<Vec<u8>>>;
+struct Chunks {
+    since: Instant,
+    chunks: Vec<Option<Vec<u8>>>,
+}
 
 impl Partial {
+    fn new(dropped: Warning) -> Self {
+        Self { messages: HashMap::new(), bytes: 0, dropped }
+    }
+
     /// Takes a datagram; a message, if it is complete with it.
     fn add(&mut self, datagram: Vec<u8>) -> Option<Vec<u8>> {
         let Some(chunk) = datagram.strip_prefix(&MAGIC) else { return Some(datagram) };
-        let (id, rest) = chunk.split_first_chunk::<8>()?;
+        let Some(id) = self.insert(chunk) else {
+            self.dropped.add(1);
+            return None;
+        };
+        if self.messages.get(&id)?.chunks.iter().any(Option::is_none) {
+            return None;
+        }
+        Some(self.remove(id).concat())
+    }
+
+    /// Buffers a chunk and returns the ID of its message; `None` if it is invalid or does not fit.
+    fn insert(&mut self, chunk: &[u8]) -> Option<[u8; 8]> {
+        let (&id, rest) = chunk.split_first_chunk::<8>()?;
         let (&[number, count], text) = rest.split_first_chunk::<2>()?;
         let (number, count) = (usize::from(number), usize::from(count));
         if count > CHUNKS || number >= count {
             return None;
         }
-        if self.0.len() >= PARTIAL {
-            self.0.retain(|_, (since, _)| since.elapsed() < WITHIN);
+        if self.messages.get(&id).is_some_and(|known| known.chunks.len() != count) {
+            self.discard(id);
         }
-        if self.0.len() >= PARTIAL && !self.0.contains_key(id) {
+        let is_full = self.messages.len() >= PARTIAL && !self.messages.contains_key(&id);
+        if is_full || self.bytes + text.len() > PARTIAL_BYTES {
             return None;
         }
-        let (since, chunks) = self.0.entry(*id).or_insert_with(|| (Instant::now(), vec![None; count]));
-        if since.elapsed() >= WITHIN || chunks.len() != count {
-            (*since, *chunks) = (Instant::now(), vec![None; count]);
-        }
-        chunks[number] = Some(text.to_vec());
-        if chunks.iter().any(Option::is_none) {
-            return None;
-        }
-        let (_, chunks) = self.0.remove(id)?;
-        Some(chunks.into_iter().flatten().flatten().collect())
+        let new = || Chunks { since: Instant::now(), chunks: vec![None; count] };
+        let duplicate = self.messages.entry(id).or_insert_with(new).chunks[number].replace(text.to_vec());
+        self.bytes = self.bytes + text.len() - duplicate.map_or(0, |duplicate| duplicate.len());
+        Some(id)
+    }
+
+    fn remove(&mut self, id: [u8; 8]) -> Vec<Vec<u8>> {
+        let message = self.messages.remove(&id);
+        let chunks: Vec<Vec<u8>> = message.into_iter().flat_map(|message| message.chunks).flatten().collect();
+        self.bytes -= chunks.iter().map(Vec::len).sum::<usize>();
+        chunks
+    }
+
+    fn discard(&mut self, id: [u8; 8]) {
+        let chunks = self.remove(id);
+        self.dropped.add(chunks.len() as u64);
+    }
+
+    /// Drops the messages that were not completed in time.
+    fn expire(&mut self, now: Instant) {
+        let expired = self.messages.iter().filter(|(_, message)| message.since + WITHIN <= now);
+        let expired: Vec<[u8; 8]> = expired.map(|(id, _)| *id).collect();
+        expired.into_iter().for_each(|id| self.discard(id));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write as _;
+    use std::path::Path;
+
+    use component::{HealthState, Services};
+    use model::flow::{Consume, QueueControl};
+    use model::logs::Lines;
+    use syntax::{Scope, ToValue as _};
+    use testkit::CollectedLines;
+
     use super::*;
+
+    fn partial() -> (Partial, IntCounter) {
+        let dropped = IntCounter::new("a", "a").unwrap();
+        (Partial::new(Warning::new(dropped.clone(), "x", "dropped")), dropped)
+    }
+
+    fn gelf(consumer: impl Consume<Logs> + 'static) -> (Gelf, Setup) {
+        let to = LogsReceiver::new("to");
+        to.fill(consumer);
+        let scope = Scope::new().with("to", to.to_value());
+        let arguments = syntax::decode_str("forward_to = [to]\nlisten_address = \"127.0.0.1:0\"", &scope);
+        let setup = Setup::detached("loki.source.gelf.x", Path::new("/nowhere"), Services::default());
+        (Gelf::build(arguments.unwrap(), &setup).unwrap().0, setup)
+    }
+
+    /// A compressed message with a text of `bytes` bytes.
+    fn compressed(bytes: usize) -> Vec<u8> {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        write!(encoder, r#"{{"host":"h","short_message":"{}"}}"#, "x".repeat(bytes)).unwrap();
+        encoder.finish().unwrap()
+    }
 
     fn chunk(id: u8, number: u8, count: u8, text: &[u8]) -> Vec<u8> {
         [&MAGIC[..], &[id; 8], &[number, count], text].concat()
@@ -238,7 +359,7 @@ mod tests {
 
     #[test]
     fn chunks_become_messages_in_whatever_order_they_come() {
-        let mut partial = Partial::default();
+        let (mut partial, dropped) = partial();
         assert_eq!(partial.add(b"{}".to_vec()), Some(b"{}".to_vec()));
         assert_eq!(partial.add(chunk(1, 1, 2, b"b")), None);
         assert_eq!(partial.add(chunk(2, 0, 1, b"c")), Some(b"c".to_vec()));
@@ -247,6 +368,50 @@ mod tests {
             assert_eq!(partial.add(wrong.to_vec()), None);
         }
         (0..=255).for_each(|id| assert_eq!(partial.add(chunk(id, 0, 2, b"x")), None));
-        assert!(partial.0.len() <= PARTIAL);
+        assert_eq!((partial.messages.len(), dropped.get()), (256, 4));
+        partial.expire(Instant::now() + WITHIN);
+        assert_eq!((partial.messages.len(), partial.bytes, dropped.get()), (0, 0, 260));
+    }
+
+    #[test]
+    fn incomplete_messages_are_bounded_in_bytes() {
+        let ((mut partial, dropped), text) = (partial(), vec![0; 1 << 20]);
+        (0..70).for_each(|id| assert_eq!(partial.add(chunk(id, 0, 2, &text)), None));
+        assert_eq!((partial.bytes, dropped.get()), (PARTIAL_BYTES, 6));
+    }
+
+    #[tokio::test]
+    async fn a_message_without_optional_fields_is_forwarded() {
+        let lines = CollectedLines::default();
+        gelf(lines.clone()).0.take([br#"{"short_message":"a"}"#.to_vec()].into_iter());
+        assert_eq!(lines.len(), 1);
+    }
+
+    #[tokio::test]
+    async fn under_backpressure_datagrams_are_counted_as_dropped_and_health_shows_it() {
+        let lines = CollectedLines::default();
+        let (mut gelf, setup) = gelf(lines.clone());
+        lines.queue().set_room(Room::Full);
+        gelf.take([compressed(1)].into_iter());
+        gelf.report(&setup);
+        assert!(setup.metrics().text().contains("collector_source_gelf_dropped_datagrams_total 1\n"));
+        assert_eq!(setup.health().get().state, HealthState::Unhealthy);
+    }
+
+    #[tokio::test]
+    async fn compressed_datagrams_do_not_accumulate_in_one_batch() {
+        struct Sizes(std::sync::mpsc::Sender<usize>);
+
+        impl Consume<Logs> for Sizes {
+            fn consume(&self, lines: Lines<'_>) {
+                self.0.send(lines.entries.len()).unwrap();
+            }
+
+            fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+        }
+
+        let (sender, sizes) = std::sync::mpsc::channel();
+        gelf(Sizes(sender)).0.take(std::iter::repeat_n(compressed(BATCH_BYTES), 3));
+        assert_eq!(sizes.try_iter().collect::<Vec<_>>(), [1, 1, 1]);
     }
 }

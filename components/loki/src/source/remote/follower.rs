@@ -111,7 +111,7 @@ impl<L: Log> Follower<L> {
         let mut skipping = Skipping::new(cursor);
         let mut has_left = false;
         loop {
-            while self.shared.next().room(()) != Room::Free {
+            while self.shared.next().room(()) != Room::Free || self.ledger.is_paused() {
                 sleep(FULL).await;
             }
             let has_error = !watchdog.is_failing() && !self.error.lock().is_empty();
@@ -193,4 +193,126 @@ impl<L: Log> Follower<L> {
 async fn left(is_left: &mut watch::Receiver<bool>) {
     // Without a sender nobody can want it.
     let _ = is_left.wait_for(|left| *left).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use arc_swap::ArcSwap;
+    use component::{Fanout, Services, Setup};
+    use model::Receipt;
+    use model::flow::{Consume, NoQueue, QueueControl};
+    use model::logs::{Lines, Logs};
+    use prometheus::IntCounter;
+    use tokio::sync::mpsc;
+
+    use super::super::Line;
+    use super::*;
+    use crate::LogsReceiver;
+
+    /// An endless log with the lines 0, 1, 2 and so on, one per second.
+    #[derive(Clone)]
+    struct Numbers;
+
+    impl Log for Numbers {
+        type Open = i64;
+
+        async fn open(&mut self, from: &Cursor) -> Result<Option<i64>, String> {
+            Ok(Some(from.since()))
+        }
+
+        async fn read(next: &mut i64) -> Result<Option<Batch>, String> {
+            sleep(Duration::from_secs(1)).await;
+            let line = Line { time: *next * 1_000_000_000, text: next.to_string(), stream: 0 };
+            *next += 1;
+            Ok(Some(vec![line].into()))
+        }
+    }
+
+    /// Passes each line and its receipt to the test.
+    struct Queue(mpsc::UnboundedSender<(String, Receipt)>, Arc<Mutex<Room>>);
+
+    impl Consume<Logs> for Queue {
+        fn consume(&self, lines: Lines<'_>) {
+            for entry in lines.entries {
+                self.0.send((entry.line.to_owned(), lines.receipt.clone())).unwrap();
+            }
+        }
+
+        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+            visit(&NoQueue(*self.1.lock()));
+        }
+    }
+
+    struct Fixture {
+        lines: mpsc::UnboundedReceiver<(String, Receipt)>,
+        room: Arc<Mutex<Room>>,
+        ledger: Arc<Ledger<Cursor>>,
+        _is_left: watch::Sender<bool>,
+    }
+
+    impl Fixture {
+        fn start() -> Self {
+            let (sender, lines) = mpsc::unbounded_channel();
+            let (to, room) = (LogsReceiver::new("to"), Arc::new(Mutex::new(Room::Free)));
+            to.fill(Queue(sender, room.clone()));
+            let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
+            let next = ArcSwap::from_pointee(Fanout::new(vec![to], &setup).unwrap());
+            let (ledger, (leave, is_left)) =
+                (Arc::new(Ledger::new(Cursor::default())), watch::channel(false));
+            let follower = Follower {
+                log: Numbers,
+                streams: vec![Labels::empty()],
+                shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
+                ledger: ledger.clone(),
+                error: Arc::default(),
+                is_left,
+                consent: None,
+                last: None,
+            };
+            tokio::spawn(follower.run());
+            Self { lines, room, ledger, _is_left: leave }
+        }
+
+        async fn expect(&mut self, line: &str) -> Receipt {
+            let (text, receipt) = self.lines.recv().await.unwrap();
+            assert_eq!(text, line);
+            receipt
+        }
+
+        /// How many lines arrive in a minute of virtual time.
+        async fn lines_in_a_minute(&mut self) -> usize {
+            sleep(Duration::from_secs(60)).await;
+            std::iter::from_fn(|| self.lines.try_recv().ok()).map(|(_, receipt)| receipt.settle()).count()
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_position_covers_only_acknowledged_lines_and_lost_ones_are_read_again() {
+        let mut fixture = Fixture::start();
+        fixture.expect("0").await.settle();
+        fixture.expect("1").await.settle();
+        let pending = fixture.expect("2").await;
+        fixture.expect("3").await.settle();
+        assert_eq!(fixture.ledger.safe().since(), 1);
+        drop(pending);
+        fixture.expect("4").await.settle();
+        fixture.expect("2").await.settle();
+        assert_eq!(fixture.ledger.safe().since(), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reading_stops_under_backpressure_and_while_a_stage_pauses_the_log() {
+        let mut fixture = Fixture::start();
+        let first = fixture.expect("0").await;
+        // The read that is in progress completes.
+        *fixture.room.lock() = Room::Full;
+        assert_eq!(fixture.lines_in_a_minute().await, 1);
+        let pauses: Vec<_> = first.pause_sources().collect();
+        *fixture.room.lock() = Room::Free;
+        assert_eq!(fixture.lines_in_a_minute().await, 0);
+        drop(pauses);
+        fixture.expect("2").await.settle();
+    }
 }

@@ -11,9 +11,10 @@ use futures_util::future::join_all;
 use hickory_resolver::TokioResolver;
 use model::flow::{Downstream as _, Room};
 use model::logs::Logs;
-use model::{Labels, Receipt};
+use model::{Labels, Receipt, Throttle};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
+use stages::Warning;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -29,6 +30,11 @@ const LOOKUP: Duration = Duration::from_millis(500);
 const REMEMBERED: Duration = Duration::from_secs(600);
 /// How many names are remembered.
 const SENDERS: usize = 1000;
+/// Lines at which a batch is forwarded. Finding the stream of a line takes time in proportion to the batch.
+const BATCH_LINES: usize = 1000;
+/// Bytes of the labels that the structured data of one message may become. Each label repeats the ID of its
+/// element, so the size is quadratic in that of the message.
+const MAX_DATA_LABEL_BYTES: usize = 64 << 10;
 
 /// Labels that tell who sends.
 pub(super) type Sender = Vec<(&'static str, String)>;
@@ -41,7 +47,9 @@ pub(super) struct Intake {
     pub errors: IntCounter,
     pub empty: IntCounter,
     /// Datagrams that came while there was no room.
-    pub dropped: IntCounter,
+    pub dropped: Warning,
+    pub too_long: Warning,
+    pub too_much_data: Warning,
     pub resolver: OnceCell<Option<TokioResolver>>,
     pub names: Mutex<HashMap<IpAddr, (Instant, String)>>,
 }
@@ -52,9 +60,9 @@ impl Intake {
         self.outputs.load().room(()) == Room::Free
     }
 
-    /// Waits for room: senders by connection wait too then.
-    pub async fn room(&self) {
-        while !self.has_room() {
+    /// Waits until the pipeline has capacity and no stage pauses the connection.
+    pub async fn room(&self, throttle: &Throttle) {
+        while !self.has_room() || throttle.is_paused() {
             sleep(FULL).await;
         }
     }
@@ -171,16 +179,31 @@ impl Intake {
             labels.set(&format!("__syslog_message_{name}"), value);
         }
         if listener.label_structured_data {
+            let mut bytes = 0;
             for (id, name, value) in &message.data {
-                labels.set(&format!("__syslog_message_sd_{}_{name}", id.replace('@', "_")), value);
+                let name = format!("__syslog_message_sd_{}_{name}", id.replace('@', "_"));
+                bytes += name.len() + value.len();
+                if bytes > MAX_DATA_LABEL_BYTES {
+                    self.too_much_data.add(1);
+                    break;
+                }
+                labels.set(&name, value);
             }
         }
         ruled(labels, Some(rules)).map(|labels| labels.build())
     }
 
     /// Hands on what has come. Nobody can be asked to send it again.
-    pub fn hand_on(&self, batch: &Batch) {
-        batch.send(&self.outputs.load(), &[], &Receipt::default());
+    pub fn hand_on(&self, batch: &Batch, throttle: Option<&Throttle>) {
+        let receipt = throttle.map(|throttle| Receipt::new(drop).throttled_by(throttle)).unwrap_or_default();
+        batch.send(&self.outputs.load(), &[], &receipt);
         self.entries.inc_by(batch.lines.len() as u64);
+    }
+
+    /// Forwards and empties the batch if it is full.
+    pub fn hand_on_full(&self, batch: &mut Batch, throttle: Option<&Throttle>) {
+        if batch.lines.len() >= BATCH_LINES {
+            self.hand_on(&std::mem::take(batch), throttle);
+        }
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use endpoints::Datagrams;
+use model::Throttle;
 use net::server::{Acceptor, Admitted, TlsSource, Traffic, canonical, listen};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::TcpListener;
@@ -97,20 +98,23 @@ async fn serve(stream: Admitted, from: SocketAddr, tls: Option<Arc<TlsSource>>, 
 
 async fn read(mut stream: impl AsyncRead + Unpin, from: IpAddr, (listener, intake): Shared) {
     let mut come = BytesMut::new();
+    let throttle = Throttle::default();
     loop {
-        intake.room().await;
+        intake.room(&throttle).await;
         come.reserve(READ);
         let read = timeout(listener.idle_timeout, stream.read_buf(&mut come)).await;
         let is_over = !matches!(read, Ok(Ok(length)) if length > 0);
         let mut batch = Batch::default();
         let sender = intake.sender(from).await;
         while let Some(message) = framing::next(&mut come, listener.end(), listener.is_raw()) {
+            intake.too_long.add(u64::from(message.len() == framing::MAX_MESSAGE));
             intake.add(&listener, &sender, &message, &mut batch);
+            intake.hand_on_full(&mut batch, Some(&throttle));
         }
         if is_over && !come.is_empty() {
             intake.add(&listener, &sender, &come, &mut batch); // the last one may lack its end
         }
-        intake.hand_on(&batch);
+        intake.hand_on(&batch, Some(&throttle));
         if is_over {
             return;
         }
@@ -121,7 +125,7 @@ async fn receive(mut socket: Datagrams, (listener, intake): Shared) {
     loop {
         let come = socket.next().await;
         if !intake.has_room() {
-            intake.dropped.inc_by(come.len() as u64);
+            intake.dropped.add(come.len() as u64);
             continue;
         }
         let mut batch = Batch::default();
@@ -129,8 +133,9 @@ async fn receive(mut socket: Datagrams, (listener, intake): Shared) {
         for (from, datagram) in &come {
             for message in framing::messages(datagram) {
                 intake.add(&listener, &senders[from], message, &mut batch);
+                intake.hand_on_full(&mut batch, None);
             }
         }
-        intake.hand_on(&batch);
+        intake.hand_on(&batch, None);
     }
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup};
 use model::flow::Downstream as _;
+use stages::Warning;
 use syntax::Block;
 use tokio::time::{Duration, interval};
 
@@ -59,6 +60,18 @@ impl Component for Syslog {
         }
         let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
+        let limits = setup.metrics().counters(
+            "collector_source_syslog_limit_reached_total",
+            "Number of times that a listener reached one of its limits.",
+            &["limit"],
+        );
+        let limits = limits.map_err(BuildError::new)?;
+        let limit =
+            |name: &str, message| Warning::new(limits.with_label_values(&[name]), setup.id(), message);
+        let dropped = counter(
+            "collector_source_syslog_dropped_datagrams_total",
+            "Datagrams that were dropped as there was no room further down.",
+        )?;
         let intake = Arc::new(Intake {
             outputs: ArcSwap::from_pointee(outputs),
             rules: ArcSwap::from_pointee(arguments.relabel_rules.clone()),
@@ -74,10 +87,13 @@ impl Component for Syslog {
                 "loki_source_syslog_empty_messages_total",
                 "Total number of empty messages received from syslog",
             )?,
-            dropped: counter(
-                "collector_source_syslog_dropped_datagrams_total",
-                "Datagrams that were dropped as there was no room further down.",
-            )?,
+            dropped: Warning::new(
+                dropped,
+                setup.id(),
+                "dropped syslog datagrams because the pipeline is full",
+            ),
+            too_long: limit("message_size", "split a syslog message that is longer than 1 MiB"),
+            too_much_data: limit("structured_data", "ignored structured data that is too large for labels"),
             resolver: Default::default(),
             names: Default::default(),
         });

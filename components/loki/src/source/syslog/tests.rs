@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use component::Services;
+use component::{Services, Transformer};
+use model::flow::Room;
 use syntax::{Scope, ToValue as _};
 use testkit::{CollectedLines, Line};
 use tokio::io::AsyncWriteExt as _;
@@ -95,4 +96,62 @@ async fn rules_see_what_a_message_says_and_who_sends_it() {
     let lines = stage.lines(2).await;
     assert_eq!(lines[0].labels, r#"{from="127.0.0.1", level="error", y="z"}"#);
     assert_eq!((lines.len(), stage.syslog.intake.empty.get()), (2, 1));
+}
+
+impl Stage {
+    /// Puts a `loki.process` with these stages between the listeners and the lines.
+    fn process(&self, stages: &str) -> Transformer<stages::Process> {
+        let scope = Scope::new().with("to", self.syslog.arguments.forward_to.to_value());
+        let arguments = syntax::decode_str(&format!("forward_to = to\n{stages}"), &scope).unwrap();
+        let (process, exports) = Transformer::<stages::Process>::build(arguments, &self.setup).unwrap();
+        let outputs = Fanout::new(vec![exports.receiver], &self.setup).unwrap();
+        self.syslog.intake.outputs.store(Arc::new(outputs));
+        process
+    }
+
+    async fn metric(&self, line: &str) {
+        testkit::until(line, || self.setup.metrics().text().lines().any(|known| known == line)).await;
+    }
+}
+
+#[tokio::test]
+async fn datagrams_above_the_rate_of_a_limit_are_delayed_and_not_dropped() {
+    let stage = Stage::new(BOTH);
+    let _process = stage.process("stage.limit {\nrate = 0.001\nburst = 2\n}");
+    let sender = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    for sent in 1..=10 {
+        sender.send_to(b"<13>1 - - - - - - x", stage.syslog.listening[1].address).await.unwrap();
+        stage.metric(&format!("loki_source_syslog_entries_total {sent}")).await;
+    }
+    assert_eq!(stage.lines.len(), 2);
+    stage.syslog.intake.outputs.load().each((), |queue| queue.flush());
+    assert_eq!(stage.lines.len(), 10, "a stopping source flushes the delayed lines");
+}
+
+#[tokio::test]
+async fn under_backpressure_datagrams_are_counted_as_dropped_and_connections_wait() {
+    let stage = Stage::new(BOTH);
+    let [tcp, udp] = [0, 1].map(|place: usize| stage.syslog.listening[place].address);
+    stage.lines.queue().set_room(Room::Full);
+    let mut stream = TcpStream::connect(tcp).await.unwrap();
+    stream.write_all(b"<13>1 - - - - - - waits\n").await.unwrap();
+    UdpSocket::bind("127.0.0.1:0").await.unwrap().send_to(b"<13>1 - - - - - - x", udp).await.unwrap();
+    stage.metric("collector_source_syslog_dropped_datagrams_total 1").await;
+    stage.lines.queue().set_room(Room::Free);
+    assert_eq!(stage.lines(1).await[0].text, "waits");
+}
+
+#[tokio::test]
+async fn oversized_messages_and_structured_data_are_counted() {
+    let stage = Stage::new("listener {\naddress = \"127.0.0.1:0\"\nlabel_structured_data = true\n}");
+    let rules = component::RelabelRules(Arc::new(component::RuleBlock::compile(&[]).unwrap()));
+    stage.syslog.intake.rules.store(Arc::new(Some(rules)));
+    let mut stream = TcpStream::connect(stage.syslog.listening[0].address).await.unwrap();
+    let parameters: String = (0..100).map(|number| format!(" p{number}=\"v\"")).collect();
+    let message = format!("<13>1 - - - - - [{}{parameters}] text\n", "i".repeat(10_000));
+    stream.write_all(message.as_bytes()).await.unwrap();
+    assert_eq!(stage.lines(1).await[0].text, "text");
+    stage.metric("collector_source_syslog_limit_reached_total{limit=\"structured_data\"} 1").await;
+    stream.write_all(&vec![b'x'; framing::MAX_MESSAGE + 1]).await.unwrap();
+    stage.metric("collector_source_syslog_limit_reached_total{limit=\"message_size\"} 1").await;
 }
