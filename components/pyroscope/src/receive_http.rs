@@ -18,6 +18,7 @@ use net::server::{HttpServerConfig, ReadError, Reply, ReplyBody, RequestBody, Se
 use net::{BodyEncoding, UnpackError};
 use prometheus::IntCounterVec;
 use prost::Message as _;
+use proto::wire::{Malformed, Reader};
 use syntax::Block;
 
 use crate::messages::PushRequest;
@@ -26,6 +27,8 @@ use crate::{ProfilesReceiver, now};
 
 /// The largest request that is taken, also when it is unpacked: profiles have some megabytes at most.
 const MAX_BYTES: usize = 64 << 20;
+/// The most series, labels and profiles in a push request: each takes memory, however short it is.
+const MAX_ITEMS: usize = 1_000_000;
 /// The other way to write a push request.
 const JSON: &str = "application/json";
 /// The label that has what was called the application's name before there were services.
@@ -206,7 +209,17 @@ fn content_type(headers: &HeaderMap) -> &str {
 fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
     let media = content_type(headers).split(';').next().unwrap_or_default().trim();
     let malformed = |error: &dyn Display| Refusal::Malformed(format!("this is no push request: {error}"));
-    let request = match media {
+    let size = body.len();
+    let items = || match media {
+        JSON => Ok(endpoints::json_items(&body)),
+        _ => protobuf_items(&body).map_err(|error| malformed(&error)),
+    };
+    // Each item takes at least one byte, so small requests need no counting pass.
+    if size > MAX_ITEMS && items()? > MAX_ITEMS {
+        let text = format!("the request has more than {MAX_ITEMS} series, labels and profiles");
+        return Err(Refusal::TooLarge(text));
+    }
+    let request: PushRequest = match media {
         JSON => serde_json::from_slice(&body).map_err(|error| malformed(&error))?,
         "application/proto" | "application/protobuf" | "application/x-protobuf" | "" => {
             PushRequest::decode(body).map_err(|error| malformed(&error))?
@@ -216,6 +229,10 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
             return Err(Refusal::Unsupported(text));
         }
     };
+    let sizes = request.series.iter().map(|series| {
+        (series.labels.iter().map(|label| label.name.len() + label.value.len()).sum(), series.samples.len())
+    });
+    endpoints::check_repeated_labels(size, sizes)?;
     let mut profiles = Vec::new();
     for series in request.series {
         let pairs = series.labels.iter().map(|label| (label.name.as_str(), label.value.as_str()));
@@ -229,6 +246,23 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
         }));
     }
     Ok(profiles)
+}
+
+/// Counts the series of a push request and their fields, up to the first count above [`MAX_ITEMS`].
+fn protobuf_items(body: &[u8]) -> Result<usize, Malformed> {
+    let (mut request, mut items) = (Reader::new(body), 0);
+    while items <= MAX_ITEMS
+        && let Some((number, value)) = request.field()?
+    {
+        items += 1;
+        if number == 1 {
+            let mut series = value.bytes()?;
+            while items <= MAX_ITEMS && series.field()?.is_some() {
+                items += 1;
+            }
+        }
+    }
+    Ok(items)
 }
 
 /// What an SDK has sent. Alloy takes requests without a name too, and Pyroscope refuses them then.
@@ -297,5 +331,40 @@ mod tests {
             (415, &HeaderValue::from_static(JSON))
         );
         assert!(pushed(&headers("application/proto"), Bytes::from_static(b"\xff")).is_err());
+    }
+
+    #[test]
+    fn small_requests_that_expand_are_rejected() {
+        let labels = format!(r#"[{{"name":"a","value":"{}"}}]"#, "x".repeat(200_000));
+        let repeated =
+            format!(r#"{{"series":[{{"labels":{labels},"samples":[{}{{}}]}}]}}"#, "{},".repeat(999));
+        let empty_series = b"\x0a\x00".repeat(MAX_ITEMS + 1);
+        for (content_type, body) in [(JSON, repeated.into_bytes()), ("application/proto", empty_series)] {
+            let rejection = pushed(&headers(content_type), body.into()).map(|profiles| profiles.len());
+            assert_eq!(rejection.unwrap_err().reply().status(), 413, "{content_type}");
+        }
+    }
+
+    #[tokio::test]
+    async fn under_backpressure_a_request_is_rejected_with_503() {
+        use component::{Component as _, Services};
+        use model::flow::Room;
+        use syntax::{Scope, ToValue as _};
+
+        let queue = testkit::Collected::default();
+        let (profiles, to) = (testkit::CollectedProfiles::with(queue.clone()), ProfilesReceiver::new("to"));
+        to.fill(profiles.clone());
+        let source = "forward_to = [to]\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
+        let arguments = syntax::decode_str(source, &Scope::new().with("to", to.to_value())).unwrap();
+        let setup = Setup::detached("x", std::path::Path::new("/nowhere"), Services::default());
+        let (component, _) = endpoints::Pushing::<ReceiveHttp>::build(arguments, &setup).unwrap();
+        let client =
+            net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+        for (room, status, count) in [(Room::Full, 503, 0), (Room::Free, 200, 1)] {
+            queue.set_room(room);
+            let request = Request::post(format!("http://{}/ingest?name=app", component.address()));
+            let response = client.send(request.body(Bytes::from_static(b"x").into()).unwrap()).await.unwrap();
+            assert_eq!((response.status().as_u16(), profiles.len()), (status, count));
+        }
     }
 }

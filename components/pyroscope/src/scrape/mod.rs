@@ -65,8 +65,13 @@ impl Component for Scrape {
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let client = ArcSwap::from_pointee(client(&arguments, setup)?);
+        let dropped = setup.metrics().counter(
+            "collector_scrape_dropped_profiles_total",
+            "Scraped profiles that were dropped because every queue was full.",
+        );
+        let dropped = dropped.map_err(BuildError::new)?;
         let mut scrape = Self {
-            shared: Arc::new(Shared { client, next: ArcSwap::from_pointee(next) }),
+            shared: Arc::new(Shared { client, next: ArcSwap::from_pointee(next), dropped }),
             arguments,
             share: Share::new(setup),
             wanted: HashMap::new(),

@@ -10,6 +10,7 @@ use http::{Request, Response};
 use model::profiles::{Profile, Profiles};
 use net::{AnswerBody, Client, read_body};
 use parking_lot::Mutex;
+use prometheus::IntCounter;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -30,6 +31,8 @@ const EXCERPT: usize = 200;
 pub(super) struct Shared {
     pub client: ArcSwap<Client>,
     pub next: ArcSwap<Fanout<Profiles>>,
+    /// Profiles that were dropped because every queue was full.
+    pub dropped: IntCounter,
 }
 
 /// What the last pull has shown.
@@ -158,7 +161,7 @@ impl Puller {
             added
         };
         let profile = Profile { time, labels: self.pull.labels.clone(), id: "".into(), body, upload: None };
-        let sent = self.shared.next.load().send(profile);
+        let sent = self.shared.next.load().send(profile).inspect_err(|_| self.shared.dropped.inc());
         sent.map_err(|room| format!("the profile was dropped: {room}"))
     }
 }

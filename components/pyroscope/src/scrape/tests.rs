@@ -78,6 +78,33 @@ async fn profiles_are_pulled_and_faults_are_shown() {
     assert_eq!(info.target.iter().map(|target| target.health.as_str()).collect::<Vec<_>>(), ["down", "up"]);
 }
 
+#[tokio::test]
+async fn under_backpressure_a_profile_is_dropped_and_counted() {
+    let program = Server::start(|_| answer(200, Bytes::from_static(b"\x1f\x8bprofile"))).await;
+    let queue = testkit::Collected::default();
+    queue.set_room(model::flow::Room::Full);
+    let (collected, to) = (CollectedProfiles::with(queue), ProfilesReceiver::new("to"));
+    to.fill(collected.clone());
+    let off = ["memory", "block", "mutex", "process_cpu"]
+        .map(|name| format!("profile.{name} {{ enabled = false }}\n"));
+    let source = format!(
+        "targets = [{{__address__ = \"{}\"}}]\nforward_to = [to]\nscrape_interval = \"1s\"\n\
+         profiling_config {{\n{}}}",
+        program.address(),
+        off.concat()
+    );
+    let (setup, scope) = (setup(), Scope::new().with("to", to.to_value()));
+    let (mut scrape, _) = Scrape::build(syntax::decode_str(&source, &scope).unwrap(), &setup).unwrap();
+    let dropped = scrape.shared.dropped.clone();
+    tokio::select! {
+        _ = until(&mut scrape, &collected, 1) => panic!("a full queue accepted a profile"),
+        () = testkit::until("a profile is dropped", || dropped.get() > 0) => {}
+    }
+    scrape.report(&setup);
+    let health = setup.health().get().message;
+    assert!(health.contains("the profile was dropped"), "{health}");
+}
+
 #[test]
 fn what_was_counted_goes_to_the_next_owner() {
     let counts = |last: i64| {
