@@ -21,6 +21,7 @@ mod hostile;
 mod kubernetes;
 mod kubernetes_examples;
 mod loadtest;
+mod log_durability;
 mod logs;
 mod mixin;
 mod modules;

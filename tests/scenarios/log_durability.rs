@@ -1,0 +1,174 @@
+//! What SIGTERM and SIGKILL cost the sources of logs and profiles while their receiver is down.
+
+use std::io::Write as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use loadtest::local_cluster::metric_sum;
+use loadtest::process::{Process, Signal};
+use parking_lot::Mutex;
+use tempfile::TempDir;
+use testkit::server::{Server, answer};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpStream, UdpSocket};
+
+use crate::logs::{source, start};
+use crate::support::{PATIENCE, free_port, get, until};
+
+/// What [`Fixture::push`] sends, one item per source.
+const PUSHED: [&str; 5] = ["from-api", "from-tcp", "from-udp", "from-gelf", "from-sdk"];
+const LIMIT: &str = "stage.limit {\nrate = 0.0001\nburst = 1\n}";
+
+/// A file, the push sources, and a receiver that responds with 503 until it is up.
+struct Fixture {
+    directory: TempDir,
+    ports: [u16; 4],
+    receiver: Server,
+    is_up: Arc<AtomicBool>,
+    /// The bodies that the receiver has accepted.
+    accepted: Arc<Mutex<String>>,
+}
+
+impl Fixture {
+    async fn new() -> Self {
+        let (is_up, accepted) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(String::new())));
+        let (up, bodies) = (is_up.clone(), accepted.clone());
+        let receiver = Server::start(move |request| {
+            if !up.load(Ordering::SeqCst) {
+                return answer(503, "");
+            }
+            let body = match request.uri().path() {
+                "/loki" => net::BodyEncoding::Snappy.unpack(request.body(), 1 << 20).unwrap().into_owned(),
+                _ => request.body().to_vec(),
+            };
+            bodies.lock().push_str(&String::from_utf8_lossy(&body));
+            answer(200, "")
+        });
+        let (directory, ports) = (tempfile::tempdir().unwrap(), [(); 4].map(|()| free_port()));
+        Self { directory, ports, receiver: receiver.await, is_up, accepted }
+    }
+
+    /// Starts the collector. All lines pass through `stages`.
+    async fn start(&self, stages: &str) -> (Process, String) {
+        let [api, syslog, gelf, profiles] = self.ports;
+        let (file, url) = (self.directory.path().join("app.log"), self.receiver.url(""));
+        let configuration = source(api, "loki.process.all.receiver")
+            + &format!(
+                r#"
+                loki.source.file "in" {{
+                    targets    = [{{__path__ = {file:?}, job = "file"}}]
+                    forward_to = [loki.process.all.receiver]
+                }}
+                loki.source.syslog "in" {{
+                    forward_to = [loki.process.all.receiver]
+                    listener {{ address = "127.0.0.1:{syslog}" }}
+                    listener {{
+                        address  = "127.0.0.1:{syslog}"
+                        protocol = "udp"
+                    }}
+                }}
+                loki.source.gelf "in" {{
+                    listen_address = "127.0.0.1:{gelf}"
+                    forward_to     = [loki.process.all.receiver]
+                }}
+                loki.process "all" {{
+                    forward_to = [loki.write.out.receiver]
+                    {stages}
+                }}
+                loki.write "out" {{
+                    endpoint {{ url = "{url}/loki" }}
+                }}
+                pyroscope.receive_http "in" {{
+                    forward_to = [pyroscope.write.out.receiver]
+                    http {{
+                        listen_address = "127.0.0.1"
+                        listen_port    = {profiles}
+                    }}
+                }}
+                pyroscope.write "out" {{
+                    endpoint {{ url = "{url}" }}
+                }}
+                "#
+            );
+        let (process, address) = start(self.directory.path(), "collector", &configuration);
+        process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
+        (process, address)
+    }
+
+    fn append(&self, text: &str) {
+        let path = self.directory.path().join("app.log");
+        let mut file = std::fs::File::options().create(true).append(true).open(path).unwrap();
+        file.write_all(text.as_bytes()).unwrap();
+    }
+
+    async fn push(&self) {
+        let [api, syslog, gelf, profiles] = self.ports;
+        let client =
+            net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+        for (port, path, body) in
+            [(api, "loki/api/v1/raw", "from-api"), (profiles, "ingest?name=a", "from-sdk")]
+        {
+            let request = http::Request::post(format!("http://127.0.0.1:{port}/{path}"));
+            let response = client.send(request.body(Bytes::from(body).into()).unwrap()).await.unwrap();
+            assert!(response.status().is_success(), "{path}: {}", response.status());
+        }
+        let mut stream = TcpStream::connect(("127.0.0.1", syslog)).await.unwrap();
+        stream.write_all(b"<13>1 - - - - - - from-tcp\n").await.unwrap();
+        let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        socket.send_to(b"<13>1 - - - - - - from-udp", ("127.0.0.1", syslog)).await.unwrap();
+        socket.send_to(br#"{"short_message":"from-gelf"}"#, ("127.0.0.1", gelf)).await.unwrap();
+    }
+
+    /// Restarts the collector with a working receiver, and returns how often each of `items` has arrived.
+    async fn recover(&self, items: &[&str]) -> Vec<usize> {
+        self.is_up.store(true, Ordering::SeqCst);
+        // Whatever is read again from the file comes before this line.
+        self.append("end-of-file\n");
+        let _collector = self.start("").await;
+        let count = |item: &&str| self.accepted.lock().matches(item).count();
+        let all = [items, &["end-of-file"]].concat();
+        until("everything arrives", PATIENCE, async || all.iter().all(|item| count(item) > 0)).await;
+        items.iter().map(count).collect()
+    }
+}
+
+async fn reaches(address: &str, metric: &str, value: f64) {
+    until(metric, PATIENCE, async || {
+        let (_, metrics) = get(&format!("http://{address}/metrics")).await;
+        metric_sum(&metrics, metric).is_some_and(|sum| sum >= value)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigterm_during_an_outage_loses_and_duplicates_nothing() {
+    let fixture = Fixture::new().await;
+    fixture.append("first-line\nsecond-line\n2026-01-02T03:04:05Z stdout P partial-line\n");
+    let (collector, address) = fixture.start(&format!("stage.cri {{}}\n{LIMIT}")).await;
+    reaches(&address, "collector_process_delayed_lines_total", 1.0).await;
+    fixture.push().await;
+    for (metric, value) in
+        [("loki_source_syslog_entries_total", 2.0), ("loki_source_gelf_target_entries_total", 1.0)]
+    {
+        reaches(&address, metric, value).await;
+    }
+    collector.stop(PATIENCE).await.unwrap();
+    let items = [&PUSHED[..], &["first-line", "second-line", "partial-line"]].concat();
+    assert_eq!(fixture.recover(&items).await, [1; 8], "{items:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sigkill_loses_neither_lines_of_files_nor_pushed_data_that_is_on_disk() {
+    let fixture = Fixture::new().await;
+    fixture.append("first-line\ndelayed-line\n");
+    let stages = format!("stage.match {{\nselector = `{{job=\"file\"}}`\n{LIMIT}\n}}");
+    let (collector, address) = fixture.start(&stages).await;
+    fixture.push().await;
+    reaches(&address, "collector_queue_spilled_total", PUSHED.len() as f64 + 1.0).await;
+    collector.signal(Signal::Kill);
+    collector.ended().await;
+    let counts = fixture.recover(&[&PUSHED[..], &["delayed-line", "first-line"]].concat()).await;
+    // `first-line` was on disk, but it is read again with the delayed line of the same read.
+    assert_eq!(counts[..6], [1; 6]);
+}
