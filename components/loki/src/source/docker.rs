@@ -277,10 +277,17 @@ impl Joining {
         if self.waited.0 != oldest {
             self.waited = (oldest, Duration::ZERO);
         }
-        let start = Instant::now();
-        let more = timeout(MAX_WAIT.checked_sub(self.waited.1)?, more).await;
-        self.waited.1 += start.elapsed();
-        more.ok()
+        let mut more = std::pin::pin!(more);
+        // The caller may cancel a read, so the time is recorded in short steps.
+        while self.waited.1 < MAX_WAIT {
+            let start = Instant::now();
+            let step = timeout(MAX_WAIT / 20, &mut more).await;
+            self.waited.1 += start.elapsed();
+            if step.is_ok() {
+                return step.ok();
+            }
+        }
+        None
     }
 
     /// Gives up waiting for the remainder of partial lines.
