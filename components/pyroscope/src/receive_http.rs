@@ -216,8 +216,8 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
     };
     // Each item takes at least one byte, so small requests need no counting pass.
     if size > MAX_ITEMS && items()? > MAX_ITEMS {
-        let text = format!("the request has more than {MAX_ITEMS} series, labels and profiles");
-        return Err(Refusal::TooLarge(text));
+        let text = format!("more than {MAX_ITEMS} series, labels and profiles; send smaller requests");
+        return Err(Refusal::ExpandsTooMuch(text));
     }
     let request: PushRequest = match media {
         JSON => serde_json::from_slice(&body).map_err(|error| malformed(&error))?,

@@ -18,8 +18,10 @@ pub fn check_repeated_labels(
     let limit = body_bytes.saturating_mul(FACTOR).clamp(REPEATED_BYTES.0, REPEATED_BYTES.1);
     let bytes = groups.map(|(labels, items)| labels.saturating_mul(items)).fold(0, usize::saturating_add);
     if bytes > limit {
-        let text = format!("the labels take {bytes} bytes when repeated for each item, the limit is {limit}");
-        return Err(Refusal::TooLarge(text));
+        return Err(Refusal::ExpandsTooMuch(format!(
+            "the labels take {bytes} bytes when repeated for each item, but the limit is {limit}; \
+             send smaller requests"
+        )));
     }
     Ok(())
 }

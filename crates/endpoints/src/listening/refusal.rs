@@ -21,9 +21,6 @@ pub enum Refusal {
     /// The request can't be read.
     #[error("{0}")]
     Malformed(String),
-    /// The body is within its limit, but its content would take too much memory or time.
-    #[error("{0}; send smaller requests")]
-    TooLarge(String),
     /// Its body did not come as it must.
     #[error(transparent)]
     Unread(#[from] ReadError),
@@ -43,9 +40,7 @@ impl Refusal {
             Self::Method => "method",
             Self::Unsupported(_) => "unsupported",
             Self::Malformed(_) => "malformed",
-            Self::Unread(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) | Self::TooLarge(_) => {
-                "too_large"
-            }
+            Self::Unread(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) => "too_large",
             Self::Unread(ReadError::Busy) => "busy",
             Self::Unread(ReadError::Late) => "late",
             Self::Unread(_) => "broken",
@@ -57,7 +52,7 @@ impl Refusal {
         match self {
             Self::Method => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unsupported(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
-            Self::Unread(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) | Self::TooLarge(_) => {
+            Self::Unread(ReadError::TooLarge { .. }) | Self::ExpandsTooMuch(_) => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
             Self::Unread(ReadError::Late) => StatusCode::REQUEST_TIMEOUT,
@@ -104,7 +99,7 @@ mod tests {
             (Refusal::Method, 405, false),
             (Refusal::Malformed("x".into()), 400, false),
             (Refusal::Unread(ReadError::TooLarge { limit: 1 }), 413, false),
-            (Refusal::TooLarge("x".into()), 413, false),
+            (Refusal::ExpandsTooMuch("x".into()), 413, false),
             (Refusal::Unread(ReadError::Late), 408, false),
             (Refusal::Unread(ReadError::Broken("x".into())), 400, false),
             (Refusal::Unread(ReadError::Busy), 503, true),

@@ -142,9 +142,9 @@ pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal>
     };
     let (streams, wrong) = found.map_err(|error| match error {
         Error::Malformed(error) => Refusal::Malformed(error),
-        Error::TooMany => Refusal::TooLarge(format!(
+        Error::TooMany => Refusal::ExpandsTooMuch(format!(
             "the request has more than {MAX_LINES} lines, or more than {MAX_ITEMS} lines, streams, labels \
-             and structured metadata pairs"
+             and structured metadata pairs; send smaller requests"
         )),
     })?;
     let sizes = streams.iter().map(|stream| {
