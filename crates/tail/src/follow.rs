@@ -173,6 +173,10 @@ impl Follower {
             return self.truncated(found, known, options, now);
         }
         last.mark.modified = seen.1;
+        if self.has_more {
+            last.mark.checkpoint.read_ahead(&mut last.content)?;
+            last.note(&mut known.positions);
+        }
         if !last.mark.head.is_full() {
             last.learn_head()?;
             last.note(&mut known.positions);
@@ -309,7 +313,16 @@ impl Follower {
     }
 
     /// Reads a file that nobody knows.
-    fn read_new(&mut self, content: Content, id: Id, mark: Mark, known: &mut Known, options: &Options) {
+    fn read_new(
+        &mut self,
+        mut content: Content,
+        id: Id,
+        mut mark: Mark,
+        known: &mut Known,
+        options: &Options,
+    ) {
+        // An error here is reported when the lines are read.
+        let _ = mark.checkpoint.read_ahead(&mut content);
         let hold = known.add(&self.path, &self.kind.about, &mark, id);
         self.take_up(content, hold, mark, options);
     }

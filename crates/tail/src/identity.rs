@@ -42,6 +42,25 @@ impl Checkpoint {
         Ok((window.len() as u64 == length).then(|| Self { end, hash: xxh3_64(&window) }))
     }
 
+    /// Moves the checkpoint of an uncompressed file past any header, ahead of reading. This identifies a
+    /// file whose lines are held back by backpressure.
+    pub fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
+        if self.end > MAX_HEADER {
+            return Ok(());
+        }
+        let Some(size) = content.size()?.filter(|size| *size > self.end) else { return Ok(()) };
+        let end = size.min(MAX_HEADER + 1);
+        let length = end.min(WINDOW as u64);
+        let mut window = Buffer::default();
+        content.read(end - length, length as usize, &mut window)?;
+        // Preallocated space and an unfinished last line may still be overwritten.
+        let is_final = window.last().is_some_and(|last| *last == b'\n' || (*last != 0 && end < size));
+        if is_final && window.len() as u64 == length {
+            *self = Self { end, hash: xxh3_64(&window) };
+        }
+        Ok(())
+    }
+
     /// Moves the checkpoint to `end`, the end of `piece`. `window` holds the bytes that it covers now.
     /// The checkpoint stays where it is if the two do not cover the new window.
     pub fn advance(&mut self, window: &[u8], piece: &[u8], end: u64) {
@@ -133,7 +152,7 @@ impl Current {
         }
         let mut rotated = Rotated::list(Path::new(path), self.id.inode, known.marks(labels, path));
         rotated.files.retain(|file| file.modified >= mark.modified);
-        let is_rotated = rotated.locate(mark, known, labels, path).is_some();
+        let is_rotated = rotated.locate(mark, known, labels, path).is_some_and(|(_, how)| how == Match::Same);
         if is_rotated || generations::is_renamed(Path::new(path), mark) {
             return Ok(None);
         }

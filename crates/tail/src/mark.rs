@@ -25,7 +25,7 @@ struct Span {
 pub(crate) struct Mark {
     pub inode: u64,
     pub head: Head,
-    /// At the furthest offset that was read.
+    /// At the furthest offset that was read, or ahead of it.
     pub checkpoint: Checkpoint,
     /// The file's modification time when it was last seen at its path, in nanoseconds; 0 if unknown.
     pub modified: i64,

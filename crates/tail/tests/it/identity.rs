@@ -112,6 +112,20 @@ fn files_with_the_same_header_that_were_rotated_while_stopped_are_read() {
 }
 
 #[test]
+fn a_truncation_is_detected_under_backpressure() {
+    let mut scene = Scene::new();
+    scene.header = header();
+    scene.sink.set_full(true);
+    scene.write(5);
+    read(&mut scene);
+    scene.copy_and_truncate();
+    scene.write(50);
+    scene.sink.set_full(false);
+    read(&mut scene);
+    check(&scene, 2);
+}
+
+#[test]
 fn a_short_file_that_is_recreated_with_the_same_content_is_read_again() {
     let mut scene = Scene::new();
     scene.append("done\n");

@@ -25,6 +25,7 @@ fn play(seed: u64) {
             0 => {
                 scene.write(random.random_range(20..60));
                 scene.rename();
+                scene.tick();
                 if random.random() {
                     scene.find();
                     scene.round();
@@ -39,6 +40,7 @@ fn play(seed: u64) {
                 scene.round();
                 scene.write(random.random_range(1..60));
                 scene.copy_and_truncate();
+                scene.tick();
                 scene.write(random.random_range(20..60));
                 scene.round();
             }
@@ -65,6 +67,7 @@ fn play(seed: u64) {
                 scene.sink.settle();
                 scene.round();
                 scene.delete();
+                scene.tick();
                 scene.write(random.random_range(20..60));
                 scene.round();
             }

@@ -42,7 +42,7 @@ const OFFSETS: u64 = 512;
 /// Entries share most of their fields. The cache holds this many, each of at most [`FIRST_READ`] bytes.
 const CACHED_FIELDS: usize = 512;
 
-/// What the header of a file says.
+/// The header fields that the reader uses.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Header {
     /// It stays the same when the file is renamed or copied.

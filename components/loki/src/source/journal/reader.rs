@@ -232,7 +232,7 @@ impl Pending<'_> {
         self.previous.replace(*stamp) == Some(*stamp)
     }
 
-    /// Takes an entry; false if nobody wants more.
+    /// Adds an entry to the batch. Returns false if the receiver is gone.
     fn add(&mut self, stamp: &Stamp, entry: &Fields) -> bool {
         if entry.is_incomplete {
             self.reader.errors.with_label_values(&["unreadable"]).inc();

@@ -136,22 +136,22 @@ async fn messages(open: &mut <JournalLog as Log>::Open, count: usize) -> (Vec<St
     (messages, mark)
 }
 
-async fn open(folder: &Path, from: &Cursor) -> <JournalLog as Log>::Open {
-    log(folder, "").open(from).await.unwrap().unwrap()
+async fn open(directory: &Path, from: &Cursor) -> <JournalLog as Log>::Open {
+    log(directory, "").open(from).await.unwrap().unwrap()
 }
 
 #[tokio::test]
 async fn an_entry_from_the_future_does_not_hide_later_entries() {
-    let folder = tempfile::tempdir().unwrap();
-    Fixture::new(1).add(3600, "future").write(folder.path(), "system@1.journal");
-    let mut running = open(folder.path(), &Cursor::default()).await;
+    let directory = tempfile::tempdir().unwrap();
+    Fixture::new(1).add(3600, "future").write(directory.path(), "system@1.journal");
+    let mut running = open(directory.path(), &Cursor::default()).await;
     assert_eq!(messages(&mut running, 1).await.0, ["future"]);
     let mut present = Fixture::new(2);
-    present.add(0, "a").write(folder.path(), "system.journal");
+    present.add(0, "a").write(directory.path(), "system.journal");
     let (read, mark) = messages(&mut running, 1).await;
     assert_eq!(read, ["a"]);
-    present.add(-600, "the clock was set back").add(0, "b").write(folder.path(), "system.journal");
-    let mut restarted = open(folder.path(), &mark).await;
+    present.add(-600, "the clock was set back").add(0, "b").write(directory.path(), "system.journal");
+    let mut restarted = open(directory.path(), &mark).await;
     for open in [&mut running, &mut restarted] {
         assert_eq!(messages(open, 2).await.0, ["the clock was set back", "b"]);
     }
@@ -159,35 +159,35 @@ async fn an_entry_from_the_future_does_not_hide_later_entries() {
 
 #[tokio::test]
 async fn max_age_applies_to_old_archives_but_not_to_a_boot_whose_clock_is_behind() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let day = 24 * 3600;
-    Fixture::new(1).add(-day, "too old").add(0, "a").write(folder.path(), "system@1.journal");
-    let (mut journal, _) = source(folder.path(), "");
-    let text = format!("forward_to = []\npath = {:?}", folder.path());
+    Fixture::new(1).add(-day, "too old").add(0, "a").write(directory.path(), "system@1.journal");
+    let (mut journal, _) = source(directory.path(), "");
+    let text = format!("forward_to = []\npath = {:?}", directory.path());
     let arguments = syntax::decode_str(&text, &syntax::Scope::new()).unwrap();
     let mut log = journal.logs(&arguments, &mut Vec::new()).unwrap().remove(0).log;
     let (read, mark) = messages(&mut log.open(&Cursor::default()).await.unwrap().unwrap(), 1).await;
     assert_eq!(read, ["a"]);
     Fixture { is_archived: true, ..Fixture::new(2) }
         .add(-2 * day, "restored")
-        .write(folder.path(), "a@2.journal");
-    Fixture::new(3).add(-day, "behind").write(folder.path(), "system.journal");
+        .write(directory.path(), "a@2.journal");
+    Fixture::new(3).add(-day, "behind").write(directory.path(), "system.journal");
     assert_eq!(messages(&mut log.open(&mark).await.unwrap().unwrap(), 1).await.0, ["behind"]);
 }
 
 #[tokio::test]
 async fn a_position_that_names_one_entry_resumes_after_it() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let mut earlier = Fixture::new(1);
-    earlier.add(-30, "a").add(-10, "c").add(3600, "future").write(folder.path(), "system@1.journal");
-    Fixture::new(2).add(-20, "b").add(-5, "d").write(folder.path(), "system.journal");
+    earlier.add(-30, "a").add(-10, "c").add(3600, "future").write(directory.path(), "system@1.journal");
+    Fixture::new(2).add(-20, "b").add(-5, "d").write(directory.path(), "system.journal");
     let hex = |number: u64| format!("{:016x}", number.swap_bytes());
     let id = "01".repeat(16);
     for (seqnum, expected) in [(2, ["d", "future"]), (3, ["b", "d"])] {
         let time = earlier.entries[seqnum as usize - 1].0;
         let stored = format!("SJ1:04{id}{}{}{}", hex(0), hex(seqnum), hex(time));
         for mark in [stored, format!("s={id};i={seqnum:x};b={id};m=1;t={time:x};x=0")] {
-            let mut open = open(folder.path(), &Cursor::marked(&mark)).await;
+            let mut open = open(directory.path(), &Cursor::marked(&mark)).await;
             assert_eq!(messages(&mut open, 2).await.0, expected, "{mark}");
         }
     }
@@ -197,9 +197,9 @@ async fn a_position_that_names_one_entry_resumes_after_it() {
 async fn compressed_fields_are_read() {
     let long = "trace ".repeat(200);
     for compression in [Compression::Xz, Compression::Lz4, Compression::Zstd] {
-        let folder = tempfile::tempdir().unwrap();
-        Fixture { compression, ..Fixture::new(1) }.add(0, &long).write(folder.path(), "system.journal");
-        let mut open = open(folder.path(), &Cursor::default()).await;
+        let directory = tempfile::tempdir().unwrap();
+        Fixture { compression, ..Fixture::new(1) }.add(0, &long).write(directory.path(), "system.journal");
+        let mut open = open(directory.path(), &Cursor::default()).await;
         assert_eq!(messages(&mut open, 1).await.0, [long.as_str()], "{compression:?}");
     }
 }
@@ -224,7 +224,8 @@ proptest::proptest! {
         changes in proptest::collection::vec((0_usize..4096, proptest::num::u8::ANY), 1..20),
         compression in proptest::sample::select(vec![Compression::None, Compression::Lz4, Compression::Zstd]),
     ) {
-        let mut bytes = Fixture { compression, ..Fixture::new(1) }.add(0, "a").add(0, "b").add(0, "c").bytes();
+        let mut fixture = Fixture { compression, ..Fixture::new(1) };
+        let mut bytes = fixture.add(0, "a").add(0, "b").add(0, "c").bytes();
         let length = bytes.len();
         changes.into_iter().for_each(|(at, byte)| bytes[at % length] = byte);
         let stored = tempfile::NamedTempFile::new().unwrap();
