@@ -98,6 +98,8 @@ impl<P: Payload> Worker<P> {
         close: fn(&mut Queue<P>) -> Wake,
     ) -> (Drained, Option<Log<P>>) {
         self.endpoint.change(close);
+        // A lane whose shard has panicked never drains.
+        let deadline = if self.endpoint.own_status().crashed.is_some() { Duration::ZERO } else { deadline };
         let in_time = tokio::select! {
             biased;
             () = self.endpoint.idle() => true,

@@ -355,6 +355,7 @@ impl<W: Writer> Writing<W> {
                         self.take_up(self.arguments.clone(), context.setup()).await;
                     }
                     self.writer.tick();
+                    self.fail_if_crashed(context.setup());
                     self.report(context.setup(), forgotten.get());
                 }
                 Some(_) = self.draining.join_next() => {}
@@ -504,6 +505,15 @@ impl<W: Writer> Writing<W> {
         let ways: Vec<_> = running.chain(gaps).collect();
         self.writer.open(&self.arguments, &ways);
         self.outputs.set(ways.into_iter().map(|(_, way)| way).collect(), self.wanted > 0);
+    }
+
+    /// Has the component restarted if a task of an endpoint has panicked, because its queue no longer drains.
+    fn fail_if_crashed(&self, setup: &Setup) {
+        for running in &self.endpoints {
+            if let Some(crash) = running.delivery.status().crashed {
+                setup.supervisor().fail(format!("endpoint {}: {}", running.name, crash.message));
+            }
+        }
     }
 
     /// Healthy means working: an endpoint that can't deliver shows.

@@ -158,6 +158,7 @@ async fn a_failing_tenant_keeps_its_order_across_a_restart_and_delays_no_other()
         sleep(SECOND).await;
         assert_eq!(rig.stored(), (0..20).filter(|id| id % 2 == 1).collect::<Vec<_>>());
         assert_eq!(directories(rig.directory()).unwrap().len(), 1);
+        assert_eq!(crate::rows_on_disk::<Items>(rig.directory()).unwrap(), 10);
         let (drained, rig) = rig.restart(|_| respond(200)).await;
         assert_eq!(drained, Drained { lost: 0, on_disk: 10 });
         rig.send(Items::new(failing, 20..21));

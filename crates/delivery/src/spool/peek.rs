@@ -7,6 +7,7 @@ use std::path::Path;
 use super::acknowledged::Acknowledged;
 use super::log::LOCK;
 use super::segment::{Found, Reader, Segment};
+use crate::partitions;
 use crate::payload::Payload;
 
 /// How many rows wait in the queue in `directory`; none if there is no queue. It may be fewer: of older
@@ -24,8 +25,17 @@ pub fn is_drained<P: Payload>(directory: &Path) -> bool {
     look::<P>(directory).is_ok_and(|found| found == (0, 0))
 }
 
-/// Rows that wait, and records that are damaged.
+/// Returns the undelivered rows and the damaged records of a queue and its partitions.
 fn look<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
+    let (mut rows, mut damaged) = look_at_log::<P>(directory)?;
+    for partition in partitions::directories(directory)? {
+        let found = look_at_log::<P>(&partition)?;
+        (rows, damaged) = (rows + found.0, damaged + found.1);
+    }
+    Ok((rows, damaged))
+}
+
+fn look_at_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((0, 0)),
