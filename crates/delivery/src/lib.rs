@@ -39,6 +39,7 @@ pub use queue::Refused;
 pub use response::{Outcome, RejectedRows, Response, classify, is_web_page, is_wrong_url};
 pub use retry::{Backoff, retry_after};
 pub use spool::{Backlog, Cause, Inspection, Problem, inspect};
+pub use spool::{Damage, DamageCause, LostRows, create_private_directory};
 pub use spool::{Log, Losses, is_drained, is_in_use, lend, rows_on_disk};
 pub use status::{Failure, Occasionally, Status};
 pub use worker::{ANSWER_PATIENCE, Drained};

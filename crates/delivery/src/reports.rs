@@ -11,6 +11,7 @@ use tracing::{error, info, warn};
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
 use crate::response::Outcome;
+use crate::spool::{Damage, LostRows};
 use crate::status::{Failure, Occasionally, RECURS_WITHIN, Refusals, Status};
 
 /// Failures that last are logged this often.
@@ -28,6 +29,8 @@ pub(crate) struct Condition {
     failing_since: Option<Instant>,
     refusals: Refusals,
     dropping: Option<Dropping>,
+    /// The last damage to the disk queue, and the rows lost to it and to other recent damage.
+    damage: Option<(Instant, LostRows, Failure)>,
     retry_log: Occasionally,
     reject_log: Occasionally,
     /// Rows that were rejected, and rows that are unconfirmed, since `reject_log` last passed a message.
@@ -65,6 +68,8 @@ impl Condition {
         let dropping = self.dropping.as_ref().filter(is_true);
         let dropping =
             dropping.map(|dropping| Failure { at: dropping.since, message: dropping.message().into() });
+        let damage = self.damage.as_ref().filter(|(at, ..)| now < *at + RECURS_WITHIN);
+        let dropping = dropping.or_else(|| damage.map(|(.., failure)| failure.clone()));
         Status { rejected: self.refusals.current(now), dropping, ..self.status.clone() }
     }
 
@@ -262,6 +267,19 @@ impl<P: Payload> Endpoint<P> {
                 "{message}; {} wait in memory while there is room",
                 P::ROWS
             );
+        }
+    }
+
+    /// Logs damage to the disk queue, and shows a loss in the status.
+    pub(crate) fn damaged(&self, damage: &Damage) {
+        damage.log(&self.span, Some(&*self.name), P::ROWS);
+        if damage.is_loss() {
+            let (now, mut condition) = (Instant::now(), self.condition.lock());
+            let recent = condition.damage.take().filter(|(at, ..)| now < *at + RECURS_WITHIN);
+            let lost = recent.map_or(damage.lost, |(_, lost, _)| lost.plus(damage.lost));
+            let message =
+                format!("{} ({}); lost {}: {lost}", damage.summary(), damage.file.display(), P::ROWS);
+            condition.damage = Some((now, lost, Failure::now(message)));
         }
     }
 

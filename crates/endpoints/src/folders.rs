@@ -57,7 +57,7 @@ pub(crate) fn follow<P: Payload>(old: &Path, new: &Path) -> io::Result<()> {
     match std::fs::remove_dir_all(new) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _ => {
-            new.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+            new.parent().map_or(Ok(()), delivery::create_private_directory)?;
             std::fs::rename(old, new)
         }
     }

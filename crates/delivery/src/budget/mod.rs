@@ -93,7 +93,7 @@ impl Quota {
     /// # Errors
     /// The directory cannot be created, or its volume cannot be measured.
     pub fn new(directory: &Path, max_bytes: Option<u64>) -> io::Result<Self> {
-        fs::create_dir_all(directory)?;
+        crate::spool::create_private_directory(directory)?;
         Ok(Self::on(Volume::containing(directory)?, max_bytes))
     }
 

@@ -72,7 +72,7 @@ impl Writer {
 
     /// Does what the log's spool does when it is woken, and checks that every row is stored or counted.
     fn evict(&mut self) {
-        self.log.evict(&mut self.losses);
+        self.log.evict(&mut self.losses).unwrap();
         assert_eq!(self.log.unread_samples() + self.losses.dropped, self.written);
     }
 

@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::{Item, MAX_GRACE, Queue, Wake};
+use super::{Item, Lane, MAX_GRACE, Queue, Wake};
 use crate::payload::Payload;
 
 /// A batch to be written to disk.
@@ -121,6 +121,14 @@ impl<P: Payload> Queue<P> {
             moved = true;
         }
         moved
+    }
+
+    /// Marks the batches in memory whose record `is_missing` as unwritten.
+    pub fn forget_records(&mut self, is_missing: impl Fn(u64) -> bool) {
+        let lanes = self.lanes.iter_mut().flat_map(Lane::items_mut);
+        for item in lanes.chain(self.paused.items_mut()) {
+            item.record = item.record.filter(|record| !is_missing(*record));
+        }
     }
 
     /// Records that were acknowledged since the last call.

@@ -45,6 +45,12 @@ impl<P: Payload> Lane<P> {
         self.items.iter()
     }
 
+    /// Returns all items, so that their records can be changed.
+    pub fn items_mut(&mut self) -> impl Iterator<Item = &mut Item<P>> {
+        self.written = 0;
+        self.items.iter_mut()
+    }
+
     /// Items without a record, in order.
     pub fn unwritten(&self) -> impl Iterator<Item = &Item<P>> {
         self.items.range(self.written.min(self.items.len())..).filter(|item| item.record.is_none())

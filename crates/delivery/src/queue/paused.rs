@@ -174,6 +174,11 @@ impl<P: Payload> Paused<P> {
         self.sources.values().flat_map(|source| &source.items)
     }
 
+    /// Returns all items, so that their records can be changed.
+    pub fn items_mut(&mut self) -> impl Iterator<Item = &mut Item<P>> {
+        self.sources.values_mut().flat_map(|source| &mut source.items)
+    }
+
     /// Items without a record.
     pub fn unwritten(&self) -> impl Iterator<Item = &Item<P>> {
         self.items().filter(|item| item.record.is_none())

@@ -3,10 +3,12 @@
 //! have arrived.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use super::files;
+
+pub(super) const FILE: &str = "acknowledged";
 const MAGIC: &[u8; 8] = b"ack\0\0\0\0\x01";
 
 /// A set of record numbers that grows from below.
@@ -34,6 +36,13 @@ impl Acknowledged {
         record < self.below || self.ranges.range(..=record).next_back().is_some_and(|(_, &end)| record < end)
     }
 
+    /// Returns how many of the records from `start` to `end` (exclusive) are not in the set.
+    pub fn missing(&self, start: u64, end: u64) -> u64 {
+        let start = start.max(self.below);
+        let overlap = |(&first, &last): (&u64, &u64)| last.min(end).saturating_sub(first.max(start));
+        end.saturating_sub(start) - self.ranges.range(..end).map(overlap).sum::<u64>()
+    }
+
     /// Adds the records from `start` to `end` (exclusive).
     pub fn insert(&mut self, start: u64, end: u64) {
         let mut start = start.max(self.below);
@@ -59,19 +68,13 @@ impl Acknowledged {
     /// # Errors
     /// [`io::ErrorKind::InvalidData`] if the file is damaged, else what reading gave.
     pub fn load(directory: &Path) -> io::Result<Self> {
-        let bytes = match fs::read(path(directory)) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            Err(error) => return Err(error),
-        };
+        let Some(bytes) = files::read(&path(directory))? else { return Ok(Self::default()) };
         Self::decode(&bytes).ok_or_else(|| io::ErrorKind::InvalidData.into())
     }
 
     /// Replaces the file.
     pub fn save(&self, directory: &Path) -> io::Result<()> {
-        let new = directory.join("acknowledged.new");
-        fs::write(&new, self.encode())?;
-        fs::rename(new, path(directory))
+        files::replace(&path(directory), &self.encode())
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -102,12 +105,13 @@ impl Acknowledged {
 }
 
 fn path(directory: &Path) -> PathBuf {
-    directory.join("acknowledged")
+    directory.join(FILE)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::fs;
 
     use proptest::prelude::*;
 
@@ -159,6 +163,7 @@ mod tests {
                 model.extend(start..start + len);
             }
             (0..120).for_each(|record| assert_eq!(set.contains(record), model.contains(&record)));
+            prop_assert_eq!(set.missing(30, 70), 40 - model.range(30..70).count() as u64);
             prop_assert_eq!(set.below(), (0..).find(|record| !model.contains(record)).unwrap());
             prop_assert_eq!(Acknowledged::decode(&set.encode()), Some(set));
         }

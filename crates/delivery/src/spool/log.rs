@@ -4,17 +4,21 @@
 //! Records are numbered in the order in which they are written. Those that are in memory as well are passed
 //! over when reading.
 
+mod integrity;
 mod left;
 
 use std::collections::VecDeque;
-use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use tracing::warn;
 
 use super::acknowledged::Acknowledged;
+use super::checkpoint::Checkpoint;
+use super::damage::{Damage, DamageCause, LostRows};
+use super::directory::Directory;
+use super::files;
 use super::segment::{Found, Reader, Segment, Writer};
 use crate::budget::{Account, Admission, Quota};
 use crate::payload::Payload;
@@ -36,9 +40,7 @@ pub(super) const LOCK: &str = "lock";
 
 /// See the module.
 pub struct Log<P: Payload> {
-    directory: PathBuf,
-    /// Locked as long as it is open.
-    _lock: File,
+    directory: Directory,
     account: Arc<Account>,
     /// Whether what was written is made to survive a loss of power.
     fsync: bool,
@@ -58,6 +60,12 @@ pub struct Log<P: Payload> {
     cursor_samples: u64,
     acknowledged: Acknowledged,
     unsaved: bool,
+    /// The checkpoint that is on disk.
+    checkpoint: Checkpoint,
+    /// Whether a segment was created since the directory was last synchronized.
+    directory_unsynced: bool,
+    /// Why the last read stopped early.
+    read_error: Option<io::Error>,
 }
 
 /// What happened to samples and records beside being written and read.
@@ -69,6 +77,8 @@ pub struct Losses {
     pub corrupt_records: u64,
     /// Samples in records that could not be read.
     pub corrupt_samples: u64,
+    /// The files that were corrupt, truncated or deleted.
+    pub damage: Vec<Damage>,
 }
 
 impl<P: Payload> Log<P> {
@@ -80,24 +90,12 @@ impl<P: Payload> Log<P> {
     /// Opens and locks a directory on the volume of `quota`, and creates it if it is missing.
     /// [`Log::recover`] must follow.
     pub fn open_shared(directory: &Path, quota: &Quota, fsync: bool) -> io::Result<Self> {
-        fs::create_dir_all(directory)?;
-        let lock = File::create(directory.join(LOCK))?;
-        lock.try_lock().map_err(|error| match error {
-            fs::TryLockError::WouldBlock => {
-                io::Error::new(io::ErrorKind::ResourceBusy, "another process or endpoint uses it")
-            }
-            fs::TryLockError::Error(error) => error,
-        })?;
-        let mut segments: Vec<Segment<P>> = Vec::new();
-        for entry in fs::read_dir(directory)? {
-            let entry = entry?;
-            segments.extend(Segment::found(entry.path(), entry.metadata()?.len()));
-        }
-        segments.sort_unstable_by_key(|segment| segment.first);
+        let directory = Directory::lock(directory)?;
+        let segments = directory.segments::<P>()?;
+        directory.make_private(&segments);
         Ok(Self {
-            directory: directory.to_owned(),
-            _lock: lock,
-            account: quota.open_account(directory, segments.iter().map(|segment| segment.bytes).sum()),
+            account: quota.open_account(directory.path(), segments.iter().map(|segment| segment.bytes).sum()),
+            directory,
             fsync,
             segments: segments.into(),
             writer: None,
@@ -108,46 +106,33 @@ impl<P: Payload> Log<P> {
             cursor_samples: 0,
             acknowledged: Acknowledged::default(),
             unsaved: false,
+            checkpoint: Checkpoint::default(),
+            directory_unsynced: false,
+            read_error: None,
         })
     }
 
-    /// Finds out where an earlier process stopped. Reads the newest segment.
+    /// Finds out where an earlier process stopped. Reads the newest segment. After an error, it can be
+    /// called again.
     pub fn recover(&mut self, losses: &mut Losses) -> io::Result<()> {
-        self.acknowledged = Acknowledged::load(&self.directory).or_else(|error| match error.kind() {
+        self.restore_directory()?;
+        self.segments = self.directory.segments()?.into();
+        self.account.set_stored(self.bytes());
+        self.acknowledged = Acknowledged::load(self.directory.path()).or_else(|error| match error.kind() {
             io::ErrorKind::InvalidData => {
-                warn!(directory = %self.directory.display(), "what the receiver acknowledged is unknown: all that is on disk is sent again");
+                warn!(directory = %self.directory.path().display(), "what the receiver acknowledged is unknown: all that is on disk is sent again");
                 Ok(Acknowledged::default())
             }
             _ => Err(error),
         })?;
-        self.next = self.acknowledged.end();
-        self.find_end(losses)?;
+        self.checkpoint = Checkpoint::load(self.directory.path())?;
+        self.find_end(self.checkpoint, losses)?;
+        self.next = self.next.max(self.acknowledged.end());
         let first = self.segments.front();
         self.cursor = first.map_or(self.next, |segment| segment.first);
         self.cursor_samples = first.map_or(self.samples, |segment| segment.rows_before);
         self.acknowledged.insert(0, self.cursor);
         self.remove_acknowledged();
-        Ok(())
-    }
-
-    /// Finds the number of the next record, and the samples before it.
-    fn find_end(&mut self, losses: &mut Losses) -> io::Result<()> {
-        let Some(last) = self.segments.back() else { return Ok(()) };
-        (self.next, self.samples) = (self.next.max(last.first), last.rows_before);
-        let mut reader = Reader::open(last)?;
-        let mut torn = 0; // at the end: nobody reads there again, as the lost record's number is used again
-        loop {
-            match reader.next(last)? {
-                Found::End => break,
-                Found::Corrupt => torn += 1,
-                Found::Payload(head, _) => {
-                    torn = 0;
-                    self.next = self.next.max(head.record + 1);
-                    self.samples += u64::from(head.rows);
-                }
-            }
-        }
-        losses.corrupt_records += torn;
         Ok(())
     }
 
@@ -158,7 +143,11 @@ impl<P: Payload> Log<P> {
 
     /// Samples in records that are to be read.
     pub fn unread_samples(&self) -> u64 {
-        self.samples.saturating_sub(self.cursor_samples)
+        let ahead = self.segments.iter().enumerate().filter(|(_, segment)| segment.first >= self.cursor);
+        let deleted = ahead.filter(|(_, segment)| segment.is_deleted);
+        let deleted: u64 =
+            deleted.map(|(at, segment)| self.end_of(at).1.saturating_sub(segment.rows_before)).sum();
+        self.samples.saturating_sub(self.cursor_samples + deleted)
     }
 
     /// Returns the quota that this log counts against.
@@ -190,6 +179,16 @@ impl<P: Payload> Log<P> {
         self.segments.front().map_or(self.next, |segment| segment.first)
     }
 
+    /// Returns whether a record would be read again after a restart.
+    pub(super) fn holds(&self, record: u64) -> bool {
+        !self.acknowledged.contains(record)
+    }
+
+    /// Returns whether the log has any segment.
+    pub(super) fn has_segments(&self) -> bool {
+        !self.segments.is_empty()
+    }
+
     /// Bytes of all segments.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.bytes).sum()
@@ -215,13 +214,16 @@ impl<P: Payload> Log<P> {
             full.sync()?;
         }
         if self.writer.is_none() {
-            if let Some(unused) = self.segments.pop_back_if(|last| last.first == self.next) {
-                fs::remove_file(&unused.path)?; // nothing was written to it: its name is free again
+            self.restore_directory()?;
+            if let Some(unused) = self.segments.back().filter(|last| last.first == self.next) {
+                files::remove(&unused.path)?; // nothing was written to it: its name is free again
+                self.segments.pop_back();
                 self.account.set_stored(self.bytes());
             }
-            let mut segment = Segment::new(&self.directory, self.next, self.samples);
+            let mut segment = Segment::new(self.directory.path(), self.next, self.samples);
             self.writer = Some(Writer::create(&mut segment)?);
             self.segments.push_back(segment);
+            self.directory_unsynced = self.fsync;
         }
         Ok(())
     }
@@ -254,17 +256,18 @@ impl<P: Payload> Log<P> {
         loop {
             match self.account.reserve(bytes) {
                 Admission::Granted => return Ok(()),
-                Admission::Evict if !self.segments.is_empty() => self.drop_oldest(losses),
+                Admission::Evict if !self.segments.is_empty() => self.drop_oldest(losses)?,
                 Admission::Evict | Admission::Full => return Err(rustix::io::Errno::NOSPC.into()),
             }
         }
     }
 
     /// Drops the oldest segments while another log needs their space.
-    pub fn evict(&mut self, losses: &mut Losses) {
+    pub fn evict(&mut self, losses: &mut Losses) -> io::Result<()> {
         while !self.segments.is_empty() && self.account.must_evict() {
-            self.drop_oldest(losses);
+            self.drop_oldest(losses)?;
         }
+        Ok(())
     }
 
     /// Releases the space that a failed [`Log::append`] reserved for its retry.
@@ -277,8 +280,8 @@ impl<P: Payload> Log<P> {
         let too_large = !self.store(payloads, losses)?;
         for (payload, in_memory) in payloads {
             let samples = payload.rows() as u64;
-            if too_large && !in_memory {
-                losses.dropped += samples;
+            if too_large {
+                losses.dropped += if *in_memory { 0 } else { samples };
                 self.acknowledged.insert(self.next, self.next + 1);
             }
             let passed = self.cursor == self.next && (*in_memory || too_large);
@@ -291,18 +294,25 @@ impl<P: Payload> Log<P> {
         Ok(first)
     }
 
-    /// Reads batches with their records, about `max_bytes` of columns and details, in order.
+    /// Reads batches with their records, about `max_bytes` of columns and details, in order. An I/O error
+    /// ends the call early and skips nothing; see [`Log::take_read_error`].
     pub fn read(&mut self, max_bytes: usize, losses: &mut Losses) -> Vec<(u64, P)> {
         self.read_some(max_bytes, losses, |_| true)
     }
 
-    /// The same, and passes over records that are not `wanted`.
+    /// Returns the I/O error that ended the last read. The next read continues at the same record.
+    pub fn take_read_error(&mut self) -> Option<io::Error> {
+        self.read_error.take()
+    }
+
+    /// The same as [`Log::read`], and passes over records that are not `wanted`.
     fn read_some(
         &mut self,
         max_bytes: usize,
         losses: &mut Losses,
         wanted: impl Fn(u64) -> bool,
     ) -> Vec<(u64, P)> {
+        self.read_error = None;
         let mut read = Vec::new();
         let mut bytes = 0;
         while bytes < max_bytes && self.is_behind() {
@@ -316,9 +326,14 @@ impl<P: Payload> Log<P> {
                 }
                 Ok(None) => {}
                 Err(error) => {
-                    warn!(segment = %self.segments[at].path.display(), %error, "the rest of a segment can't be read and is skipped");
-                    losses.corrupt_records += 1;
-                    self.finish_segment(at, losses);
+                    self.reader = None;
+                    let error = files::with_path(&self.segments[at].path, &error);
+                    let is_gone =
+                        matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof);
+                    if !(is_gone && self.verify(losses).unwrap_or(false)) {
+                        self.read_error = Some(error);
+                        break;
+                    }
                 }
             }
         }
@@ -332,18 +347,35 @@ impl<P: Payload> Log<P> {
         losses: &mut Losses,
         wanted: &impl Fn(u64) -> bool,
     ) -> io::Result<Option<(u64, P)>> {
+        let (end, end_rows) = self.end_of(at);
         let segment = &self.segments[at];
+        if segment.is_deleted {
+            self.pass(end, end_rows);
+            return Ok(None);
+        }
         let reader = match &mut self.reader {
             Some((first, reader)) if *first == segment.first => reader,
             reader => &mut reader.insert((segment.first, Reader::open(segment)?)).1,
         };
-        match reader.next(segment)? {
-            Found::Payload(head, _) if head.record < self.cursor => {}
-            Found::Payload(head, content) => {
-                // What lies between was corrupt: nobody will acknowledge it.
-                self.acknowledged.insert(self.cursor, head.record);
+        let (found, resumes_at) = match reader.next(segment)? {
+            Found::Payload(head, content) if head.record < end => {
+                (Found::Payload(head, content), head.record)
+            }
+            Found::Corrupt => (Found::Corrupt, self.cursor),
+            // A failed write can leave records behind whose numbers the next segment uses again.
+            Found::Payload(..) | Found::End => (Found::End, end),
+        };
+        if matches!(found, Found::Corrupt) || resumes_at > self.cursor {
+            let is_audited = segment.audited_bytes.is_some_and(|bytes| reader.position() <= bytes);
+            if !is_audited || self.acknowledged.missing(self.cursor, resumes_at) > 0 {
+                return self.audit(at, losses).map(|()| None);
+            }
+        }
+        match found {
+            Found::Payload(head, content) if head.record >= self.cursor => {
+                let rows = u64::from(head.rows);
                 self.cursor = head.record + 1;
-                self.cursor_samples += u64::from(head.rows);
+                self.cursor_samples = if self.cursor == end { end_rows } else { self.cursor_samples + rows };
                 if self.acknowledged.contains(head.record) || !wanted(head.record) {
                     return Ok(None);
                 }
@@ -351,23 +383,18 @@ impl<P: Payload> Log<P> {
                     return Ok(Some((head.record, payload)));
                 }
                 losses.corrupt_records += 1;
-                losses.corrupt_samples += u64::from(head.rows);
+                let (file, cause, lost) =
+                    (segment.path.clone(), DamageCause::Corrupt, LostRows::Exactly(rows));
+                losses.add(Damage { file, cause, bytes: content.len() as u64, lost }, rows);
                 self.acknowledge(&[head.record]);
             }
-            Found::Corrupt => losses.corrupt_records += 1,
-            Found::End => self.finish_segment(at, losses),
+            Found::Payload(..) | Found::Corrupt => {}
+            Found::End => {
+                self.reader = None;
+                self.pass(end, end_rows);
+            }
         }
         Ok(None)
-    }
-
-    /// Ends reading segment `at`. Samples that were written to it and not found are lost.
-    fn finish_segment(&mut self, at: usize, losses: &mut Losses) {
-        self.reader = None;
-        let (end, samples) = self.end_of(at);
-        if self.cursor <= end {
-            losses.corrupt_samples += samples.saturating_sub(self.cursor_samples);
-            self.pass(end, samples);
-        }
     }
 
     /// Number of the first record behind segment `at`, and the samples written before that.
@@ -391,41 +418,55 @@ impl<P: Payload> Log<P> {
         self.remove_acknowledged();
     }
 
+    /// After a failure, [`Log::save`] tries again and returns the error.
     fn remove_acknowledged(&mut self) {
+        self.unsaved |= self.try_remove_acknowledged().is_err();
+    }
+
+    fn try_remove_acknowledged(&mut self) -> io::Result<()> {
         while let Some(first) = self.segments.front() {
             let (end, samples) = self.end_of(0);
             let in_use = self.segments.len() == 1
                 && self.writer.is_some()
                 && first.bytes < REPLACE_BYTES.min(self.segment_bytes());
             if end > self.acknowledged.below() || in_use {
-                return;
+                break;
             }
-            self.remove_first();
+            self.remove_first()?;
             if self.cursor < end {
                 (self.cursor, self.cursor_samples) = (end, samples);
             }
         }
+        Ok(())
     }
 
-    fn drop_oldest(&mut self, losses: &mut Losses) {
+    fn drop_oldest(&mut self, losses: &mut Losses) -> io::Result<()> {
         let (end, samples) = self.end_of(0);
-        self.remove_first();
-        if self.cursor < end {
+        self.remove_first()?;
+        if self.acknowledged.missing(self.cursor, end) > 0 {
             losses.dropped += samples.saturating_sub(self.cursor_samples);
+        }
+        if self.cursor < end {
             self.pass(end, samples);
         }
+        self.acknowledged.insert(0, end); // includes the records that are now only in memory
+        self.unsaved = true;
+        self.remove_acknowledged();
+        Ok(())
     }
 
-    fn remove_first(&mut self) {
-        let Some(segment) = self.segments.pop_front() else { return };
+    fn remove_first(&mut self) -> io::Result<()> {
+        let Some(segment) = self.segments.front() else { return Ok(()) };
+        if !segment.is_deleted {
+            files::remove(&segment.path).map_err(|error| files::with_path(&segment.path, &error))?;
+        }
+        self.reader.take_if(|(first, _)| *first == segment.first);
+        self.segments.pop_front();
         if self.segments.is_empty() {
             self.writer = None;
         }
-        self.reader.take_if(|(first, _)| *first == segment.first);
-        if let Err(error) = fs::remove_file(&segment.path) {
-            warn!(segment = %segment.path.display(), %error, "a segment that is not needed any more can't be removed");
-        }
         self.account.set_stored(self.bytes());
+        Ok(())
     }
 
     /// Lets the next [`Log::save`] write, whether or not anything changed.
@@ -433,18 +474,37 @@ impl<P: Payload> Log<P> {
         self.unsaved = true;
     }
 
-    /// Writes down what was acknowledged, if it changed.
+    /// Saves the acknowledgements and the checkpoint, if they changed.
     pub fn save(&mut self) -> io::Result<()> {
-        if self.unsaved {
-            self.acknowledged.save(&self.directory)?;
-            self.unsaved = false;
+        if !self.unsaved && self.checkpoint == self.end() {
+            return Ok(());
         }
-        Ok(())
+        self.restore_directory()?;
+        // Removal comes first, because it frees space for the other files.
+        let removed = self.try_remove_acknowledged();
+        if self.unsaved {
+            self.acknowledged.save(self.directory.path())?;
+        }
+        self.unsaved = removed.is_err();
+        if self.checkpoint != self.end() {
+            self.end().save(self.directory.path())?;
+            self.checkpoint = self.end();
+        }
+        removed
+    }
+
+    fn end(&self) -> Checkpoint {
+        Checkpoint { next: self.next, rows: self.samples }
     }
 
     /// Makes what was written survive a loss of power, if that is wanted.
     pub fn sync(&mut self) -> io::Result<()> {
-        self.writer.as_mut().filter(|_| self.fsync).map_or(Ok(()), Writer::sync)
+        self.writer.as_mut().filter(|_| self.fsync).map_or(Ok(()), Writer::sync)?;
+        if self.directory_unsynced {
+            self.directory.sync()?;
+            self.directory_unsynced = false;
+        }
+        Ok(())
     }
 
     /// Makes writing fail until a new segment is begun.
@@ -457,6 +517,9 @@ impl<P: Payload> Log<P> {
 
     /// Whether [`Log::save`] or [`Log::sync`] would do something.
     pub fn is_unsaved(&self) -> bool {
-        self.unsaved || self.writer.as_ref().is_some_and(|writer| self.fsync && writer.is_unsynced())
+        self.unsaved
+            || self.checkpoint != self.end()
+            || self.directory_unsynced
+            || self.writer.as_ref().is_some_and(|writer| self.fsync && writer.is_unsynced())
     }
 }

@@ -4,11 +4,17 @@
 //! nodes.
 
 mod acknowledged;
+mod checkpoint;
+mod damage;
+mod directory;
+mod files;
 mod inspect;
 mod log;
 mod peek;
 mod record;
 mod segment;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::sync::Arc;
@@ -16,9 +22,11 @@ use std::time::Duration;
 
 use tokio::sync::oneshot;
 use tokio::task::{JoinError, spawn_blocking};
-use tokio::time::{Instant, sleep_until};
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep, sleep_until};
+use tracing::info;
 
+pub use damage::{Damage, DamageCause, LostRows};
+pub use files::create_private_directory;
 pub use inspect::{Backlog, Cause, Inspection, Problem, inspect};
 pub use log::{Log, Losses};
 pub use peek::{is_drained, is_in_use, rows_on_disk};
@@ -35,6 +43,12 @@ const WRITE_BYTES: usize = 4 << 20;
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// After a failure the disk is tried again so much later.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// How often a log that has segments checks that they still exist. Each write checks the newest one too.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the final write is retried, and the delay before each retry. A shutdown frees descriptors, and
+/// another log may be about to free space.
+const FINAL_RETRIES: u32 = 4;
+const FINAL_RETRY_AFTER: Duration = Duration::from_millis(100);
 
 /// See the module.
 pub(crate) struct Spool<P: Payload> {
@@ -44,6 +58,9 @@ pub(crate) struct Spool<P: Payload> {
     saved_at: Instant,
     /// The disk failed and is not written before this.
     retry_at: Option<Instant>,
+    /// A read failed and is not retried before this. Writes continue.
+    read_retry_at: Option<Instant>,
+    verified_at: Instant,
 }
 
 /// A round of file operations.
@@ -55,6 +72,8 @@ struct Work<P: Payload> {
     save: bool,
     /// False while a failed write waits for its retry.
     may_write: bool,
+    /// Whether to check that all segments still exist.
+    verify: bool,
 }
 
 /// What came of it.
@@ -64,6 +83,9 @@ struct Done<P: Payload> {
     written: io::Result<u64>,
     saved: io::Result<()>,
     read: Vec<(u64, P)>,
+    read_error: Option<io::Error>,
+    /// Whether the write was postponed because segments were deleted or truncated.
+    postponed: bool,
     losses: Losses,
     behind: bool,
 }
@@ -71,14 +93,33 @@ struct Done<P: Payload> {
 impl<P: Payload> Spool<P> {
     pub fn new(log: Log<P>, endpoint: Arc<Endpoint<P>>) -> Self {
         endpoint.set_account(log.account());
-        Self { log: Some(log), endpoint, saved_at: Instant::now(), retry_at: None }
+        let now = Instant::now();
+        Self {
+            log: Some(log),
+            endpoint,
+            saved_at: now,
+            retry_at: None,
+            read_retry_at: None,
+            verified_at: now,
+        }
     }
 
     /// Runs until told to finish; then writes everything that is in memory. Returns the log if it still
     /// works.
     pub async fn run(mut self, mut finish: oneshot::Receiver<()>) -> Option<Log<P>> {
-        self.recover().await;
-        while let Some(account) = self.log.as_ref().map(|log| log.account().clone()) {
+        let mut finishing = false;
+        while !self.recover().await {
+            if finishing || self.log.is_none() {
+                self.endpoint.change(|queue| queue.without_disk(Instant::now()));
+                return None;
+            }
+            tokio::select! {
+                biased;
+                _ = &mut finish => finishing = true,
+                () = sleep(RETRY_AFTER) => {}
+            }
+        }
+        while !finishing && let Some(account) = self.log.as_ref().map(|log| log.account().clone()) {
             if self.round(false).await {
                 continue;
             }
@@ -92,19 +133,35 @@ impl<P: Payload> Spool<P> {
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
             }
         }
-        while self.log.is_some() && self.round(true).await {}
+        for retries in (0..=FINAL_RETRIES).rev() {
+            while self.log.is_some() && self.round(true).await {}
+            if self.retry_at.is_none() || retries == 0 {
+                break;
+            }
+            sleep(FINAL_RETRY_AFTER).await;
+        }
+        self.forget_missing_records(); // so that the shutdown does not count them as on disk
         self.log
     }
 
-    async fn recover(&mut self) {
+    /// Marks the batches in memory whose records are no longer on disk as unwritten.
+    fn forget_missing_records(&self) {
+        if let Some(log) = &self.log {
+            self.endpoint.with(|queue| queue.forget_records(|record| !log.holds(record)));
+        }
+    }
+
+    /// Recovers the log; false if that failed. Until it succeeds, new batches wait in memory, because they
+    /// must not overtake those on disk.
+    async fn recover(&mut self) -> bool {
         let recover = |log: &mut Log<P>| {
             let mut losses = Losses::default();
             log.recover(&mut losses).map(|()| losses)
         };
         match self.lend(recover).await {
             Some(Ok(losses)) => {
-                self.endpoint.counters.corrupt_records.inc_by(losses.corrupt_records);
-                let Some(log) = &self.log else { return };
+                self.report_damage(&losses);
+                let Some(log) = &self.log else { return false };
                 let (behind, samples) = (log.is_behind(), log.unread_samples());
                 if behind {
                     info!(
@@ -118,14 +175,21 @@ impl<P: Payload> Spool<P> {
                 }
                 self.show();
                 self.endpoint.change(|queue| queue.settle(behind, Instant::now()));
+                true
             }
             Some(Err(error)) => {
                 self.endpoint.disk_failed(&error);
-                self.log = None;
-                self.endpoint.change(|queue| queue.without_disk(Instant::now()));
+                self.retry_at = Some(Instant::now()); // the first round then clears the failure
+                false
             }
-            None => {}
+            None => false,
         }
+    }
+
+    fn report_damage(&self, losses: &Losses) {
+        self.endpoint.counters.corrupt_records.inc_by(losses.corrupt_records);
+        self.endpoint.counters.corrupt.inc_by(losses.corrupt_samples);
+        losses.damage.iter().for_each(|damage| self.endpoint.damaged(damage));
     }
 
     /// Does what there is to do; false if nothing was written or read. With `last` everything is written and
@@ -133,7 +197,12 @@ impl<P: Payload> Spool<P> {
     async fn round(&mut self, last: bool) -> bool {
         let now = Instant::now();
         let may_write = last || self.retry_at.is_none_or(|at| at <= now);
-        let may_be_mended = self.retry_at.is_some_and(|at| at <= now);
+        let retries_read = self.read_retry_at.take_if(|at| *at <= now).is_some();
+        let may_be_mended = retries_read || self.retry_at.is_some() && may_write;
+        let verify = last || may_be_mended || self.next_verify().is_some_and(|at| at <= now);
+        if verify {
+            self.verified_at = now;
+        }
         let save = last || may_be_mended || now >= self.saved_at + SAVE_EVERY;
         if let Some(log) = self.log.as_mut().filter(|_| may_be_mended) {
             log.touch(); // with nothing left to write, it shows whether the disk works again
@@ -144,13 +213,15 @@ impl<P: Payload> Spool<P> {
         let work = self.endpoint.with(|queue| Work {
             write: if may_write { queue.begin_write(now, last, at_once) } else { Vec::new() },
             acknowledged: queue.take_acknowledged(),
-            read: if last { 0 } else { queue.room() },
+            read: if last || self.read_retry_at.is_some() { 0 } else { queue.room() },
             save,
             may_write,
+            verify,
         });
         let unsaved = save && self.log.as_ref().is_some_and(Log::is_unsaved);
         let evict = self.log.as_ref().is_some_and(|log| log.account().must_evict());
-        if work.write.is_empty() && work.acknowledged.is_empty() && work.read == 0 && !unsaved && !evict {
+        let has_data = !work.write.is_empty() || !work.acknowledged.is_empty() || work.read > 0;
+        if !(has_data || unsaved || evict || verify) {
             return false;
         }
         match self.lend(move |log| work.run(log)).await {
@@ -177,28 +248,19 @@ impl<P: Payload> Spool<P> {
     /// Hands over to the queue what was done; true if anything was written or read. `saved`: it was time to
     /// write down what was acknowledged, and there `was_unsaved` something.
     fn apply(&mut self, done: Done<P>, saved: bool, was_unsaved: bool) -> bool {
-        let Done { write, written, saved: save_result, read, losses, behind } = done;
+        let Done { write, written, saved: save_result, read, read_error, postponed, losses, behind } = done;
         let now = Instant::now();
         let counters = &self.endpoint.counters;
         let rows =
             |payloads: &mut dyn Iterator<Item = &P>| payloads.map(|payload| payload.rows() as u64).sum();
         counters.replayed.inc_by(rows(&mut read.iter().map(|(_, payload)| payload)));
-        counters.corrupt_records.inc_by(losses.corrupt_records);
-        counters.corrupt.inc_by(losses.corrupt_samples);
         counters.disk_full.inc_by(losses.dropped);
-        if losses.corrupt_records > 0 {
-            warn!(
-                parent: &self.endpoint.span,
-                remote_name = &*self.endpoint.name,
-                url = &*self.endpoint.url,
-                records = losses.corrupt_records,
-                lost = losses.corrupt_samples,
-                "a part of the disk queue is damaged: its {} are lost",
-                P::ROWS
-            );
-        }
+        self.report_damage(&losses);
         let wrote = written.is_ok() && !write.is_empty();
-        let progress = wrote || !read.is_empty();
+        // Batches in memory are older than unread records, so they can only be written again if there are
+        // none.
+        let rewrite = !behind && losses.damage.iter().any(|damage| damage.cause == DamageCause::Deleted);
+        let progress = wrote || !read.is_empty() || postponed || rewrite;
         if wrote {
             counters.spilled.inc_by(rows(&mut write.iter().map(|one| &one.payload)));
         }
@@ -207,12 +269,19 @@ impl<P: Payload> Spool<P> {
             Err(error) => (None, Some(error)),
         };
         self.endpoint.change(|queue| hand_over(queue, write, written, read, behind, now));
+        if rewrite {
+            self.forget_missing_records();
+        }
         self.show();
         if saved {
             self.saved_at = now;
         }
         if let Some(log) = self.log.as_ref().filter(|_| losses.dropped > 0) {
             self.endpoint.no_room(losses.dropped, Some(log.quota().limit()));
+        }
+        if let Some(error) = read_error {
+            self.read_retry_at = Some(now + RETRY_AFTER);
+            self.endpoint.disk_failed(&error);
         }
         if let Some(error) = failure {
             self.retry_at = Some(now + RETRY_AFTER);
@@ -227,7 +296,7 @@ impl<P: Payload> Spool<P> {
     /// The disk was written. It works only once everything is there that is to be: on a full disk, small
     /// writes succeed now and then.
     fn works(&self) {
-        if self.endpoint.with(|queue| queue.is_written(Instant::now())) {
+        if self.read_retry_at.is_none() && self.endpoint.with(|queue| queue.is_written(Instant::now())) {
             self.endpoint.disk_works();
             if self.log.as_ref().is_some_and(|log| !log.is_full()) {
                 self.endpoint.has_room();
@@ -258,7 +327,17 @@ impl<P: Payload> Spool<P> {
         let write = write.map(|at| self.retry_at.map_or(at, |retry| at.max(retry)));
         let unsaved = self.log.as_ref().is_some_and(Log::is_unsaved);
         let save = unsaved.then(|| self.saved_at + SAVE_EVERY);
-        write.into_iter().chain(save).chain(self.retry_at).min()
+        write
+            .into_iter()
+            .chain(save)
+            .chain(self.retry_at)
+            .chain(self.read_retry_at)
+            .chain(self.next_verify())
+            .min()
+    }
+
+    fn next_verify(&self) -> Option<Instant> {
+        self.log.as_ref().is_some_and(Log::has_segments).then(|| self.verified_at + VERIFY_INTERVAL)
     }
 }
 
@@ -298,18 +377,35 @@ fn hand_over<P: Payload>(
 }
 
 impl<P: Payload> Work<P> {
-    fn run(self, log: &mut Log<P>) -> Done<P> {
+    fn run(mut self, log: &mut Log<P>) -> Done<P> {
         let mut losses = Losses::default();
         log.acknowledge(&self.acknowledged);
-        log.evict(&mut losses);
+        let verify = self.verify || !self.write.is_empty() && !log.newest_is_intact();
+        let verified = if verify { log.verify(&mut losses) } else { Ok(false) };
+        let postponed = matches!(verified, Ok(true));
+        if postponed {
+            self.write.clear(); // older batches in memory may have to be written again first
+        }
+        let evicted = log.evict(&mut losses);
         let payloads: Vec<(&P, bool)> =
             self.write.iter().map(|one| (&one.payload, one.front.is_some())).collect();
-        let written = if payloads.is_empty() { Ok(0) } else { log.append(&payloads, &mut losses) };
+        let written = verified
+            .and_then(|_| if payloads.is_empty() { Ok(0) } else { log.append(&payloads, &mut losses) });
         if payloads.is_empty() && self.may_write {
             log.cancel_reservation();
         }
         let read = log.read(self.read, &mut losses);
         let saved = if self.save { log.save().and_then(|()| log.sync()) } else { Ok(()) };
-        Done { written, saved, read, losses, behind: log.is_behind(), write: self.write }
+        let (saved, read_error) = (saved.and(evicted), log.take_read_error());
+        Done {
+            written,
+            saved,
+            read,
+            read_error,
+            postponed,
+            losses,
+            behind: log.is_behind(),
+            write: self.write,
+        }
     }
 }

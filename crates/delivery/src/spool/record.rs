@@ -5,9 +5,10 @@
 //! mark u32 │ length u32 │ CRC-32 of length and content u32 │ content
 //! ```
 
-use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
+
+use super::files::File;
 
 /// Begins every record. Any value would do; this one is no text and has no repeated byte.
 const MARK: [u8; 4] = [0xd1, 0x7e, 0xc0, 0x9b];

@@ -2,10 +2,10 @@
 //! how many samples were written before it, so that what a segment holds is known without reading it: the
 //! next segment's numbers are its end.
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use super::files::File;
 use super::record::Next;
 use crate::payload::{Codec as _, Head, Payload, Records};
 
@@ -20,15 +20,55 @@ pub(super) struct Segment<P: Payload> {
     pub rows_before: u64,
     /// Bytes that are written and whole.
     pub bytes: u64,
+    /// Whether the file was deleted. The entry stays, because it marks the end of the previous segment.
+    pub is_deleted: bool,
+    /// False if records that no checkpoint covers are missing, so that their rows were never counted.
+    pub rows_are_known: bool,
+    /// The size of the file when it was last scanned for corruption.
+    pub audited_bytes: Option<u64>,
+    /// The corruption that the scan reported.
+    pub reported: Corruption,
     /// What readers begin with.
     codec: P::Codec,
+}
+
+/// The unreadable parts of a segment.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Corruption {
+    /// Adjacent corrupt records count as one.
+    pub records: u64,
+    pub bytes: u64,
+}
+
+impl Corruption {
+    /// Returns what was added to an `earlier` total.
+    pub fn since(self, earlier: Self) -> Self {
+        Self {
+            records: self.records.saturating_sub(earlier.records),
+            bytes: self.bytes.saturating_sub(earlier.bytes),
+        }
+    }
 }
 
 impl<P: Payload> Segment<P> {
     /// A segment that does not exist yet.
     pub fn new(directory: &Path, first: u64, rows_before: u64) -> Self {
         let path = directory.join(format!("{first:020}-{rows_before:020}.{SUFFIX}"));
-        Self { path, first, rows_before, bytes: 0, codec: P::Codec::default() }
+        Self::at(path, first, rows_before, 0)
+    }
+
+    fn at(path: PathBuf, first: u64, rows_before: u64, bytes: u64) -> Self {
+        Self {
+            path,
+            first,
+            rows_before,
+            bytes,
+            is_deleted: false,
+            rows_are_known: true,
+            audited_bytes: None,
+            reported: Corruption::default(),
+            codec: P::Codec::default(),
+        }
     }
 
     /// The segment that `path` is, if its name is one.
@@ -37,7 +77,7 @@ impl<P: Payload> Segment<P> {
         let (first, rows_before) = name.strip_suffix(SUFFIX)?.strip_suffix('.')?.split_once('-')?;
         let first = first.parse().ok()?;
         let rows_before = rows_before.parse().ok()?;
-        Some(Self { path, first, rows_before, bytes, codec: P::Codec::default() })
+        Some(Self::at(path, first, rows_before, bytes))
     }
 }
 
@@ -54,7 +94,7 @@ pub(super) struct Writer<P: Payload> {
 impl<P: Payload> Writer<P> {
     /// Creates the segment's file.
     pub fn create(segment: &mut Segment<P>) -> io::Result<Self> {
-        let file = OpenOptions::new().write(true).create_new(true).open(&segment.path)?;
+        let file = File::create_new(&segment.path)?;
         let codec = P::Codec::default();
         segment.codec = codec.reader();
         Ok(Self { file, codec, prepared: Records::default(), unsynced: false })
@@ -81,7 +121,7 @@ impl<P: Payload> Writer<P> {
                 self.unsynced = true;
             }
             // If cutting fails too, the reader skips the torn record by its checksum.
-            Err(_) => drop(self.file.set_len(segment.bytes)),
+            Err(_) => drop(self.file.inner().and_then(|file| file.set_len(segment.bytes))),
         }
         buffer.clear();
         buffer.shrink_to(1 << 20);
@@ -102,8 +142,9 @@ impl<P: Payload> Writer<P> {
 
     /// Makes what was written survive a loss of power.
     pub fn sync(&mut self) -> io::Result<()> {
-        if std::mem::take(&mut self.unsynced) {
-            self.file.sync_data()?;
+        if self.unsynced {
+            self.file.inner()?.sync_data()?;
+            self.unsynced = false;
         }
         Ok(())
     }
@@ -112,6 +153,7 @@ impl<P: Payload> Writer<P> {
 /// Reads the payloads of a segment.
 pub(super) struct Reader<P: Payload> {
     records: super::record::Records,
+    corruption: Corruption,
     codec: P::Codec,
 }
 
@@ -128,21 +170,39 @@ pub(super) enum Found {
 impl<P: Payload> Reader<P> {
     /// Opens a segment at its beginning.
     pub fn open(segment: &Segment<P>) -> io::Result<Self> {
-        Ok(Self { records: super::record::Records::open(&segment.path)?, codec: segment.codec.reader() })
+        let records = super::record::Records::open(&segment.path)?;
+        Ok(Self { records, corruption: Corruption::default(), codec: segment.codec.reader() })
+    }
+
+    /// Returns the bytes that were read or skipped so far.
+    pub fn position(&self) -> u64 {
+        self.records.position()
+    }
+
+    /// Returns the corruption that was skipped so far.
+    pub fn corruption(&self) -> Corruption {
+        self.corruption
+    }
+
+    fn skipped(&mut self, start: u64) -> Found {
+        self.corruption.records += 1;
+        self.corruption.bytes += self.position() - start;
+        Found::Corrupt
     }
 
     /// The next payload, as far as `segment` is written.
     pub fn next(&mut self, segment: &Segment<P>) -> io::Result<Found> {
         loop {
+            let start = self.position();
             let content = match self.records.next(segment.bytes)? {
                 Next::End => return Ok(Found::End),
-                Next::Damaged => return Ok(Found::Corrupt),
+                Next::Damaged => return Ok(self.skipped(start)),
                 Next::Record(content) => content,
             };
             match self.codec.read(&content) {
                 Ok(None) => {}
                 Ok(Some(head)) => return Ok(Found::Payload(head, content)),
-                Err(_) => return Ok(Found::Corrupt),
+                Err(_) => return Ok(self.skipped(start)),
             }
         }
     }

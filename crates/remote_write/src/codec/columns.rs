@@ -1,5 +1,8 @@
-//! The records of one file of batches: each chunk of labels is written once, and what is still in memory is
-//! not read again.
+//! The records of one file of batches. Batches refer to chunks of labels by number, and a chunk that is still
+//! in memory is not read again.
+//!
+//! A chunk is written before its first use, again before its second use, and then at intervals. One corrupt
+//! copy therefore costs at most one batch, and a chunk that is used only once is written only once.
 
 use std::sync::{Arc, Weak};
 
@@ -11,11 +14,15 @@ use parking_lot::Mutex;
 use super::{Budget, Content, chunk_number, put_batch, put_chunk, read};
 use crate::batch::Queued;
 
+/// After its second copy, a chunk is repeated once in this many uses. That bounds the loss when corruption
+/// spans both copies, and adds a few percent to the size of the samples.
+const REPEAT_INTERVAL: u32 = 128;
+
 /// See the module.
 #[derive(Default)]
 pub struct Columns {
-    /// Numbers of chunks that were written, by [`Chunk::id`].
-    numbers: HashMap<u64, u32>,
+    /// The number of each chunk that was written and how often it was used, by [`Chunk::id`].
+    numbers: HashMap<u64, (u32, u32)>,
     /// The same chunks by number, for those who read the file while they live.
     live: Arc<Mutex<Vec<Weak<Chunk>>>>,
     /// Chunks that were read, by number.
@@ -25,11 +32,15 @@ pub struct Columns {
 impl Columns {
     fn number(&mut self, chunk: &Arc<Chunk>, out: &mut Records) -> u32 {
         let next = self.numbers.len() as u32; // a file has fewer bytes than 2³² chunks
-        *self.numbers.entry(chunk.id()).or_insert_with(|| {
+        let (number, uses) = self.numbers.entry(chunk.id()).or_insert_with(|| {
             self.live.lock().push(Arc::downgrade(chunk));
-            out.put(|out| put_chunk(out, next, chunk));
-            next
-        })
+            (next, 0)
+        });
+        if *uses == 1 || uses.is_multiple_of(REPEAT_INTERVAL) {
+            out.put(|out| put_chunk(out, *number, chunk));
+        }
+        *uses += 1;
+        *number
     }
 }
 
@@ -46,6 +57,9 @@ impl Codec for Columns {
     }
 
     fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed> {
+        if chunk_number(content).is_some_and(|number| self.chunks.contains_key(&number)) {
+            return Ok(None); // a repeated copy
+        }
         let of_live = |number: u32| self.live.lock().get(number as usize).and_then(Weak::upgrade);
         if let Some((number, chunk)) =
             chunk_number(content).and_then(|number| Some((number, of_live(number)?)))

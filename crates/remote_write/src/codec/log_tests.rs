@@ -202,12 +202,12 @@ fn samples_of_records_that_are_gone_are_counted_once_the_segment_ends() {
     let mut log = open(directory.path(), 8 << 10);
     let mut losses = Losses::default();
     assert_eq!(log.read(usize::MAX, &mut losses).len(), 19);
-    assert_eq!(losses, Losses { dropped: 0, corrupt_records: 1, corrupt_samples: 10 });
+    assert_eq!((losses.dropped, losses.corrupt_records, losses.corrupt_samples), (0, 1, 10));
     assert_eq!((log.is_behind(), log.unread_samples()), (false, 0));
 }
 
 #[test]
-fn a_corrupt_chunk_costs_the_batches_that_use_it_and_no_others() {
+fn a_corrupt_chunk_costs_only_the_batch_that_follows_it() {
     let directory = tempfile::tempdir().unwrap();
     let first = layout("first", 10);
     let second = layout("second", 10);
@@ -220,8 +220,41 @@ fn a_corrupt_chunk_costs_the_batches_that_use_it_and_no_others() {
     let mut log = open(directory.path(), LARGE);
     let mut losses = Losses::default();
     let left: Vec<u64> = log.read(usize::MAX, &mut losses).into_iter().map(|(record, _)| record).collect();
-    assert_eq!(left, [1, 3]);
-    assert_eq!(losses, Losses { dropped: 0, corrupt_records: 3, corrupt_samples: 20 });
+    assert_eq!(left, [1, 2, 3]);
+    assert_eq!((losses.dropped, losses.corrupt_records, losses.corrupt_samples), (0, 2, 10));
+}
+
+/// Writes `count` batches of one target, changes the segment, and returns the batches and samples lost.
+fn lost_to(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
+    let directory = tempfile::tempdir().unwrap();
+    let layout = layout("a", 10);
+    let mut log = Log::<Queued>::open(directory.path(), LARGE, false).unwrap();
+    (0..count).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
+    log.save().unwrap();
+    drop(log);
+    let path = segments(&directory).remove(0);
+    let mut bytes = fs::read(&path).unwrap();
+    change(&mut bytes);
+    fs::write(path, bytes).unwrap();
+    let mut losses = Losses::default();
+    let read = open(directory.path(), LARGE).read(usize::MAX, &mut losses).len();
+    (count as u64 - read as u64, losses.corrupt_samples)
+}
+
+#[test]
+fn no_flipped_bit_costs_more_than_one_batch() {
+    for percent in 0..100 {
+        let lost = lost_to(6, |bytes| {
+            let at = bytes.len() * percent / 100;
+            bytes[at] ^= 1;
+        });
+        assert!(matches!(lost, (0, 0) | (1, 10)), "{lost:?} at {percent} %");
+    }
+}
+
+#[test]
+fn labels_are_repeated_after_corruption_that_spans_their_first_copies() {
+    assert_eq!(lost_to(200, |bytes| bytes[..4096].fill(0)), (128, 1280));
 }
 
 #[test]
@@ -248,9 +281,9 @@ fn segments_are_self_contained_and_go_when_they_are_acknowledged() {
     let layout = layout("a", 100);
     let mut log = open(directory.path(), 32 << 10); // segments of 4 KiB: a few batches each
     let records: Vec<u64> = (0..20).map(|at| append(&mut log, &batch(&layout, at), true)).collect();
-    assert_eq!(segments(&directory).len(), 5, "each has four");
+    assert_eq!(segments(&directory).len(), 7, "each has three");
     log.acknowledge(&records[..10]);
-    assert_eq!(segments(&directory).len(), 3);
+    assert_eq!(segments(&directory).len(), 4);
     log.save().unwrap();
     drop((log, layout));
     let mut log = open(directory.path(), 32 << 10);

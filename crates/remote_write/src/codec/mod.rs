@@ -1,6 +1,6 @@
 //! What stands in records: chunks (the labels of series) and batches (columns over chunks). A segment is read
 //! without any other, so each repeats the chunks that its batches use, under numbers that count from zero in
-//! each segment.
+//! each segment. A chunk can occur several times under one number.
 //!
 //! ```text
 //! chunk  1 │ number u32 │ snappy( symbols u32, (length varint, text)…; series u16, (labels u16, (name u16, value u16)…)… )

@@ -3,6 +3,8 @@
 
 use std::io;
 
+use tracing::{Span, warn};
+
 use super::{Log, Losses};
 use crate::payload::{Head, Payload};
 use crate::spool::segment::{Found, Reader};
@@ -33,13 +35,20 @@ impl<P: Payload> Log<P> {
         self.reader = None;
     }
 
-    /// As [`Log::read`], of those records that are `wanted`.
+    /// As [`Log::read`], of those records that are `wanted`. No spool runs any more, so this method logs
+    /// damage and read errors itself.
     pub fn read_left(
         &mut self,
         max_bytes: usize,
         losses: &mut Losses,
         wanted: impl Fn(u64) -> bool,
     ) -> Vec<(u64, P)> {
-        self.read_some(max_bytes, losses, wanted)
+        let reported = losses.damage.len();
+        let read = self.read_some(max_bytes, losses, wanted);
+        losses.damage[reported..].iter().for_each(|damage| damage.log(&Span::current(), None, P::ROWS));
+        if let Some(error) = &self.read_error {
+            warn!(%error, "cannot read the disk queue; the remaining data stays on disk");
+        }
+        read
     }
 }

@@ -1,0 +1,90 @@
+//! The directory of a log: created private, locked while in use, and recreated if it is deleted.
+
+use std::fs::{Metadata, TryLockError};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use tracing::warn;
+
+use super::files::{self, File};
+use super::log::LOCK;
+use super::segment::Segment;
+use super::{acknowledged, checkpoint};
+use crate::payload::Payload;
+
+/// A locked directory.
+pub(super) struct Directory {
+    path: PathBuf,
+    /// Holds the lock until it is closed.
+    _lock: File,
+    /// The device and inode of the lock file.
+    identity: (u64, u64),
+}
+
+impl Directory {
+    /// Creates the directory if it is missing, and locks it.
+    pub fn lock(path: &Path) -> io::Result<Self> {
+        files::create_private_directory(path)?;
+        let lock = File::create(&path.join(LOCK))?;
+        lock.inner()?.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => {
+                io::Error::new(io::ErrorKind::ResourceBusy, "another process or endpoint uses it")
+            }
+            TryLockError::Error(error) => error,
+        })?;
+        let identity = identity(&lock.inner()?.metadata()?);
+        Ok(Self { path: path.to_owned(), _lock: lock, identity })
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Recreates and locks the directory if it or its lock file was deleted. Returns whether it did.
+    pub fn restore(&mut self) -> io::Result<bool> {
+        if files::metadata(&self.path.join(LOCK))?.is_some_and(|lock| identity(&lock) == self.identity) {
+            return Ok(false);
+        }
+        *self = Self::lock(&self.path)?;
+        warn!(directory = %self.path.display(), "recreated a disk queue directory that was deleted");
+        Ok(true)
+    }
+
+    /// Returns the segments in the directory, oldest first.
+    pub fn segments<P: Payload>(&self) -> io::Result<Vec<Segment<P>>> {
+        let files = files::list(&self.path)?.into_iter();
+        let mut segments: Vec<_> =
+            files.filter_map(|(path, bytes)| Segment::<P>::found(path, bytes)).collect();
+        segments.sort_unstable_by_key(|segment| segment.first);
+        Ok(segments)
+    }
+
+    /// Restricts the directory and the queue's files to their owner. A failure is only logged, because the
+    /// queue still works on a volume that has no permissions or belongs to another user.
+    pub fn make_private<P: Payload>(&self, segments: &[Segment<P>]) {
+        let others = [LOCK, acknowledged::FILE, checkpoint::FILE].map(|name| self.path.join(name));
+        let paths = segments.iter().map(|segment| &segment.path).chain(&others).chain([&self.path]);
+        let errors: Vec<io::Error> = paths.filter_map(|path| files::make_private(path).err()).collect();
+        if let Some(error) = errors.first() {
+            warn!(directory = %self.path.display(), %error, "cannot restrict a disk queue to its owner");
+        }
+    }
+
+    /// Makes the names of new files survive a power loss.
+    pub fn sync(&self) -> io::Result<()> {
+        match File::open(&self.path)?.inner()?.sync_all() {
+            // Some file systems cannot synchronize directories.
+            Err(error)
+                if matches!(error.kind(), io::ErrorKind::InvalidInput | io::ErrorKind::Unsupported) =>
+            {
+                Ok(())
+            }
+            result => result,
+        }
+    }
+}
+
+fn identity(metadata: &Metadata) -> (u64, u64) {
+    (metadata.dev(), metadata.ino())
+}

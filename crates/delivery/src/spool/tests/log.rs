@@ -1,0 +1,233 @@
+//! A log under I/O errors, corruption, deletion and crashes.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use super::faults::{ERRORS, Fault, FaultyDisk};
+use crate::spool::{Damage, DamageCause, Log, Losses, LostRows, checkpoint};
+use crate::testing::Rows;
+
+/// The size of a record on disk.
+const RECORD: usize = 44;
+/// A quota whose segments hold ten records.
+const QUOTA: u64 = 8 * 10 * RECORD as u64;
+
+fn try_open(disk: &FaultyDisk, losses: &mut Losses) -> io::Result<Log<Rows>> {
+    let mut log = Log::open(&disk.queue(), QUOTA, false)?;
+    log.recover(losses)?;
+    Ok(log)
+}
+
+fn open(disk: &FaultyDisk) -> Log<Rows> {
+    try_open(disk, &mut Losses::default()).unwrap()
+}
+
+/// Payloads have different sizes, so that a wrong count does not go unnoticed.
+fn payload(time: i64) -> Rows {
+    Rows { source: 1, time, rows: 100 + time as usize }
+}
+
+fn rows(times: impl IntoIterator<Item = i64>) -> u64 {
+    times.into_iter().map(|time| payload(time).rows as u64).sum()
+}
+
+/// Returns a log with `count` unread records and a current checkpoint.
+fn filled(disk: &FaultyDisk, count: i64) -> Log<Rows> {
+    let mut log = open(disk);
+    for time in 0..count {
+        log.append(&[(&payload(time), false)], &mut Losses::default()).unwrap();
+    }
+    log.save().unwrap();
+    log
+}
+
+fn read(log: &mut Log<Rows>, losses: &mut Losses) -> Vec<i64> {
+    log.read(usize::MAX, losses).into_iter().map(|(_, payload)| payload.time).collect()
+}
+
+fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = fs::read(path).unwrap();
+    change(&mut bytes);
+    fs::write(path, bytes).unwrap();
+}
+
+#[test]
+fn a_read_error_is_retried_and_deletes_nothing() {
+    for error in ERRORS {
+        let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+        let mut log = filled(&disk, 25);
+        disk.set(Fault::Always(error));
+        assert!(read(&mut log, &mut losses).is_empty());
+        let message = log.take_read_error().unwrap().to_string();
+        assert!(message.ends_with(&format!(".v1: {}", io::Error::from(error))), "{message}");
+        disk.set(Fault::None);
+        log.acknowledge(&[]);
+        assert_eq!(read(&mut log, &mut losses), Vec::from_iter(0..25));
+        assert_eq!(losses, Losses::default());
+    }
+}
+
+#[test]
+fn a_flipped_bit_costs_one_record_and_is_reported_with_its_rows() {
+    for at in (0..15 * RECORD).step_by(7) {
+        let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+        drop(filled(&disk, 15));
+        let (file, record) = (disk.segments().remove(at / (10 * RECORD)), (at / RECORD) as i64);
+        edit(&file, |bytes| bytes[at % (10 * RECORD)] ^= 1 << (at % 8));
+        let mut log = try_open(&disk, &mut losses).unwrap();
+        assert_eq!(read(&mut log, &mut losses), Vec::from_iter((0..15).filter(|time| *time != record)));
+        let lost = LostRows::Exactly(rows([record]));
+        assert_eq!(losses.damage, [Damage { file, cause: DamageCause::Corrupt, bytes: RECORD as u64, lost }]);
+        assert_eq!((losses.corrupt_samples, log.unread_samples()), (rows([record]), 0));
+    }
+}
+
+#[test]
+fn a_truncated_or_zeroed_end_is_reported_with_its_rows() {
+    for len in (0..5 * RECORD).step_by(RECORD / 2) {
+        for (zeroed, restart) in [(false, false), (false, true), (true, false), (true, true)] {
+            let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+            let mut log = filled(&disk, 5);
+            edit(
+                &disk.segments()[0],
+                |bytes| if zeroed { bytes[len..].fill(0) } else { bytes.truncate(len) },
+            );
+            if restart {
+                drop(log);
+                log = try_open(&disk, &mut losses).unwrap();
+            }
+            let intact = (len / RECORD) as i64;
+            assert_eq!(read(&mut log, &mut losses), Vec::from_iter(0..intact));
+            let lost: Vec<_> = losses.damage.iter().map(|damage| damage.lost).collect();
+            assert_eq!(lost, [LostRows::Exactly(rows(intact..5))], "{len} bytes");
+        }
+    }
+}
+
+#[test]
+fn without_a_checkpoint_the_loss_is_reported_as_unknown() {
+    for record in [2, 4] {
+        let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+        drop(filled(&disk, 5));
+        fs::remove_file(disk.queue().join(checkpoint::FILE)).unwrap();
+        let file = disk.segments().remove(0);
+        edit(&file, |bytes| bytes[record * RECORD + 20] ^= 1);
+        let mut log = try_open(&disk, &mut losses).unwrap();
+        assert_eq!(read(&mut log, &mut losses).len(), 4);
+        let (cause, lost) = (DamageCause::Corrupt, LostRows::Unknown);
+        assert_eq!(losses.damage, [Damage { file, cause, bytes: RECORD as u64, lost }]);
+    }
+}
+
+#[test]
+fn corruption_of_delivered_records_is_not_a_loss() {
+    let mixed = LostRows::AtMost(rows([1, 3]));
+    for (corrupt, lost) in [(&[1][..], LostRows::Exactly(0)), (&[1, 3][..], mixed)] {
+        let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+        let mut log = filled(&disk, 5);
+        log.acknowledge(&[1]);
+        log.save().unwrap();
+        drop(log);
+        edit(&disk.segments()[0], |bytes| {
+            corrupt.iter().for_each(|record: &usize| bytes[record * RECORD] ^= 1)
+        });
+        assert_eq!(read(&mut open(&disk), &mut losses).len(), 5 - corrupt.len());
+        assert_eq!(losses.damage.iter().map(|damage| damage.lost).collect::<Vec<_>>(), [lost]);
+    }
+}
+
+#[test]
+fn a_deleted_segment_costs_only_its_own_rows() {
+    for (segment, verify) in (0..3_i64).flat_map(|segment| [(segment, false), (segment, true)]) {
+        let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+        let mut log = filled(&disk, 30);
+        let (file, gone) = (disk.segments().remove(segment as usize), 10 * segment..10 * segment + 10);
+        fs::remove_file(&file).unwrap();
+        if verify {
+            assert!(log.verify(&mut losses).unwrap());
+            assert_eq!(log.unread_samples(), rows(0..30) - rows(gone.clone()));
+        }
+        assert_eq!(read(&mut log, &mut losses), Vec::from_iter((0..30).filter(|time| !gone.contains(time))));
+        let (cause, lost) = (DamageCause::Deleted, LostRows::Exactly(rows(gone)));
+        assert_eq!(losses.damage, [Damage { file, cause, bytes: 10 * RECORD as u64, lost }]);
+        assert_eq!((log.is_behind(), log.quota().used()), (false, 20 * RECORD as u64));
+    }
+}
+
+#[test]
+fn the_remains_of_a_failed_write_do_not_hide_later_records() {
+    for operations in 0..8 {
+        let disk = FaultyDisk::new(0);
+        let mut log = filled(&disk, 1);
+        disk.set(Fault::CrashAfter(operations)); // removing the partial write fails too
+        let first = log.append(&[(&payload(1), false); 8], &mut Losses::default());
+        disk.set(Fault::None);
+        log.append(&[(&payload(2), false)], &mut Losses::default()).unwrap();
+        drop(log);
+        let times = read(&mut open(&disk), &mut Losses::default());
+        assert_eq!((times.len(), times.last()), (if first.is_ok() { 10 } else { 2 }, Some(&2)));
+    }
+}
+
+/// Writes, reads and acknowledges until an operation fails. `pending` has the stored, unacknowledged times.
+fn workload(disk: &FaultyDisk, pending: &mut BTreeSet<i64>) -> io::Result<()> {
+    let losses = &mut Losses::default();
+    for start in [0, 16] {
+        let mut log = try_open(disk, losses)?;
+        for time in (start..start + 16).step_by(4) {
+            let payloads = [time, time + 1, time + 2, time + 3].map(payload);
+            log.append(&payloads.each_ref().map(|payload| (payload, false)), losses)?;
+            pending.extend(time..time + 4);
+            for (record, payload) in log.read(3000, losses) {
+                log.acknowledge(&[record]);
+                pending.remove(&payload.time);
+            }
+            log.save()?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn a_crash_at_any_file_operation_loses_no_stored_record() {
+    for operations in 0.. {
+        let (disk, mut pending, mut losses) = (FaultyDisk::new(1), BTreeSet::new(), Losses::default());
+        disk.set(Fault::CrashAfter(operations));
+        let result = workload(&disk, &mut pending);
+        disk.set(Fault::None);
+        let mut log = open(&disk);
+        log.append(&[(&payload(99), false)], &mut losses).unwrap();
+        pending.insert(99);
+        let times = read(&mut log, &mut losses);
+        assert!(
+            times.is_sorted() && pending.iter().all(|time| times.contains(time)),
+            "{operations}: {times:?}"
+        );
+        assert_eq!(losses, Losses::default(), "{operations}");
+        if disk.injected() == 0 {
+            assert!(result.is_ok() && operations > 50);
+            break;
+        }
+    }
+}
+
+#[test]
+fn only_the_owner_can_access_new_and_existing_queues() {
+    let disk = FaultyDisk::new(0);
+    let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+    let mut log = filled(&disk, 15);
+    log.acknowledge(&[0]);
+    log.save().unwrap();
+    drop(log);
+    let files: Vec<_> = fs::read_dir(disk.queue()).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let modes = || (mode(&disk.queue()), files.iter().map(|file| mode(file)).collect::<Vec<_>>());
+    assert_eq!((mode(&disk.storage()), modes()), (0o700, (0o700, vec![0o600; 5])));
+
+    fs::set_permissions(disk.queue(), fs::Permissions::from_mode(0o755)).unwrap();
+    files.iter().for_each(|file| fs::set_permissions(file, fs::Permissions::from_mode(0o644)).unwrap());
+    drop(open(&disk));
+    assert_eq!(modes(), (0o700, vec![0o600; 5]));
+}
