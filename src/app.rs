@@ -13,6 +13,7 @@ mod narrate;
 mod reload;
 mod trust;
 
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -297,6 +298,9 @@ impl App {
         if let Some(cluster) = cluster {
             services = services.with(cluster);
         }
+        // Whichever component stored data first would create the directory with the default mode. An error
+        // is left to the components that need the directory.
+        drop(std::fs::DirBuilder::new().recursive(true).mode(0o700).create(&flags.storage_path));
         let logging = self.logging.clone();
         let controller = Controller::start(runtime::Options {
             families: registry::families(),
