@@ -205,6 +205,23 @@ impl<P: Payload> Log<P> {
         written
     }
 
+    /// Like [`Log::append`], but writes only the first batches if all of them together exceed the log's
+    /// limit. Also returns how many were written. Records can be much larger than batches in memory.
+    pub(super) fn append_some(
+        &mut self,
+        mut payloads: &[(&P, bool)],
+        losses: &mut Losses,
+    ) -> io::Result<(u64, usize)> {
+        loop {
+            match self.append(payloads, losses) {
+                Err(error) if error.kind() == io::ErrorKind::FileTooLarge && payloads.len() > 1 => {
+                    payloads = &payloads[..payloads.len() / 2];
+                }
+                written => return written.map(|first| (first, payloads.len())),
+            }
+        }
+    }
+
     /// Makes sure that there is a writer whose segment has room.
     fn open_segment(&mut self) -> io::Result<()> {
         if self.segments.back().is_some_and(|segment| segment.bytes >= self.segment_bytes())
@@ -228,7 +245,7 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    /// Writes records for `payloads`. Returns false if they are larger than the whole quota.
+    /// Writes records for `payloads`. Returns false if a single payload is larger than the whole quota.
     fn store(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<bool> {
         loop {
             self.open_segment()?;
@@ -237,6 +254,9 @@ impl<P: Payload> Log<P> {
                 writer.prepare(record, payload);
             }
             let bytes = writer.prepared() as u64;
+            if payloads.len() > 1 && bytes > self.account.limit() {
+                return Err(io::ErrorKind::FileTooLarge.into());
+            }
             if bytes > self.quota().max_bytes() {
                 self.writer = None; // forgets what was prepared
                 return Ok(false);

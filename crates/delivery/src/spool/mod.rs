@@ -389,11 +389,16 @@ impl<P: Payload> Work<P> {
         let evicted = log.evict(&mut losses);
         let payloads: Vec<(&P, bool)> =
             self.write.iter().map(|one| (&one.payload, one.front.is_some())).collect();
-        let written = verified
-            .and_then(|_| if payloads.is_empty() { Ok(0) } else { log.append(&payloads, &mut losses) });
+        let appended = verified.and_then(|_| {
+            if payloads.is_empty() { Ok((0, 0)) } else { log.append_some(&payloads, &mut losses) }
+        });
         if payloads.is_empty() && self.may_write {
             log.cancel_reservation();
         }
+        let written = appended.map(|(first, count)| {
+            self.write.truncate(count);
+            first
+        });
         let read = log.read(self.read, &mut losses);
         let saved = if self.save { log.save().and_then(|()| log.sync()) } else { Ok(()) };
         let (saved, read_error) = (saved.and(evicted), log.take_read_error());

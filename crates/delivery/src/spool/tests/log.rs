@@ -172,6 +172,14 @@ fn the_remains_of_a_failed_write_do_not_hide_later_records() {
     }
 }
 
+#[test]
+fn batches_that_only_together_exceed_the_quota_are_not_dropped() {
+    let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
+    let mut log = open(&disk);
+    assert_eq!(log.append_some(&[(&payload(1), false); 100], &mut losses).unwrap(), (0, 50));
+    assert_eq!((read(&mut log, &mut losses).len(), losses), (50, Losses::default()));
+}
+
 /// Writes, reads and acknowledges until an operation fails. `pending` has the stored, unacknowledged times.
 fn workload(disk: &FaultyDisk, pending: &mut BTreeSet<i64>) -> io::Result<()> {
     let losses = &mut Losses::default();
