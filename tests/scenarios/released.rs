@@ -136,7 +136,7 @@ fn flags(help: &str) -> impl Iterator<Item = &str> {
     let listed = help.lines().map(str::trim_start).filter(|line| line.starts_with('-'));
     let names = listed.flat_map(|line| {
         let words = line.split([' ', '=', '[', ',']).filter(|word| !word.is_empty());
-        words.take_while(|word| word.starts_with('-') && word.len() > 1)
+        words.take_while(|word| word.starts_with("--") || (word.starts_with('-') && word.len() == 2))
     });
     names.filter(|name| !["-h", "--help"].contains(name))
 }
@@ -156,7 +156,8 @@ async fn at_work(binary: &Path, folder: &Path, found: &mut BTreeSet<String>) {
     let address = format!("127.0.0.1:{}", free_port());
     let mut command = Command::new(binary);
     command.args(["run", "--cluster.enabled", "--storage.path=data", "config.alloy"]).current_dir(folder);
-    command.arg(format!("--server.http.listen-addr={address}"));
+    // The default is the host name, which is a key in some responses.
+    command.arg("--cluster.node-name=one").arg(format!("--server.http.listen-addr={address}"));
     let process = Process::spawn("collector", command, &folder.join("log")).unwrap();
     process.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
     let metrics = || async { get(&format!("http://{address}/metrics")).await.1 };
