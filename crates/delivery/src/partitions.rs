@@ -228,11 +228,13 @@ impl<P: Payload> Partitions<P> {
         if key == Key::Isolation {
             *self.isolated_at.lock() = HashMap::new();
         }
-        let (_, log) = worker.end(Duration::ZERO, Queue::close).await;
-        self.delete(key, log).await;
+        // Without a log, the partition could not read its directory, which may hold data.
+        if let (_, Some(log)) = worker.end(Duration::ZERO, Queue::close).await {
+            self.delete(key, log).await;
+        }
     }
 
-    async fn delete(&self, key: Key, log: Option<Log<P>>) {
+    async fn delete(&self, key: Key, log: Log<P>) {
         let Some(directory) = self.opener.directory(key) else { return };
         // A directory that remains is opened as a drained partition at the next start, and deleted then.
         let _ = spawn_blocking(move || {
@@ -298,11 +300,8 @@ impl<P: Payload> Partitions<P> {
             while let Some(ended) = ending.join_next().await {
                 let Ok((key, (drained, log))) = ended else { continue };
                 total += drained;
-                // Without a log, the partition could not read its directory, which may hold data.
                 match log {
-                    Some(log) if drained.on_disk == 0 && !log.is_behind() => {
-                        self.delete(key, Some(log)).await
-                    }
+                    Some(log) if drained.on_disk == 0 && !log.is_behind() => self.delete(key, log).await,
                     log => logs.extend(log),
                 }
             }

@@ -324,7 +324,7 @@ async fn arguments_that_cannot_be_had_leave_the_last_good_ones() {
 #[tokio::test]
 async fn a_push_that_makes_a_receiver_panic_gets_503_and_its_retry_is_forwarded() {
     struct Panics;
-    impl model::flow::Consume<model::flow::Samples> for Panics {
+    impl model::flow::Consume<Samples> for Panics {
         fn consume(&self, _: model::Batch) {
             panic!("on purpose");
         }
