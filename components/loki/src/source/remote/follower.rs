@@ -224,10 +224,20 @@ mod tests {
 
         async fn read(next: &mut i64) -> Result<Option<Batch>, String> {
             sleep(Duration::from_secs(1)).await;
-            let line = Line { time: *next * 1_000_000_000, text: next.to_string(), stream: 0 };
             *next += 1;
-            Ok(Some(vec![line].into()))
+            Ok(Some(vec![line(*next - 1)].into()))
         }
+    }
+
+    fn line(number: i64) -> Line {
+        Line { time: number * 1_000_000_000, text: number.to_string(), stream: 0 }
+    }
+
+    /// The cursor after the lines up to and including `last`.
+    fn after(last: i64) -> Cursor {
+        let mut cursor = Cursor::default();
+        (0..=last).for_each(|number| cursor.add(&line(number)));
+        cursor
     }
 
     /// Passes each line and its receipt to the test.
@@ -295,11 +305,11 @@ mod tests {
         fixture.expect("1").await.settle();
         let pending = fixture.expect("2").await;
         fixture.expect("3").await.settle();
-        assert_eq!(fixture.ledger.safe().since(), 1);
+        assert_eq!(fixture.ledger.safe(), after(1));
         drop(pending);
         fixture.expect("4").await.settle();
         fixture.expect("2").await.settle();
-        assert_eq!(fixture.ledger.safe().since(), 2);
+        assert_eq!(fixture.ledger.safe(), after(2));
     }
 
     #[tokio::test(start_paused = true)]
