@@ -200,10 +200,14 @@ async fn calls_are_measured_on_both_sides() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_call_the_receiver_as_they_are_told() {
-    let server = Server::start(|_| answer(400, "")).await;
-    let grpc = grpc(server.address(), "authority = \"tempo.example:1\"");
-    let http = http(server.address(), "headers = {Host = \"tempo.example:2\"}");
-    for (input, expected) in [(&grpc.input, "tempo.example:1"), (&http.input, "tempo.example:2")] {
+    // Separate servers, because the gRPC exporter retries a response without a gRPC status.
+    let first = Server::start(|_| answer(400, "")).await;
+    let second = Server::start(|_| answer(400, "")).await;
+    let grpc = grpc(first.address(), "authority = \"tempo.example:1\"");
+    let http = http(second.address(), "headers = {Host = \"tempo.example:2\"}");
+    for (input, server, expected) in
+        [(&grpc.input, &first, "tempo.example:1"), (&http.input, &second, "tempo.example:2")]
+    {
         input.consume(telemetry(Kind::Logs, 1));
         let mut asked = Vec::new();
         testkit::until("a request", || {
