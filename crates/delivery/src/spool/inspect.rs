@@ -8,6 +8,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use super::acknowledged::Acknowledged;
+use super::checkpoint::{self, Checkpoint};
 use super::peek::is_in_use;
 use super::record::{Next, Records};
 use super::segment::Segment;
@@ -72,7 +73,7 @@ pub enum Cause {
     /// The checksum is valid, but the codec rejects the record.
     #[error("the record is malformed or depends on a corrupt record")]
     Undecodable,
-    /// The name of the next file shows that this many more items were written.
+    /// The name of the next file, or the checkpoint, shows that this many more items were written.
     #[error("{0} items are missing: this file was truncated or the next one was deleted")]
     Missing(u64),
     /// The file of acknowledgements is corrupt.
@@ -140,6 +141,10 @@ impl Inspection {
     }
 
     fn read_directory<P: Payload>(&mut self, directory: &Path) {
+        // Loaded first, so that it cannot refer to records in a file that the listing lacks.
+        let checkpoint = Checkpoint::load(directory)
+            .map_err(|error| self.report_io(&directory.join(checkpoint::FILE), 0, error))
+            .unwrap_or_default();
         let found = self.entries(directory).into_iter().filter_map(|path| Segment::<P>::found(path, 0));
         let mut segments: Vec<_> = found.collect();
         segments.sort_unstable_by_key(|segment| segment.first);
@@ -150,20 +155,22 @@ impl Inspection {
             Acknowledged::default()
         });
         for (index, segment) in segments.iter().enumerate() {
+            let next = segments.get(index + 1);
+            let end = next.map_or(checkpoint, |next| Checkpoint { next: next.first, rows: next.rows_before });
             let mut offset = 0;
-            if let Err(error) =
-                self.read_segment(segment, segments.get(index + 1), &acknowledged, &mut offset)
-            {
+            if let Err(error) = self.read_segment(segment, end, next.is_none(), &acknowledged, &mut offset) {
                 self.report_io(&segment.path, offset, error);
             }
         }
     }
 
-    /// Reads one file. After an error, `offset` is the start of the record that could not be read.
+    /// Reads one file, whose records reach at least to `end`. After an error, `offset` is the start of the
+    /// record that could not be read.
     fn read_segment<P: Payload>(
         &mut self,
         segment: &Segment<P>,
-        next: Option<&Segment<P>>,
+        end: Checkpoint,
+        is_newest: bool,
         acknowledged: &Acknowledged,
         offset: &mut u64,
     ) -> io::Result<()> {
@@ -180,7 +187,7 @@ impl Inspection {
             let start = std::mem::replace(offset, records.position());
             let bytes = *offset - start;
             let Next::Record(content) = found else {
-                if !(self.in_use && next.is_none() && *offset >= length && is_being_written(path, length)) {
+                if !(self.in_use && is_newest && *offset >= length && is_being_written(path, length)) {
                     self.report(path, start, bytes, Cause::Corrupt);
                 }
                 continue;
@@ -201,8 +208,8 @@ impl Inspection {
             }
         }
         // Checksums cannot reveal a truncation at a record boundary or a deleted file.
-        if let Some(next) = next.filter(|next| acknowledged.below() < next.first) {
-            let missing = next.rows_before.saturating_sub(segment.rows_before.saturating_add(rows));
+        if acknowledged.below() < end.next {
+            let missing = end.rows.saturating_sub(segment.rows_before.saturating_add(rows));
             if missing > 0 && self.problem_count == problems_before {
                 self.report(path, length, 0, Cause::Missing(missing));
             }
@@ -295,6 +302,16 @@ mod tests {
             assert_eq!(problem.offset, length / record * record);
             assert_eq!(matches!(problem.cause, Cause::Missing(_)), length % record == 0);
         }
+    }
+
+    #[test]
+    fn the_checkpoint_reveals_a_truncation_of_the_newest_file_between_records() {
+        let directory = tempfile::tempdir().unwrap();
+        append(directory.path(), &[1, 2]).save().unwrap();
+        let (path, record) = first_file(directory.path(), 2);
+        fs::File::options().write(true).open(&path).unwrap().set_len(record).unwrap();
+        let problems = inspect::<Rows>(directory.path()).problems;
+        assert!(matches!(problems[..], [Problem { cause: Cause::Missing(10), .. }]), "{problems:?}");
     }
 
     #[test]
