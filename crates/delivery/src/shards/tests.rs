@@ -93,7 +93,7 @@ async fn isolated_rows_expire_only_while_other_data_is_accepted() {
     sleep(MINUTE).await;
     rig.receive_with(|_| respond(500));
     sleep(2 * HOUR).await;
-    assert_eq!(rig.dropped(), [], "the receiver may be down");
+    assert!(rig.dropped().is_empty(), "the receiver may be down");
     rig.receive_with(failing_on(0, 500));
     rig.send(Items::new("", 10..11));
     sleep(MINUTE).await;

@@ -51,5 +51,5 @@ async fn a_series_that_becomes_generated_gets_no_staleness_marker() {
     bench.until(5.0).await;
     bench.engine.reload(Config { extra_metrics: true, ..config() }, None).unwrap();
     bench.until(13.0).await;
-    assert!(!unique_values(&bench).into_iter().any(model::stale::is_stale));
+    assert!(!unique_values(&bench).into_iter().any(is_stale));
 }
