@@ -198,7 +198,7 @@ impl Follower {
         // Editors and rsync replace a file with one that starts with all of its content. After a rotation,
         // the new file is a separate one even if it starts the same way.
         if last.left.is_none() && last.mark.head.is_full() {
-            let mut current = Current { id: Id::of(found), head: content.head()?, content };
+            let mut current = Current::new(found, content.head()?, content);
             if current.matches(&last.mark)?
                 && (options.format.is_some() || is_prefix(&mut last.content, &mut current.content)?)
                 && !generations::of(path)
@@ -244,7 +244,7 @@ impl Follower {
             self.refuse(found, Some(trouble));
             return Ok(());
         }
-        let mut current = Current { id: Id::of(found), head, content };
+        let mut current = Current::new(found, head, content);
         let position = current.find(known, &self.kind.about, &path)?;
         let is_unknown = matches!(position, Found::Nothing);
         if self.readers.is_empty() {
@@ -264,7 +264,7 @@ impl Follower {
             return Ok(());
         }
         self.deferred = None;
-        let Current { id, head, mut content } = current;
+        let Current { id, head, mut content, .. } = current;
         match position {
             Found::Taken => self.refuse(found, None),
             Found::Idle(hold, mut mark) => {
@@ -437,7 +437,10 @@ impl Follower {
         };
         self.has_more = false;
         let last = self.readers.len().saturating_sub(1);
+        let mut newest = 0;
         for (at, reader) in self.readers.iter_mut().enumerate() {
+            // Files that are read in one round must not share timestamps, or Loki drops their equal lines.
+            reader.mark.newest = reader.mark.newest.max(newest);
             let before = reader.offset;
             let is_over = is_over(reader, at < last);
             if let Err(error) = reader.read(&self.kind.labels, &mut known.positions, is_over, round) {
@@ -450,6 +453,7 @@ impl Follower {
                 self.refused = Some(Refused::of(reader, Some(trouble)));
                 reader.at_end = true;
             }
+            newest = reader.mark.newest;
             self.text_problem = reader.text_problem;
             if reader.offset > before {
                 self.active = now;

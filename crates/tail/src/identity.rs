@@ -5,6 +5,7 @@
 //! that was read ([`Checkpoint`]). Inodes, names and file times never replace this check. They only select
 //! among files that pass it, and identify rotated files that have no position yet.
 
+use std::fs::Metadata;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::content::{Buffer, Content};
+use crate::follow::nanoseconds;
 use crate::generations::{self, Generation, Id};
 use crate::known::{Found, Hold, Known};
 use crate::mark::Mark;
@@ -113,11 +115,17 @@ pub(crate) fn is_prefix(part: &mut Content, other: &mut Content) -> io::Result<b
 /// The file that a target's path currently refers to.
 pub(crate) struct Current {
     pub id: Id,
+    /// Nanoseconds since the epoch; `None` if the file system does not record it.
+    created: Option<i64>,
     pub head: Vec<u8>,
     pub content: Content,
 }
 
 impl Current {
+    pub fn new(metadata: &Metadata, head: Vec<u8>, content: Content) -> Self {
+        Self { id: Id::of(metadata), created: metadata.created().ok().map(nanoseconds), head, content }
+    }
+
     pub fn matches(&mut self, mark: &Mark) -> io::Result<bool> {
         Ok(compare(mark, &self.head, &mut self.content)? == Match::Same)
     }
@@ -125,6 +133,15 @@ impl Current {
     /// Finds the file's position: by inode, or else by path if the file has a new inode, as after a restore.
     pub fn find(&mut self, known: &mut Known, labels: &str, path: &str) -> io::Result<Found> {
         let found = known.find(labels, path, self.id, &mut |mark| self.matches(mark))?;
+        // Compressing a rotated file frees its inode for the next file, which may have the same header.
+        if let Found::Idle(hold, mark) = &found
+            && *hold.path == *path
+            && (1..=MAX_HEADER).contains(&mark.checkpoint.end)
+            && self.created.is_some_and(|created| mark.modified > 0 && created > mark.modified)
+            && self.is_rotated(mark, known, labels, path)
+        {
+            return Ok(Found::Nothing);
+        }
         if !matches!(found, Found::Nothing) {
             return Ok(found);
         }
@@ -143,20 +160,24 @@ impl Current {
     fn restored(&mut self, known: &mut Known, labels: &str, path: &str) -> io::Result<Option<(Hold, Mark)>> {
         let Some(stored) = known.stored(labels, path).into_iter().next() else { return Ok(None) };
         let mark = &stored.mark;
-        // A short match is common among the runs of one job. It counts only where the inode says nothing:
+        // A short match is common among the runs of one job. It counts only where inodes are unreliable:
         // across a restart, or if only the device number has changed.
         let is_conclusive =
             mark.head.is_full() || mark.inode == self.id.inode || (stored.is_from_disk && !mark.is_done);
         if stored.is_taken || mark.head.length == 0 || !is_conclusive || !self.matches(mark)? {
             return Ok(None);
         }
-        let mut rotated = Rotated::list(Path::new(path), self.id.inode, known.marks(labels, path));
-        rotated.files.retain(|file| file.modified >= mark.modified);
-        let is_rotated = rotated.locate(mark, known, labels, path).is_some_and(|(_, how)| how == Match::Same);
-        if is_rotated || generations::is_renamed(Path::new(path), mark) {
+        if self.is_rotated(mark, known, labels, path) || generations::is_renamed(Path::new(path), mark) {
             return Ok(None);
         }
         Ok(Some((known.hold(stored.slot), stored.mark)))
+    }
+
+    /// Whether a rotated file, rather than this one, continues a position.
+    fn is_rotated(&self, mark: &Mark, known: &mut Known, labels: &str, path: &str) -> bool {
+        let mut rotated = Rotated::list(Path::new(path), self.id.inode, known.marks(labels, path));
+        rotated.files.retain(|file| file.modified >= mark.modified);
+        rotated.locate(mark, known, labels, path).is_some_and(|(_, how)| how == Match::Same)
     }
 
     /// The position that this file got under the name it had before its rotation.

@@ -55,7 +55,7 @@ fn play(seed: u64) {
             11 => neighbours.iter().for_each(|name| scene.append_to(name, "foreign\n")),
             12 => {
                 scene.kill();
-                // A restored file keeps only its modification time, which then has to tell the files apart.
+                // A restored file keeps only its modification time, which must then distinguish the files.
                 scene.tick();
                 scene.restore();
                 scene.round();
