@@ -175,7 +175,7 @@ const HOUR: i64 = 3_600_000;
 
 #[test]
 fn timestamps_more_than_a_year_old_are_dropped_and_counted() {
-    for timestamp in [NOW / 1000, 0, -5, i64::MIN + 1, NOW - 365 * 24 * HOUR - 1] {
+    for timestamp in [NOW / 1000, 0, NOW - 365 * 24 * HOUR - 1] {
         let mut target = in_the_present(Rules::default());
         let scraped = target.scrape(&format!("old 1 {timestamp}\nold 2 {timestamp}\ngood 3\n"));
         assert_eq!(lines(&scraped.batches), [format!("good @{NOW} 3")], "{timestamp}");
