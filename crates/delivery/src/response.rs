@@ -99,10 +99,12 @@ const WRONG_URL: [&str; 3] =
     ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
 
 /// Texts with which another status means 413.
-const SIZE_LIMITS: [&str; 7] = [
+const SIZE_LIMITS: [&str; 8] = [
     // grpc-go (`rpc_util.go`); Loki, Tempo and Cortex pass it on with 400, 429 or 500.
     "message larger than max",
     "after decompression larger than max",
+    // Go's `http.MaxBytesReader`.
+    "request body too large",
     // VictoriaMetrics (`lib/protoparser/promremotewrite/stream`).
     "too big packed request",
     "too big unpacked request",
@@ -113,8 +115,10 @@ const SIZE_LIMITS: [&str; 7] = [
     "exceeds ingestion limit",
 ];
 
-/// Less specific texts with the same meaning, such as those of grpc-java and Go's `http.MaxBytesReader`.
-const GENERIC_SIZE_LIMITS: [&str; 2] = ["too large", "exceeds maximum size"];
+/// Less specific texts with the same meaning, such as those of grpc-java, tonic and this collector. They count
+/// only with 429, which stands for `RESOURCE_EXHAUSTED`; with 400 they are often about a single value.
+const GENERIC_SIZE_LIMITS: [&str; 4] =
+    ["too large", "larger than", "exceeds maximum size", "expands to more than"];
 
 /// Texts of receivers that store the valid rows of a request and respond with 400, 409 or 422.
 const PARTIAL_WRITES: [&str; 10] = [
@@ -149,7 +153,7 @@ pub fn classify(status: u16, text: &str) -> Outcome {
         400 | 429 | 500 if has(&SIZE_LIMITS) => Outcome::TooLarge,
         400 | 409 | 422 if has(&PARTIAL_WRITES) => Outcome::Partial(RejectedRows::AtLeast(1)),
         429 if has(&CARDINALITY_LIMITS) => Outcome::Partial(RejectedRows::AtLeast(1)),
-        400 | 429 if has(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
+        429 if has(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
         400 | 409 | 422 => Outcome::Rejected,
         _ => Outcome::Failed,
     }
@@ -196,6 +200,7 @@ mod tests {
             (413, "<html>413 Request Entity Too Large</html>"),
             (429, "grpc: received message larger than max (9 vs. 4)"),
             (500, "trying to send message larger than max (9 vs. 4)"),
+            (429, "the request's body is larger than 4 bytes"),
             (429, "gRPC message exceeds maximum size 4: 9"),
             (429, "RATE_LIMITED: batch size (9 bytes) exceeds ingestion limit (local: 4 bytes/s)"),
             (400, "(err-mimir-distributor-max-write-message-size)"),

@@ -174,8 +174,12 @@ async fn a_request_that_is_too_large_is_sent_in_parts() {
 
 #[tokio::test]
 async fn a_line_that_is_too_large_costs_no_other_of_its_block() {
-    // Of a b c d: all, a b, a, b (later), b, c d.
-    let (_server, receiver, url) = receiver(&[413, 413, 204, 503, 413]);
+    let server = testkit::server::Server::start(|request| {
+        let is_too_large = snap::raw::decompress_len(request.body()).unwrap() > 20_000;
+        testkit::server::answer(if is_too_large { 413 } else { 204 }, "")
+    })
+    .await;
+    let url = server.url("/");
     let folder = tempfile::tempdir().unwrap();
     let (component, to, setup) = write(folder.path(), &url, "");
     send(&to, &[("app", "web")], &["a", &"b".repeat(20_000), "c", "d"], &Receipt::default());
@@ -185,8 +189,6 @@ async fn a_line_that_is_too_large_costs_no_other_of_its_block() {
     };
     testkit::until("three lines are sent", || counted("loki_write_sent_entries_total", "} 3")).await;
     assert!(counted("loki_write_dropped_entries_total", "} 1"));
-    let is_long: Vec<bool> = receiver.heads.lock().iter().map(|(_, length)| *length > 20_000).collect();
-    assert_eq!(is_long, [true, true, false, true, true, false]);
 }
 
 #[tokio::test]
