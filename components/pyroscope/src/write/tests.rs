@@ -115,5 +115,6 @@ async fn a_profile_at_which_the_server_fails_holds_up_no_others() {
     }
     testkit::until("the good ones arrive", || count("sent") == 60).await;
     let left = component.shutdown(Duration::ZERO).await;
-    assert_eq!((left[0].1.lost, left[0].1.on_disk, count("dropped")), (0, 20, 0));
+    assert_eq!((left[0].1.lost, count("dropped")), (0, 0));
+    assert!(left[0].1.on_disk >= 20, "the failing profiles are kept");
 }

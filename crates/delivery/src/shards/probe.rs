@@ -42,6 +42,13 @@ pub(super) fn select<P: Payload>(
             candidates.push((slice, rows));
         }
     }
+    // The cause often affects a whole source, so every other turn prefers the other sources.
+    let is_other = |slice: &Slice<P>| {
+        failing.first().is_some_and(|first| first.payload.source() != slice.payload.source())
+    };
+    if turn.is_multiple_of(2) && candidates.iter().any(|(slice, _)| is_other(slice)) {
+        candidates.retain(|(slice, _)| is_other(slice));
+    }
     // The newest row is the least likely to share the cause, and the oldest one overtakes nothing. After
     // those, multiples of the golden ratio spread the probes evenly.
     let fraction = match turn {

@@ -196,9 +196,9 @@ async fn a_tenant_is_dropped_after_a_day_of_denials_but_never_for_its_rate() {
     }
 }
 
-/// Sends 2.5 MB for tenant `a` as long as the queue has capacity. Returns whether all of it was sent.
+/// Sends 5 MB for tenant `a` as long as the queue has capacity. Returns whether all of it was sent.
 async fn flood(rig: &Rig) -> bool {
-    for payload in 1..=250 {
+    for payload in 1..=500 {
         if rig.endpoint().room() != Room::Free {
             return false;
         }
