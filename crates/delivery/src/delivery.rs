@@ -126,7 +126,7 @@ impl<P: Payload> Opened<P> {
                     config,
                     largest: Largest::default(),
                     resume_at,
-                    started_at: Instant::now(),
+                    denied_since: <_>::default(),
                 };
                 Worker::start(context, log, &handle)
             });

@@ -2,25 +2,37 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
+use tokio::time::Instant;
 
 use crate::endpoint::Endpoint;
 use crate::partitions::Key;
 use crate::payload::Payload;
+use crate::response::Response;
 use crate::status::Status;
+
+/// A failing partition indicates an outage if no other tenant has been served for this long.
+const SERVED_WITHIN: Duration = Duration::from_secs(300);
 
 /// See the module. It is empty in a partition.
 pub(crate) struct Family<P: Payload> {
     members: RwLock<BTreeMap<Key, Arc<Endpoint<P>>>>,
-    /// Whether the receiver seems to accept the data of tenants without a partition.
-    is_serving: AtomicBool,
+    serving: Mutex<Serving>,
+}
+
+/// Whether the receiver seems to accept the data of tenants without a partition.
+#[derive(Default)]
+struct Serving {
+    is_serving: bool,
+    /// When it last did.
+    at: Option<Instant>,
 }
 
 impl<P: Payload> Default for Family<P> {
     fn default() -> Self {
-        Self { members: RwLock::default(), is_serving: AtomicBool::new(false) }
+        Self { members: RwLock::default(), serving: Mutex::default() }
     }
 }
 
@@ -41,8 +53,28 @@ impl<P: Payload> Family<P> {
         self.members.read().contains_key(&key)
     }
 
-    pub fn set_serving(&self, is_serving: bool) {
-        self.is_serving.store(is_serving, Relaxed);
+    /// Notes that a request of the main queue succeeded. A request that was in flight when its tenant got a
+    /// partition shows nothing about other tenants.
+    pub fn note_main_success(&self, payload: &P) {
+        if !self.is_empty() && !self.contains(Key::of(payload)) {
+            *self.serving.lock() = Serving { is_serving: true, at: Some(Instant::now()) };
+        }
+    }
+
+    /// Notes that a request of the main queue failed.
+    pub fn note_main_failure(&self) {
+        *self.serving.lock() = Serving::default();
+    }
+
+    /// Notes that a request of a tenant's partition failed. A denied tenant may never recover, so it must not
+    /// hold up tenants that have yet to send.
+    pub fn note_partition_failure(&self, payload: &P, response: &Response) {
+        let mut serving = self.serving.lock();
+        if response.is_denied() {
+            serving.is_serving |= !payload.partition().is_empty();
+        } else if !response.is_throttled() {
+            serving.is_serving = serving.at.is_some_and(|at| at.elapsed() < SERVED_WITHIN);
+        }
     }
 
     /// Returns whether a full partition requires sources to wait. Sources cannot wait for one tenant only, so
@@ -50,7 +82,9 @@ impl<P: Payload> Family<P> {
     pub fn needs_backpressure(&self, always: bool) -> bool {
         let is_full =
             |partition: &Arc<Endpoint<P>>| partition.with(|queue| partition.must_wait_for_disk(queue));
-        (always || !self.is_serving.load(Relaxed)) && self.members.read().values().any(is_full)
+        !self.is_empty()
+            && (always || !self.serving.lock().is_serving)
+            && self.members.read().values().any(is_full)
     }
 
     /// Returns the bytes that the partitions have in memory.

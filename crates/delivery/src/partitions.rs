@@ -25,7 +25,7 @@ use crate::config::{Config, WhenFull};
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
 use crate::queue::{Limits, Queue, Resolution};
-use crate::spool::Log;
+use crate::spool::{Log, SEGMENT_BYTES, SEGMENTS_AT_LEAST};
 use crate::worker::{Drained, Unstarted, Worker};
 
 /// The subdirectory of a queue that contains its partitions.
@@ -33,9 +33,12 @@ pub(crate) const DIRECTORY: &str = "partitions";
 const ISOLATION: &str = "isolated";
 /// The most tenant partitions of an endpoint. Each has up to three open files.
 pub(crate) const MAX_TENANTS: usize = 128;
-/// Bytes that a partition keeps in memory while its disk works, and at most.
-const FRONT_BYTES: usize = 1 << 20;
-const MEMORY_BYTES: usize = 16 << 20;
+/// The bytes that the first partition reads ahead while requests succeed; the `n`th gets `1/n` of that.
+const FRONT_BYTES: usize = 16 << 20;
+/// The lower bound of that, and the limit while requests fail.
+const MIN_FRONT_BYTES: usize = 1 << 20;
+/// The most memory of a partition whose disk fails.
+const MEMORY_BYTES: usize = 32 << 20;
 /// How often a shard checks whether the payloads that it has moved are on disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The most isolated payloads whose age is tracked. Further ones stay until the disk quota evicts them.
@@ -105,13 +108,14 @@ impl<P: Payload> Opener<P> {
         let mut found = Vec::new();
         for path in directories(directory)? {
             if let Some(key) = path.file_name().and_then(|name| Key::parse(name.to_str()?)) {
-                found.push((key, self.open(key)?));
+                found.push((key, self.open(key, found.len())?));
             }
         }
         Ok(found)
     }
 
-    fn open(&self, key: Key) -> io::Result<Unstarted<P>> {
+    /// Opens a partition beside `others`.
+    fn open(&self, key: Key, others: usize) -> io::Result<Unstarted<P>> {
         let fsync = self.config.buffer.disk.as_ref().is_some_and(|disk| disk.fsync);
         let on_disk = self.directory(key).zip(self.quota.as_ref());
         let log = on_disk.map(|(directory, quota)| Log::open_shared(&directory, quota, fsync)).transpose()?;
@@ -121,17 +125,19 @@ impl<P: Payload> Opener<P> {
             config.queue.max_shards = 1;
             config.when_full = WhenFull::DropOldest;
         }
-        let front = if log.is_some() { FRONT_BYTES } else { MEMORY_BYTES };
+        let front =
+            if log.is_some() { (FRONT_BYTES / (others + 1)).max(MIN_FRONT_BYTES) } else { MEMORY_BYTES };
         // The payloads have already waited in the main queue, so they are due and are written at once.
         let limits = Limits {
             front,
-            front_while_failing: front,
+            front_while_failing: MIN_FRONT_BYTES,
             total: MEMORY_BYTES,
             deadline: Duration::ZERO,
             spill_after: Duration::ZERO,
             disk: log.is_some(),
         };
-        let queue = Queue::new(limits, 1, config.queue.max_samples_per_send);
+        let mut queue = Queue::new(limits, 1, config.queue.max_samples_per_send);
+        queue.note_failing();
         let counters = self.main.counters.for_partition();
         counters.partitions.set(1);
         let endpoint =
@@ -195,11 +201,24 @@ impl<P: Payload> Partitions<P> {
             if key != Key::Isolation && workers.range(..Key::Isolation).count() >= MAX_TENANTS {
                 return None;
             }
-            let queue =
-                self.opener.open(key).inspect_err(|error| self.opener.main.partition_failed(error)).ok()?;
+            let queue = self
+                .opener
+                .open(key, workers.len())
+                .inspect_err(|error| self.opener.main.partition_failed(error))
+                .ok()?;
             workers.insert(key, self.start_one(key, queue, resume_at));
         }
         workers.get(&key).map(|worker| worker.endpoint().clone())
+    }
+
+    /// Returns whether the quota has space to move the main queue's backlog. A segment is deleted only after all
+    /// of it has been copied.
+    pub fn can_move_backlog(&self) -> bool {
+        let main = self.opener.main.counters.disk_bytes.get().unsigned_abs();
+        self.opener.quota.as_ref().is_none_or(|quota| {
+            let segment = SEGMENT_BYTES.min(quota.max_bytes() / SEGMENTS_AT_LEAST);
+            main <= segment || quota.used() + segment <= quota.limit()
+        })
     }
 
     /// Returns whether a partition has undelivered data. A drained partition is removed.
@@ -245,8 +264,8 @@ impl<P: Payload> Partitions<P> {
     }
 
     /// Adds payloads to their partitions in order, and waits until they are on disk. Returns how many were
-    /// added.
-    pub async fn store(&self, payloads: Vec<(Key, P)>) -> (usize, Resolution) {
+    /// added. See [`is_written`] for `was_on_disk`.
+    pub async fn store(&self, payloads: Vec<(Key, P)>, was_on_disk: bool) -> (usize, Resolution) {
         let is_memory_full = self.opener.main.family.memory_bytes() > self.opener.config.buffer.memory_bytes;
         let mut used = BTreeMap::new();
         let mut added = 0;
@@ -265,7 +284,7 @@ impl<P: Payload> Partitions<P> {
         drop(workers);
         let mut resolution = Resolution::Settled;
         for partition in used.values() {
-            if !is_written(partition).await {
+            if !is_written(partition, was_on_disk).await {
                 resolution = Resolution::Moved;
             }
         }
@@ -310,20 +329,35 @@ impl<P: Payload> Partitions<P> {
     }
 }
 
-/// Adds payloads to the back of the isolation queue. Returns none if it has no capacity for all of them.
-pub(crate) async fn requeue<P: Payload>(isolation: &Endpoint<P>, payloads: Vec<P>) -> Option<Resolution> {
+/// Adds payloads to the back of the isolation queue, all or none.
+pub(crate) async fn requeue<P: Payload>(
+    isolation: &Endpoint<P>,
+    payloads: Vec<P>,
+    was_on_disk: bool,
+) -> Option<Resolution> {
+    // The queue's only shard is the caller, and nothing else frees or takes much memory meanwhile.
+    let bytes = isolation.with(|queue| queue.usage().bytes) + payloads.iter().map(P::bytes).sum::<usize>();
+    if bytes > MEMORY_BYTES || !isolation.disk_is_usable() && was_on_disk {
+        return None;
+    }
     let is_added = payloads.into_iter().all(|payload| isolation.transfer(payload));
-    let resolution = if is_written(isolation).await { Resolution::Settled } else { Resolution::Moved };
+    let resolution =
+        if is_written(isolation, was_on_disk).await { Resolution::Settled } else { Resolution::Moved };
     is_added.then_some(resolution)
 }
 
-/// Waits until everything in a partition is on disk. Returns false if its disk is not usable.
-async fn is_written<P: Payload>(partition: &Endpoint<P>) -> bool {
-    while partition.disk_is_usable() {
+/// Waits until everything in a partition is on disk or delivered. Returns false if its disk is not usable.
+///
+/// Data that `was_on_disk` must not lose its only stored copy, so for it the wait outlasts disk errors.
+async fn is_written<P: Payload>(partition: &Endpoint<P>, was_on_disk: bool) -> bool {
+    loop {
+        let is_usable = partition.disk_is_usable();
+        if !is_usable && !(was_on_disk && partition.with(|queue| queue.has_disk())) {
+            return false;
+        }
         if partition.with(|queue| queue.is_written(Instant::now())) {
             return true;
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(if is_usable { POLL_INTERVAL } else { POLL_INTERVAL * 100 }).await;
     }
-    false
 }

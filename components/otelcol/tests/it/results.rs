@@ -15,7 +15,7 @@ use crate::stage::{Sending, Taking, client, request};
 async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
     let backend = Server::start(move |_| {
         tokio::task::block_in_place(|| std::thread::sleep(std::time::Duration::from_millis(delay_ms)));
-        answer(status, "")
+        answer(status, if status == 422 { "err-mimir-label-value-too-long" } else { "" })
     })
     .await;
     let exporter = Sending::<Http>::new(&format!(
@@ -37,7 +37,7 @@ async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_waiting_sender_gets_the_status_of_the_receiver() {
     for queue in ["enabled = false", "wait_for_result = true"] {
-        for status in [200, 400, 401, 429, 503] {
+        for status in [200, 400, 401, 422, 429, 503] {
             assert_eq!(status_for_sender(queue, status, 0).await, status, "{queue}");
         }
     }

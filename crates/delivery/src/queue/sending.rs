@@ -28,6 +28,8 @@ pub(crate) struct Slice<P> {
     order: u64,
     pub payload: P,
     pub rows: Range<usize>,
+    /// Whether the payload has a record, which is deleted when its last row is resolved.
+    pub is_on_disk: bool,
 }
 
 impl<P: Payload> Slice<P> {
@@ -49,7 +51,7 @@ impl<P: Payload> Slice<P> {
 
     /// Returns a slice of one of its rows.
     pub fn row(&self, row: usize) -> Self {
-        Self { order: self.order, payload: self.payload.clone(), rows: row..row + 1 }
+        Self { rows: row..row + 1, ..self.clone() }
     }
 }
 
@@ -115,7 +117,12 @@ impl<P: Payload> Queue<P> {
         if item.order == end.order {
             rows.end = rows.end.min(end.row);
         }
-        let slice = Slice { order: item.order, payload: item.payload.clone(), rows };
+        let slice = Slice {
+            order: item.order,
+            payload: item.payload.clone(),
+            rows,
+            is_on_disk: item.record.is_some(),
+        };
         lane.is_sending = true;
         Some(slice)
     }
@@ -178,6 +185,7 @@ impl<P: Payload> Queue<P> {
             order: item.order,
             payload: item.payload.clone(),
             rows: 0..if nth < whole { item.payload.rows() } else { part },
+            is_on_disk: false,
         };
         let items = self.lanes[lane].items().enumerate().take(whole + usize::from(part > 0));
         let slices: Vec<_> = items.map(slice).collect();

@@ -85,7 +85,7 @@ impl<R: Protocol> Shard<R> {
 
     /// Returns whether a failed request has no further attempts.
     fn must_drop(&self, request: &Request<R>, attempts: &Attempts, response: &Response) -> bool {
-        let Context { config, queue, main, partitions, role, started_at, .. } = &*self.context;
+        let Context { config, main, partitions, role, denied_since, .. } = &*self.context;
         let accepts_others = || main.accepted_at().is_some_and(|at| at.elapsed() < RECENTLY);
         let is_exhausted = || attempts.is_exhausted(config, response, Instant::now());
         match role {
@@ -95,7 +95,7 @@ impl<R: Protocol> Shard<R> {
                 age.is_some_and(|age| age >= retention) && accepts_others()
             }
             Role::Tenant if response.is_denied() => {
-                let denied_for = queue.accepted_at().unwrap_or(*started_at).elapsed();
+                let denied_for = denied_since.lock().map_or(Duration::ZERO, |since| since.elapsed());
                 is_exhausted() || denied_for >= DENIED_RETENTION && accepts_others()
             }
             // The receiver accepts other requests of about this size, and will never accept this row.
@@ -119,16 +119,18 @@ impl<R: Protocol> Shard<R> {
         attempts: &mut Attempts,
     ) -> bool {
         let Context { main, partitions, role, .. } = &*self.context;
-        // The most recent evidence decides whether a full partition applies backpressure to all tenants.
-        if response.is_denied() && *role == Role::Tenant && !request.first().partition().is_empty() {
-            main.family.set_serving(true);
-        } else if *role == Role::Main {
-            main.family.set_serving(false);
+        match role {
+            Role::Main => main.family.note_main_failure(),
+            Role::Tenant | Role::Isolation => main.family.note_partition_failure(request.first(), response),
         }
         if !self.needs_partition(request.first()) {
             return false;
         }
         let Some(partitions) = partitions.upgrade() else { return false };
+        // A denial may last forever. After other failures, waiting costs less than evicting data.
+        if !response.is_denied() && !partitions.can_move_backlog() {
+            return false;
+        }
         let resume_at = Instant::now() + attempts.delay(response);
         let Some(partition) = partitions.open(Key::of(request.first()), Some(resume_at)).await else {
             // All partitions are in use. A failure that is specific to the tenant still must not block others.
@@ -170,7 +172,7 @@ impl<R: Protocol> Shard<R> {
             });
         let (keys, slices): (Vec<Key>, Vec<_>) = moving.unzip();
         let payloads = keys.into_iter().zip(slices.iter().map(|slice| self.payload_of(slice))).collect();
-        let (moved, resolution) = partitions.store(payloads).await;
+        let (moved, resolution) = partitions.store(payloads, is_on_disk(&slices)).await;
         self.resolve(&slices[..moved], resolution);
         moved > 0
     }
@@ -208,7 +210,7 @@ impl<R: Protocol> Shard<R> {
         let resume_at = Instant::now() + response.retry_after.unwrap_or(self.context.config.min_backoff);
         let Some(isolation) = partitions.open(Key::Isolation, Some(resume_at)).await else { return false };
         let payloads = request.slices.iter().map(|slice| (Key::Isolation, self.payload_of(slice))).collect();
-        let (moved, resolution) = partitions.store(payloads).await;
+        let (moved, resolution) = partitions.store(payloads, is_on_disk(&request.slices)).await;
         if moved > 0 {
             let message = describe(request.first(), response);
             let rows = request.slices[..moved].iter().map(|slice| slice.rows.len()).sum();
@@ -237,7 +239,7 @@ impl<R: Protocol> Shard<R> {
             Vec::new()
         };
         if !payloads.is_empty()
-            && let Some(resolution) = requeue(queue, payloads).await
+            && let Some(resolution) = requeue(queue, payloads, slice.is_on_disk).await
         {
             self.resolve(&request.slices, resolution);
         }
@@ -312,6 +314,10 @@ impl<R: Protocol> Shard<R> {
         }
         sleep_until(until).await;
     }
+}
+
+fn is_on_disk<P>(slices: &[Slice<P>]) -> bool {
+    slices.iter().any(|slice| slice.is_on_disk)
 }
 
 /// Marks a failure as one of the isolation queue.

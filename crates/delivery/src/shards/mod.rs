@@ -26,7 +26,7 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use model::Rejection;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::config::QueueConfig;
@@ -57,7 +57,8 @@ pub(crate) struct Context<R: Protocol> {
     pub largest: Largest,
     /// In a partition that a failure has created, the end of the backoff from that failure.
     pub resume_at: Option<Instant>,
-    pub started_at: Instant,
+    /// Since when the receiver has responded to this queue with nothing but denials.
+    pub denied_since: Mutex<Option<Instant>>,
 }
 
 /// A shard. It runs until it is aborted; shards beyond the current number of lanes only wait.
@@ -175,6 +176,10 @@ impl<R: Protocol> Shard<R> {
             }
         };
         let now = Instant::now();
+        if context.role == Role::Tenant {
+            let mut since = context.denied_since.lock();
+            *since = response.is_denied().then(|| since.unwrap_or(now));
+        }
         let is_replaced = match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
                 self.note_stored(request, &response);
@@ -211,7 +216,7 @@ impl<R: Protocol> Shard<R> {
         queue.recovered();
         queue.note_accepted();
         if *role == Role::Main {
-            main.family.set_serving(true);
+            main.family.note_main_success(request.first());
         } else {
             main.note_accepted();
         }
@@ -219,7 +224,12 @@ impl<R: Protocol> Shard<R> {
         match response.outcome {
             Outcome::Partial(rejected) => {
                 let (lost, unconfirmed) = rejected.of(request.built.kept);
-                main.partially_rejected(lost, unconfirmed, &describe(request.first(), response));
+                let message = describe(request.first(), response);
+                main.partially_rejected(lost, unconfirmed, &message);
+                // The response does not identify the rejected rows, so no sender can be sure of a success.
+                if response.status >= 400 {
+                    request.reject(response.status, &message);
+                }
             }
             _ if response.message.is_empty() => {}
             _ => main.accepted_with_warning(&describe(request.first(), response)),
@@ -232,8 +242,7 @@ impl<R: Protocol> Shard<R> {
         self.context.queue.stopped_retrying();
         self.context.protocol.count_drop(&request.built.request, response);
         self.context.main.dropped(request.built.kept, response.outcome, &message);
-        let rejection = Rejection { status: response.status, message: message.into() };
-        request.slices.iter().for_each(|slice| slice.payload.reject(&rejection));
+        request.reject(response.status, &message);
         self.finish(request, Instant::now());
     }
 

@@ -1,5 +1,7 @@
 //! A request together with the rows of the lane that it covers.
 
+use model::Rejection;
+
 use crate::payload::Payload;
 use crate::protocol::{Built, Protocol};
 use crate::queue::{Position, Slice};
@@ -57,6 +59,12 @@ impl<R: Protocol> Request<R> {
     /// Returns its first payload, which stands for the partition of all of them.
     pub fn first(&self) -> &R::Payload {
         &self.slices[0].payload
+    }
+
+    /// Passes a failure on to the senders that wait for its payloads.
+    pub fn reject(&self, status: u16, message: &str) {
+        let rejection = Rejection { status, message: message.into() };
+        self.slices.iter().for_each(|slice| slice.payload.reject(&rejection));
     }
 
     /// Returns the position after its last row.

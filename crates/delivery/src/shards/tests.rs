@@ -221,6 +221,27 @@ async fn a_full_partition_applies_backpressure_in_an_outage() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_denial_before_an_outage_does_not_disable_backpressure() {
+    let rig = Rig::start(small_disk, |_| respond(401));
+    rig.send(Items::new("a", 0..1));
+    sleep(SECOND).await;
+    rig.receive_with(|_| respond(503));
+    assert!(!flood(&rig).await);
+    assert_eq!(rig.counters().disk_full.get(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_does_not_count_toward_the_day_of_denials() {
+    let rig = Rig::start(|config| config.queue.max_backoff = MINUTE, |_| respond(503));
+    rig.send(Items::new("a", 0..1));
+    sleep(25 * HOUR).await;
+    rig.receive_with(failing_for("a", 401));
+    rig.send(Items::new("b", 1..2));
+    sleep(4 * MINUTE).await;
+    assert_eq!((rig.stored(), rig.dropped()), (vec![1], vec![]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_partition_drops_its_own_data_while_other_tenants_are_served() {
     let rig = Rig::start(small_disk, failing_for("a", 429));
     rig.send(Items::new("a", 0..1));

@@ -26,9 +26,9 @@ use crate::payload::Payload;
 /// Segments are cut at this size: large enough that repeating the layouts of a million series (about 20 MB)
 /// costs little, and 64 of them fit into the default limit, which is the step in which the oldest samples are
 /// dropped.
-const SEGMENT_BYTES: u64 = 128 << 20;
+pub(crate) const SEGMENT_BYTES: u64 = 128 << 20;
 /// With a small limit, segments are this part of it.
-const SEGMENTS_AT_LEAST: u64 = 8;
+pub(crate) const SEGMENTS_AT_LEAST: u64 = 8;
 /// Sharing the budget with other logs does not make segments smaller than this.
 const MIN_SEGMENT_BYTES: u64 = 16 << 10;
 /// A segment that is wholly acknowledged is replaced if it is larger than this; smaller ones are not worth

@@ -29,6 +29,7 @@ pub use damage::{Damage, DamageCause, LostRows};
 pub use files::create_private_directory;
 pub use inspect::{Backlog, Cause, Inspection, Problem, inspect};
 pub use log::{Log, Losses};
+pub(crate) use log::{SEGMENT_BYTES, SEGMENTS_AT_LEAST};
 pub use peek::{is_drained, is_in_use, rows_on_disk};
 pub(crate) use record::put as put_record;
 
