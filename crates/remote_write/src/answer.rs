@@ -70,7 +70,8 @@ pub fn judge(response: &Response, asked: Asked) -> Verdict {
             return Verdict::Foreign(Foreign::Message);
         }
         // A receiver may discard exemplars. They are counted, but that is no failure.
-        (_, Outcome::Accepted, None | Some(0)) | (_, Outcome::Failed, _) => outcome,
+        (_, Outcome::Accepted, None) | (_, Outcome::Failed, _) => outcome,
+        (_, _, Some(0)) => Outcome::Accepted,
         (_, _, Some(rows)) => Outcome::Partial(RejectedRows::Exactly(rows)),
         // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after storing
         // the valid samples. The specification forbids a retry.
@@ -240,6 +241,11 @@ mod tests {
         let some = Written { samples: Some(4), ..Written::default() };
         assert_eq!(written(200, v2, some), exactly(6));
         assert_eq!(written(400, v2, some), exactly(9));
+        assert_eq!(
+            written(400, v2, Tally { exemplars: 0, ..SENT }.into()),
+            ALL,
+            "only exemplars are missing"
+        );
         assert_eq!(written(500, v2, some), AGAIN, "all of it again, if the receiver wants that");
     }
 

@@ -222,7 +222,11 @@ impl Sender {
             outcome,
             status: response.status,
             retry_after: retry_after.and_then(|value| delivery::retry_after(value, SystemTime::now())),
-            message: if outcome == Outcome::Accepted { String::new() } else { describe(answer) },
+            message: if outcome == Outcome::Accepted && response.status < 300 {
+                String::new()
+            } else {
+                describe(answer)
+            },
         }
     }
 
