@@ -170,7 +170,8 @@ impl Follower {
         last.at_end = false;
         self.active = now;
         if is_shorter || !last.is_same()? {
-            return self.truncated(found, known, options, now);
+            let edited = if is_shorter { None } else { last.edited_checkpoint()? };
+            return self.truncated(found, edited, known, options, now);
         }
         last.mark.modified = seen.1;
         if self.has_more {
@@ -393,6 +394,7 @@ impl Follower {
     fn truncated(
         &mut self,
         found: &Metadata,
+        edited: Option<Checkpoint>,
         known: &mut Known,
         options: &Options,
         now: Instant,
@@ -410,6 +412,14 @@ impl Follower {
                 known.moved(last.hold.slot, &self.kind.about, id);
                 last.note(&mut known.positions);
                 self.readers.push_back(last);
+            }
+            // Without a copy, a large file that has not shrunk was edited in place, like a footer that each
+            // append overwrites. Reading it again would repeat all of it.
+            None if let Some(checkpoint) = edited => {
+                (last.mark.checkpoint, last.mark.modified) = (checkpoint, modified(found));
+                last.note(&mut known.positions);
+                self.readers.push_back(last);
+                return Ok(());
             }
             None => known.forget(last.hold.slot),
         }

@@ -21,7 +21,7 @@ use crate::mark::Mark;
 /// The number of bytes that a checkpoint covers.
 pub(crate) const WINDOW: usize = 1024;
 /// Unrelated logs can share a header, but not one of this size.
-const MAX_HEADER: u64 = 64 << 10;
+pub(crate) const MAX_HEADER: u64 = 64 << 10;
 /// How long a file may still be written after it was copied, in nanoseconds.
 const COPY_LAG: i64 = Duration::from_secs(10).as_nanos() as i64;
 /// Late writes can reorder only the most recent rotated files.

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::bundle::{Bundle, SMALL};
 use crate::content::{Buffer, Content, HEAD, Head, fill};
-use crate::identity::{Checkpoint, WINDOW};
+use crate::identity::{Checkpoint, MAX_HEADER, WINDOW};
 use crate::known::Hold;
 use crate::ledger::Ledger;
 use crate::lines::{TextProblem, Writing};
@@ -332,6 +332,16 @@ impl Reader {
     /// Whether the file still contains the bytes that were read.
     pub fn is_same(&self) -> io::Result<bool> {
         Ok(self.has_same_head()? && self.verified_window(&mut [0; WINDOW])?.is_some())
+    }
+
+    /// Returns a new checkpoint at the same offset, if the file is longer than a header and starts as before.
+    pub fn edited_checkpoint(&mut self) -> io::Result<Option<Checkpoint>> {
+        let end = self.mark.checkpoint.end;
+        if end > MAX_HEADER && self.has_same_head()? {
+            Checkpoint::read(&mut self.content, end)
+        } else {
+            Ok(None)
+        }
     }
 
     /// Whether the file still begins as it did. What is packed does not change.

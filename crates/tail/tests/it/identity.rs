@@ -37,6 +37,20 @@ fn a_file_with_a_new_inode_resumes_after_a_restart() {
 }
 
 #[test]
+fn overwriting_a_footer_does_not_repeat_a_large_file() {
+    let mut scene = Scene::new();
+    let mut records: String = (0..2000).map(|number| format!("{number:050}\n")).collect();
+    fs::write(scene.log(), format!("{records}]\n")).unwrap();
+    read(&mut scene);
+    let before = scene.sink.lines().len();
+    records.push_str("  one more\n");
+    let mut file = fs::OpenOptions::new().write(true).open(scene.log()).unwrap();
+    std::io::Write::write_all(&mut file, format!("{records}]\n").as_bytes()).unwrap();
+    read(&mut scene);
+    assert_eq!((before, scene.sink.lines().len()), (2001, 2003));
+}
+
+#[test]
 fn rotated_targets_with_new_inodes_are_not_read_again() {
     let mut scene = Scene::new();
     (scene.with_older, scene.header) = (true, header());
