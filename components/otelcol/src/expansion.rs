@@ -6,9 +6,9 @@
 use endpoints::Refusal;
 use otlp::{Kind, Message, Points, Raw, Telemetry};
 
-/// A request may expand to this multiple of its size, within the two bounds below. Resources of a few KiB
-/// with small items reach about 100.
-const MAX_RATIO: usize = 256;
+/// A request may expand to this multiple of its size, within the two bounds below. A resource with a Java
+/// command line and a batch of small items reaches about 300.
+const MAX_RATIO: usize = 1024;
 const MIN_LIMIT: usize = 64 << 20;
 const MAX_LIMIT: usize = 1 << 30;
 /// A histogram bucket or a quantile takes at least this many bytes in a data point.

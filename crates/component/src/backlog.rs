@@ -105,8 +105,12 @@ impl<S: Signal> Lane<S> {
             if !self.all_have_capacity(kind, next) {
                 let is_stalled = self.full_since.is_some_and(|since| since.elapsed() >= STALL_TIMEOUT);
                 let is_overdue = queued_at.elapsed() >= MAX_DELAY;
+                // Unlike a single flush, a steady input never lets a slow queue catch up.
+                let is_lagging =
+                    self.chunks.back().is_some_and(|last| last.queued_at - queued_at >= STALL_TIMEOUT);
                 // The rule for sources: one queue with capacity is enough, unless another one blocks.
-                let skips_full_queues = (is_stalled || is_overdue) && next.room(kind) == Room::Free;
+                let skips_full_queues =
+                    (is_stalled || is_overdue || is_lagging) && next.room(kind) == Room::Free;
                 if !skips_full_queues {
                     let cannot_wait = is_stopping && is_stalled || is_overdue && self.bytes > MAX_BYTES;
                     if !cannot_wait || forced >= FORCED_BYTES {

@@ -126,7 +126,7 @@ async fn http_is_answered_as_the_protocol_says() {
 async fn a_huge_resource_with_very_many_items_is_too_large() {
     let taking = Taking::new("http { endpoint = \"127.0.0.1:0\" }");
     let resource = format!(r#"{{"attributes":[{{"key":"{}"}}]}}"#, "k".repeat(1 << 20));
-    for (records, expected) in [(250, 200), (270, 413)] {
+    for (records, expected) in [(1000, 200), (1100, 413)] {
         let scope = format!(r#"{{"logRecords":[{}]}}"#, vec!["{}"; records].join(","));
         let json = format!(r#"{{"resourceLogs":[{{"resource":{resource},"scopeLogs":[{scope}]}}]}}"#);
         assert_eq!(post(&taking, "/v1/logs", &[JSON], json.into()).await.0, expected);

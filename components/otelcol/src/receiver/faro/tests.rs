@@ -156,7 +156,7 @@ async fn requests_that_expand_too_much_are_rejected() {
     let logs =
         |count| format!(r#"{{"meta": {{"user": {{"id": "{large}"}}}}, "logs": [{}]}}"#, list("{}", count));
     let resource = format!(r#"{{"attributes": [{{"key": "{large}"}}]}}"#);
-    let spans = format!(r#"{{"resource": {resource}, "scopeSpans": [{{"spans": [{}]}}]}}"#, list("{}", 1000));
+    let spans = format!(r#"{{"resource": {resource}, "scopeSpans": [{{"spans": [{}]}}]}}"#, list("{}", 2000));
     let stack = format!(r#"{{"stacktrace": {{"frames": [{}]}}}}"#, list("{}", 1000));
     for (what, body) in [
         ("meta", logs(1000)),
