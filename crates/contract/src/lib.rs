@@ -76,8 +76,10 @@ impl Suite {
         }
         if let Some(broken) = broken {
             let before = world.arguments(&example.id);
-            if world.load(&example.with_body(broken)).is_ok() {
-                findings.push("arguments that can't work don't fail the reload".to_owned());
+            // A file that is read with each request may be missing at a start too.
+            let fails_start = || World::start(self).load(&example.with_body(broken)).is_err();
+            if world.load(&example.with_body(broken)).is_ok() && fails_start() {
+                findings.push("arguments that fail a start don't fail the reload".to_owned());
             }
             if world.becomes_unhealthy(&example.id).is_none() {
                 findings.push("arguments that can't work don't show in the health".to_owned());

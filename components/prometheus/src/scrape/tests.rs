@@ -154,7 +154,8 @@ async fn what_is_experimental_is_known_as_such_and_works() {
     let to = MetricsReceiver::new("to");
     let collected = Collected::default();
     to.fill(collected.clone());
-    let body = "# HELP c Help.\n# TYPE c counter\nc_total 1\nc_created 0.5\n# EOF\n";
+    let created = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64 - 60;
+    let body = format!("# HELP c Help.\n# TYPE c counter\nc_total 1\nc_created {created}.5\n# EOF\n").leak();
     let address = typed_target("application/openmetrics-text", body).await;
     let names = ["honor_metadata", "enable_type_and_unit_labels", "start_timestamp_zero_ingestion"];
     let more = names.map(|name| format!("{name} = true\n")).concat();
@@ -181,7 +182,7 @@ async fn what_is_experimental_is_known_as_such_and_works() {
     let labels = format!(
         "{{__name__=\"c_total\", __type__=\"counter\", instance=\"{address}\", job=\"prometheus.scrape.x\"}}"
     );
-    assert_eq!(zero, Some((labels, 500, 0.0)));
+    assert_eq!(zero, Some((labels, created * 1000 + 500, 0.0)));
     let help = batches[1].layout.iter().next().unwrap().metadata().map(|said| said.help.to_string());
     assert_eq!(help.as_deref(), Some("Help."));
     scrape.end(Stop::Exit).await;
