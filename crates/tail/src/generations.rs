@@ -41,7 +41,7 @@ pub(crate) struct Generation {
     /// Nanoseconds since the epoch.
     pub modified: i64,
     /// `None` if the file system does not record it.
-    created: Option<i64>,
+    pub created: Option<i64>,
     /// Its name is the log's name with a counter or a date appended, which separate logs rarely have.
     pub has_rotated_name: bool,
     pub format: Option<Format>,

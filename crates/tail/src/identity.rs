@@ -253,7 +253,7 @@ impl Rotated {
         labels: &str,
         path: &str,
     ) -> Option<(&Generation, Match)> {
-        let is_original = |file: &&Generation| file.id.inode == mark.inode && file.is(mark);
+        let is_original = |file: &&Generation| file.id.inode == mark.inode && self.has_position(file, mark);
         if let Some(original) = self.files.iter().find(is_original) {
             return Some((original, Match::Same));
         }
@@ -265,7 +265,7 @@ impl Rotated {
                     || mark.checkpoint.end > MAX_HEADER
                     || !file.is_created_before(mark.modified));
             let found = if is_plausible { file.compare(mark) } else { Match::Different };
-            if found == Match::Different || file.is_known(known, labels, path) {
+            if found == Match::Different || self.is_known(file, known, labels, path) {
                 continue;
             }
             // Of several positions that match a file, the one that covers the most bytes owns it.
@@ -286,6 +286,23 @@ impl Rotated {
             }
         }
         same.or(shorter)
+    }
+
+    /// Whether `mark`, which has the inode of `file`, is the position of that file. Compressing the original
+    /// frees its inode for a later file, which matches too if only a header was read.
+    fn has_position(&self, file: &Generation, mark: &Mark) -> bool {
+        let may_reuse_inode = (1..=MAX_HEADER).contains(&mark.checkpoint.end)
+            && file.created.is_some_and(|created| mark.modified > 0 && created > mark.modified);
+        let mut older = self.files.iter().take_while(|older| older.id != file.id);
+        let is_original =
+            |older: &Generation| older.has_rotated_name && older.modified >= mark.modified && older.is(mark);
+        file.is(mark) && !(may_reuse_inode && older.any(is_original))
+    }
+
+    /// Whether a file has a position under its own inode.
+    fn is_known(&self, file: &Generation, known: &mut Known, labels: &str, path: &str) -> bool {
+        let found = known.find(labels, path, file.id, &mut |mark| Ok(self.has_position(file, mark)));
+        !matches!(found, Ok(Found::Nothing))
     }
 
     /// The files that were at the path after all files with a position, from the oldest to the newest.
@@ -312,7 +329,7 @@ impl Rotated {
             self.marks.iter().any(|mark| (mark.inode, mark.head.length) == (file.id.inode, 0))
         };
         missed.retain(|file| {
-            (!file.is_created_before(seen) || was_empty(file)) && !file.is_known(known, labels, path)
+            (!file.is_created_before(seen) || was_empty(file)) && !self.is_known(file, known, labels, path)
         });
         for mark in self.marks.iter().take(RECENT) {
             if missed.iter().any(|file| file.is(mark))
@@ -332,12 +349,6 @@ impl Generation {
         let is_recent = !self.is_created_before(mark.modified.saturating_sub(COPY_LAG));
         self.modified <= mark.modified
             && (self.has_rotated_name || (is_recent && mark.checkpoint.end > MAX_HEADER))
-    }
-
-    /// Whether the file has a position under its own inode.
-    fn is_known(&self, known: &mut Known, labels: &str, path: &str) -> bool {
-        let found = known.find(labels, path, self.id, &mut |mark| Ok(self.is(mark)));
-        !matches!(found, Ok(Found::Nothing))
     }
 }
 
