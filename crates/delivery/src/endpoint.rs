@@ -151,8 +151,8 @@ impl<P: Payload> Endpoint<P> {
         true
     }
 
-    /// Adds a payload that another queue of the endpoint keeps if this one has no capacity. Returns whether it
-    /// was added.
+    /// Adds a payload that another queue of the endpoint keeps if this one has no capacity. Returns whether
+    /// it was added.
     pub(crate) fn transfer(&self, payload: P) -> bool {
         let rows = payload.rows() as u64;
         let is_added = self.try_change(|queue| queue.enqueue(payload, Instant::now())).is_none();

@@ -27,8 +27,8 @@ impl Largest {
         self.0.lock().limit.filter(|(_, until)| now < *until).map_or(usize::MAX, |(limit, _)| limit)
     }
 
-    /// Halves the limit after the rejection of a request of `size` that was built with `limit`, unless another
-    /// rejection has lowered it since. Returns true the first time.
+    /// Halves the limit after the rejection of a request of `size` that was built with `limit`, unless
+    /// another rejection has lowered it since. Returns true the first time.
     pub fn lower(&self, size: usize, limit: usize, now: Instant) -> bool {
         let mut state = self.0.lock();
         if state.limit.is_some_and(|(current, until)| now < until && current < limit) {

@@ -211,8 +211,8 @@ impl<P: Payload> Partitions<P> {
         workers.get(&key).map(|worker| worker.endpoint().clone())
     }
 
-    /// Returns whether the quota has space to move the main queue's backlog. A segment is deleted only after all
-    /// of it has been copied.
+    /// Returns whether the quota has space to move the main queue's backlog. A segment is deleted only after
+    /// all of it has been copied.
     pub fn can_move_backlog(&self) -> bool {
         let main = self.opener.main.counters.disk_bytes.get().unsigned_abs();
         self.opener.quota.as_ref().is_none_or(|quota| {
@@ -306,7 +306,8 @@ impl<P: Payload> Partitions<P> {
         Duration::ZERO
     }
 
-    /// Stops all partitions, which may send until `deadline`. Returns what remains, and the logs that have it.
+    /// Stops all partitions, which may send until `deadline`. Returns what remains, and the logs that have
+    /// it.
     pub async fn end(&self, deadline: Instant) -> (Drained, Vec<Log<P>>) {
         let (mut total, mut logs) = (Drained::default(), Vec::new());
         // Tenants may isolate rows until they have stopped. Isolated rows are not worth waiting for.
@@ -352,7 +353,8 @@ pub(crate) async fn requeue<P: Payload>(
 async fn is_written<P: Payload>(partition: &Endpoint<P>, was_on_disk: bool) -> bool {
     loop {
         let is_usable = partition.disk_is_usable();
-        if !is_usable && !(was_on_disk && partition.with(|queue| queue.has_disk())) {
+        let may_wait = is_usable || was_on_disk && partition.with(|queue| queue.has_disk());
+        if !may_wait {
             return false;
         }
         if partition.with(|queue| queue.is_written(Instant::now())) {

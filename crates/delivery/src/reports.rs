@@ -142,7 +142,8 @@ impl<P: Payload> Endpoint<P> {
         self.report_loss(event, (rows, 0), message);
     }
 
-    /// Reports a request of which the receiver rejected `lost` rows, and may have rejected `unconfirmed` more.
+    /// Reports a request of which the receiver rejected `lost` rows, and may have rejected `unconfirmed`
+    /// more.
     pub(crate) fn partially_rejected(&self, lost: usize, unconfirmed: usize, message: &str) {
         self.counters.unconfirmed.inc_by(unconfirmed as u64);
         self.report_loss("the receiver rejected part of a request", (lost, unconfirmed), message);

@@ -115,8 +115,8 @@ const SIZE_LIMITS: [&str; 8] = [
     "exceeds ingestion limit",
 ];
 
-/// Less specific texts with the same meaning, such as those of grpc-java, tonic and this collector. They count
-/// only with 429, which stands for `RESOURCE_EXHAUSTED`; with 400 they are often about a single value.
+/// Less specific texts with the same meaning, such as those of grpc-java, tonic and this collector. They
+/// count only with 429, which stands for `RESOURCE_EXHAUSTED`; with 400 they are often about a single value.
 const GENERIC_SIZE_LIMITS: [&str; 4] =
     ["too large", "larger than", "exceeds maximum size", "expands to more than"];
 

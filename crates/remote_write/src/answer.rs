@@ -27,7 +27,8 @@ pub struct Asked {
     pub confirmed: bool,
 }
 
-/// Mimir responds with 202 and this text to the replica that it has not elected (`pkg/distributor/errors.go`).
+/// Mimir responds with 202 and this text to the replica that it has not elected
+/// (`pkg/distributor/errors.go`).
 const OTHER_REPLICA: &str = "replicas did not match";
 
 /// Prometheus rejects a whole 1.0 request with one of these texts (`storage/remote/write_handler.go`).
@@ -73,8 +74,8 @@ pub fn judge(response: &Response, asked: Asked) -> Verdict {
         (_, Outcome::Accepted, None) | (_, Outcome::Failed, _) => outcome,
         (_, _, Some(0)) => Outcome::Accepted,
         (_, _, Some(rows)) => Outcome::Partial(RejectedRows::Exactly(rows)),
-        // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after storing
-        // the valid samples. The specification forbids a retry.
+        // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
+        // storing the valid samples. The specification forbids a retry.
         (status, _, None) if status == 409 || text.is_empty() || outcome != Outcome::Rejected => {
             Outcome::Partial(RejectedRows::AtLeast(rejected_samples(text).max(1)))
         }

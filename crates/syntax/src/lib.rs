@@ -44,8 +44,8 @@
 //! assert_eq!(syntax::references_in_body(&block.body)[0].dotted(), "host");
 //! assert!(syntax::check_component(Arguments::schema(), block).is_empty());
 //!
-//! let scope = stdlib::root(&StdlibOptions::default()).child().with("host", Value::String("localhost".into()));
-//! let arguments = Arguments::decode_component(block, &scope)?;
+//! let scope = stdlib::root(&StdlibOptions::default()).child().with("host",
+//! Value::String("localhost".into())); let arguments = Arguments::decode_component(block, &scope)?;
 //! assert_eq!(arguments.url, "http://localhost");
 //! assert_eq!(syntax::json::statements(&arguments.to_body())[0]["value"]["value"], "http://localhost");
 //! # Ok::<(), syntax::Diagnostics>(())

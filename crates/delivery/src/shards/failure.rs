@@ -133,7 +133,8 @@ impl<R: Protocol> Shard<R> {
         }
         let resume_at = Instant::now() + attempts.delay(response);
         let Some(partition) = partitions.open(Key::of(request.first()), Some(resume_at)).await else {
-            // All partitions are in use. A failure that is specific to the tenant still must not block others.
+            // All partitions are in use. A failure that is specific to the tenant still must not block
+            // others.
             return (response.is_denied() || response.is_throttled())
                 && self.isolate(request, response).await;
         };

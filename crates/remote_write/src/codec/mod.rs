@@ -3,15 +3,16 @@
 //! each segment. A chunk can occur several times under one number.
 //!
 //! ```text
-//! chunk  1 │ number u32 │ snappy( symbols u32, (length varint, text)…; series u16, (labels u16, (name u16, value u16)…)… )
-//! batch  2 │ record u64 │ samples u32 │ source u64 │ timestamp i64 │ own timestamps u8 │ chunks u32, number u32… │ snappy( columns )
-//! chunk  3   as 1, with what is known of families behind the series:
-//!            families varint, (kind u8, name, help and unit, each with its length)…; one more than the family's index u16, per series
-//! batch  4   as 2, with details: … │ length of the columns u32 │ snappy( columns ) │ snappy( details )
-//! ```
-//! Numbers are little-endian. Who has no families or details writes what it always wrote, and that is always
-//! read. Columns are stored plane by plane (all first bytes, then all second bytes, …): neighbours have the
-//! same exponents and, being mostly whole numbers, the same zeros, which snappy finds only so.
+//! chunk  1 │ number u32 │ snappy( symbols u32, (length varint, text)…; series u16, (labels u16, (name u16,
+//! value u16)…)… ) batch  2 │ record u64 │ samples u32 │ source u64 │ timestamp i64 │ own timestamps u8 │
+//! chunks u32, number u32… │ snappy( columns ) chunk  3   as 1, with what is known of families behind the
+//! series:
+//!            families varint, (kind u8, name, help and unit, each with its length)…; one more than the
+//! family's index u16, per series batch  4   as 2, with details: … │ length of the columns u32 │ snappy(
+//! columns ) │ snappy( details ) ``` Numbers are little-endian. Who has no families or details writes what it
+//! always wrote, and that is always read. Columns are stored plane by plane (all first bytes, then all second
+//! bytes, …): neighbours have the same exponents and, being mostly whole numbers, the same zeros, which
+//! snappy finds only so.
 
 mod columns;
 mod details;

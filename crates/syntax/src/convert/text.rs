@@ -138,10 +138,10 @@ impl ToValue for OptionalSecret {
 /// ```
 /// # use std::{fmt, str::FromStr};
 /// # #[derive(Debug, PartialEq)] struct Size(u64);
-/// # impl FromStr for Size { type Err = std::num::ParseIntError; fn from_str(s: &str) -> Result<Self, Self::Err> { s.parse().map(Size) } }
-/// # impl fmt::Display for Size { fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result { self.0.fmt(f) } }
-/// syntax::impl_text_value!(Size, "size");
-/// ```
+/// # impl FromStr for Size { type Err = std::num::ParseIntError; fn from_str(s: &str) -> Result<Self,
+/// Self::Err> { s.parse().map(Size) } }
+/// # impl fmt::Display for Size { fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result { self.0.fmt(f) }
+/// } syntax::impl_text_value!(Size, "size"); ```
 #[macro_export]
 macro_rules! impl_text_value {
     ($type:ty) => {
