@@ -211,8 +211,7 @@ async fn a_wall_clock_that_is_stepped_neither_loses_nor_reorders_samples() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_the_receiver_asks_for_is_kept_a_pause_is_waited_for_and_one_refused_request_costs_only_itself()
-{
+async fn retry_after_is_respected_and_a_rejected_request_is_split() {
     calmly(async || {
         let mut pipe = Pipe::start("").await;
         pipe.flows().await;
@@ -226,17 +225,11 @@ async fn what_the_receiver_asks_for_is_kept_a_pause_is_waited_for_and_one_refuse
         assert!(next.at_ms - answers[asked].at_ms >= 2900, "{answers:?}");
         pipe.receiver.faults().fail(Failure { status: 400, retry_after: None }, Lasts::Requests(1));
         pause(4).await;
-        assert_eq!(
-            pipe.receiver.answers().iter().filter(|answer| answer.status == 400).count(),
-            1,
-            "it is not sent again"
-        );
-        let failed = metric_sum(&pipe.metrics().await, "prometheus_remote_storage_samples_failed_total")
-            .unwrap_or_default();
-        assert!(failed > 0.0);
-        let report = pipe.end().await;
-        in_order(&report);
-        assert!((1..=A_SECOND).contains(&report.lost), "{report:#?}");
+        assert_eq!(pipe.receiver.answers().iter().filter(|answer| answer.status == 400).count(), 1);
+        // The request is split in search of the invalid sample, and both halves are accepted.
+        let failed = metric_sum(&pipe.metrics().await, "prometheus_remote_storage_samples_failed_total");
+        assert_eq!(failed, Some(0.0));
+        whole(&pipe.end().await);
     })
     .await;
 }

@@ -98,6 +98,17 @@ impl Response {
 const WRONG_URL: [&str; 3] =
     ["unsupported path requested", "missing route for", "Client sent an HTTP request to an HTTPS server"];
 
+/// Texts with which a 400 is about the credentials or the connection: vmauth, nginx, and Go servers that fail
+/// to read a request body.
+const NOT_ABOUT_DATA: [&str; 6] = [
+    "cannot find the provided auth token",
+    "request header",
+    "plain HTTP request was sent to HTTPS port",
+    "cannot read request body",
+    "unexpected EOF",
+    "i/o timeout",
+];
+
 /// Texts with which another status means 413.
 const SIZE_LIMITS: [&str; 8] = [
     // grpc-go (`rpc_util.go`); Loki, Tempo and Cortex pass it on with 400, 429 or 500.
@@ -154,6 +165,7 @@ pub fn classify(status: u16, text: &str) -> Outcome {
         400 | 409 | 422 if has(&PARTIAL_WRITES) => Outcome::Partial(RejectedRows::AtLeast(1)),
         429 if has(&CARDINALITY_LIMITS) => Outcome::Partial(RejectedRows::AtLeast(1)),
         429 if has(&GENERIC_SIZE_LIMITS) => Outcome::TooLarge,
+        400 if !text.contains('{') && has(&NOT_ABOUT_DATA) => Outcome::Failed,
         400 | 409 | 422 => Outcome::Rejected,
         _ => Outcome::Failed,
     }
@@ -191,6 +203,7 @@ mod tests {
             assert_eq!(classify(status, "\n<!DOCTYPE html>"), Outcome::Failed, "{status}");
         }
         assert_eq!(classify(400, "unsupported path requested: \"/push\""), Outcome::Failed);
+        assert_eq!(classify(400, "cannot find the provided auth token \"x\" in config"), Outcome::Failed);
         assert!(!is_wrong_url(400, "stream '{a=\"missing route for\"}' is too old"));
     }
 

@@ -1,6 +1,8 @@
 //! The choice of a probe: one row that is sent while the head of the lane keeps failing. If the receiver
 //! accepts probes, the cause is in the failing request; otherwise the receiver is down.
 
+use std::ops::Range;
+
 use hashbrown::HashMap;
 
 use crate::payload::{Order, Payload};
@@ -13,8 +15,8 @@ const MAX_OVERTAKEN: usize = 8;
 /// Selects a row from `lane`, the unresolved slices in order.
 ///
 /// Each `turn` selects another row, because the previous one may have been invalid too. `failing` is the
-/// failing request, which is never selected as a whole. `may_overtake` permits a row of [`Order::ByRow`] to
-/// overtake earlier rows of its source.
+/// failing request, which is never selected as a whole. `may_overtake` permits a row to overtake earlier
+/// rows of its source, although the receiver may depend on their order.
 pub(super) fn select<P: Payload>(
     lane: &[Slice<P>],
     failing: &[Slice<P>],
@@ -24,6 +26,8 @@ pub(super) fn select<P: Payload>(
     let is_single_row = matches!(failing, [only] if only.rows.len() == 1);
     // By source: the last payload seen, and how many payloads precede it.
     let mut sources = HashMap::<u64, (Position, usize)>::new();
+    // By source: the span of the unresolved rows of its first payload.
+    let mut unresolved = HashMap::<u64, Range<usize>>::new();
     let mut candidates = Vec::new();
     for (index, slice) in lane.iter().enumerate() {
         let is_first_slice = !sources.contains_key(&slice.payload.source());
@@ -32,7 +36,17 @@ pub(super) fn select<P: Payload>(
         let mut rows = slice.rows.clone();
         match slice.payload.order() {
             Order::Preferred => {}
-            Order::ByPayload if *overtaken == 0 => {}
+            Order::ByPayload if *overtaken == 0 => {
+                unresolved.entry(slice.payload.source()).or_insert_with(|| rows.clone()).end = rows.end;
+            }
+            // Consecutive scrapes have almost the same series in the same rows, so the rows that are resolved
+            // in the first one overtake nothing of their series.
+            Order::ByPayload if may_overtake && *overtaken == 1 => {
+                let Some(span) = unresolved.get(&slice.payload.source()) else { continue };
+                let (before, after) =
+                    (rows.start..rows.end.min(span.start), rows.start.max(span.end)..rows.end);
+                rows = if before.len() >= after.len() { before } else { after };
+            }
             Order::ByRow if may_overtake && *overtaken <= MAX_OVERTAKEN => {}
             Order::ByRow if is_first_slice => rows.end = rows.end.min(rows.start + 1),
             Order::ByPayload | Order::ByRow => continue,

@@ -22,6 +22,11 @@ fn failing_on(item: u32, status: u16) -> impl FnMut(&Items) -> Response + Send {
     move |request| respond(if request.ids.contains(&item) { status } else { 200 })
 }
 
+/// Returns whether the rows of scrapes with `series` rows each have arrived in order for every series.
+fn is_ordered_by_series(stored: &[u32], series: u32) -> bool {
+    (0..series).all(|row| stored.iter().filter(|id| *id % series == row).is_sorted())
+}
+
 /// Fails every request of `tenant`.
 fn failing_for(tenant: &'static str, status: u16) -> impl FnMut(&Items) -> Response + Send {
     move |request| respond(if request.tenant == tenant { status } else { 200 })
@@ -73,17 +78,20 @@ async fn a_row_that_always_fails_is_isolated_and_delivered_when_it_stops_failing
 
 #[tokio::test(start_paused = true)]
 async fn a_series_that_fails_in_every_scrape_causes_no_lag_and_no_reordering() {
-    let is_invalid = |id: &u32| id % 100 == 7;
-    let rig = Rig::start(
-        |_| {},
-        move |request| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 }),
-    );
-    for scrape in 0..60 {
-        rig.send(Items { order: Order::ByPayload, ..Items::new("", scrape * 100..(scrape + 1) * 100) });
-        sleep(SECOND).await;
+    // In the last row, no probe is left in the same scrape.
+    for row in [0, 7, 99] {
+        let is_invalid = move |id: &u32| id % 100 == row;
+        let rig = Rig::start(
+            |_| {},
+            move |request| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 }),
+        );
+        for scrape in 0..60 {
+            rig.send(Items { order: Order::ByPayload, ..Items::new("", scrape * 100..(scrape + 1) * 100) });
+            sleep(SECOND).await;
+        }
+        assert_eq!(rig.sorted(), (0..6000).filter(|id| !is_invalid(id)).collect::<Vec<_>>(), "{row}");
+        assert!(is_ordered_by_series(&rig.stored(), 100), "{row}");
     }
-    assert_eq!(rig.sorted(), (0..6000).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
-    assert!(rig.stored().is_sorted_by_key(|id| id / 100));
 }
 
 #[tokio::test(start_paused = true)]
@@ -113,7 +121,7 @@ async fn a_receiver_that_fails_at_random_gets_every_scrape_in_order() {
         }
         sleep(2 * HOUR).await;
         assert_eq!(rig.sorted(), (0..5000).collect::<Vec<_>>(), "{failure_rate}");
-        assert!(rig.stored().is_sorted_by_key(|id| id / 50), "{failure_rate}");
+        assert!(is_ordered_by_series(&rig.stored(), 50), "{failure_rate}");
     }
 }
 
