@@ -95,6 +95,8 @@ pub struct Poster {
     headers: HeaderMap,
     /// Configured headers that apply only if a request does not have its own.
     fallbacks: HeaderMap,
+    /// Configured credentials, which some receivers repeat in their errors.
+    credentials: Vec<Secret>,
 }
 
 impl Poster {
@@ -125,7 +127,13 @@ impl Poster {
                 );
             }
         }
-        Ok(Self { client, url, headers, fallbacks: HeaderMap::new() })
+        Ok(Self {
+            client,
+            url,
+            headers,
+            fallbacks: HeaderMap::new(),
+            credentials: credentials(address.http_client),
+        })
     }
 
     /// Lets the headers of a request override the configured headers with these names.
@@ -179,11 +187,34 @@ impl Poster {
         };
         // The status is the answer, the text explains it: what of it does not come is not missed.
         let _whole = timeout(EXPLANATION, explained).await;
+        if !head.status.is_success() {
+            self.credentials.iter().for_each(|secret| mask(&mut text, secret.expose().as_bytes()));
+        }
         let body = Bytes::from(text);
         let text = redirect(head.status, &head.headers)
             .unwrap_or_else(|| String::from_utf8_lossy(&body).into_owned());
         let excerpt = text[..text.floor_char_boundary(EXCERPT)].into();
         Ok(Answer { status: head.status.as_u16(), headers: head.headers, body, excerpt })
+    }
+}
+
+/// Returns the inline credentials of a client, except those so short that they may be ordinary words.
+fn credentials(client: &HttpClientConfig) -> Vec<Secret> {
+    let others = [
+        client.authorization.as_ref().map(|authorization| &authorization.credentials),
+        client.basic_auth.as_ref().map(|basic| &basic.password),
+    ];
+    let all = others.into_iter().flatten().chain([&client.bearer_token]).map(net::without_line_end);
+    all.filter(|secret| secret.expose().len() >= 8).collect()
+}
+
+/// Overwrites each occurrence of `secret`. The length stays, because the text may be inside a protobuf
+/// message.
+fn mask(text: &mut [u8], secret: &[u8]) {
+    for at in 0..text.len() {
+        if text[at..].starts_with(secret) {
+            text[at..at + secret.len()].fill(b'x');
+        }
     }
 }
 
@@ -238,11 +269,13 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: HttpUrl = format!("http://{}/write", listener.local_addr().unwrap()).parse().unwrap();
         let setup = Setup::detached("prometheus.remote_write.x", Path::new("/nowhere"), Services::default());
+        // Only responses that mention it need a token, and it would conflict with a configured header.
+        let token = Secret::from(if answer.contains("s3cr3t-token") { "s3cr3t-token" } else { "" });
         let configured =
             configured.iter().map(|(name, value)| ((*name).to_owned(), Secret::from(*value))).collect();
         let address = Address {
             url: &url,
-            http_client: &HttpClientConfig::default(),
+            http_client: &HttpClientConfig { bearer_token: token, ..HttpClientConfig::default() },
             cloud_auth: &CloudAuthConfig::default(),
             headers: headers(&configured).unwrap(),
             own: &["retry-attempt"],
@@ -290,6 +323,12 @@ mod tests {
         let head = "HTTP/1.1 301 Moved Permanently\r\ncontent-length: 0\r\nlocation: https://u:p@there/write?token=t\r\n\r\n";
         let (_, answer) = exchange(&[], head).await;
         assert_eq!((answer.status, &*answer.excerpt), (301, "leads to https://there/write"));
+    }
+
+    #[tokio::test]
+    async fn a_token_that_the_receiver_repeats_is_masked() {
+        let head = "HTTP/1.1 400 Bad Request\r\ncontent-length: 16\r\n\r\nbad s3cr3t-token";
+        assert_eq!(&*exchange(&[], head).await.1.excerpt, "bad xxxxxxxxxxxx");
     }
 
     #[tokio::test]
