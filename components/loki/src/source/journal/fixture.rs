@@ -60,6 +60,8 @@ impl Fixture {
         file[16] = if self.is_archived { 2 } else { 1 };
         file[24..40].fill(self.id);
         file[72..88].fill(self.id);
+        let sizes = numbers(&[240, file.len() as u64 - 240]);
+        file[88..104].copy_from_slice(&sizes);
         file[152..160].copy_from_slice(&(offsets.len() as u64).to_le_bytes());
         file
     }

@@ -4,6 +4,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::rc::Rc;
@@ -24,6 +25,8 @@ const ENTRY_ARRAY: u8 = 6;
 const XZ: u8 = 1;
 const LZ4: u8 = 2;
 const ZSTD: u8 = 4;
+/// The size of the flags, type and size that every object starts with.
+const OBJECT_HEADER: usize = 16;
 /// The sizes of the fixed parts of objects. That of a compact data object is 8 bytes longer.
 const DATA_HEADER: usize = 64;
 const ENTRY_HEADER: usize = 64;
@@ -112,6 +115,8 @@ impl Fields {
 pub(super) struct JournalFile {
     file: File,
     pub header: Header,
+    /// The bytes between the end of the file and the end that its header states.
+    missing: Range<u64>,
     /// The offsets of the entries from index `first` on.
     offsets: VecDeque<u64>,
     first: u64,
@@ -140,7 +145,16 @@ impl JournalFile {
             is_compact: flags & COMPACT != 0,
             first_array: number(&bytes[176..184]),
         };
-        Ok(Self { file, header, offsets: VecDeque::new(), first: 0, cache: HashMap::new() })
+        // The sum of `header_size` and `arena_size`.
+        let stated_size = number(&bytes[88..96]).saturating_add(number(&bytes[96..104]));
+        let missing = file.metadata()?.len()..stated_size;
+        Ok(Self { file, header, missing, offsets: VecDeque::new(), first: 0, cache: HashMap::new() })
+    }
+
+    /// Whether reading the object at `offset` failed because the file is shorter than its header states, as
+    /// it is while it is being copied.
+    pub fn is_missing(&self, offset: u64, error: &io::Error) -> bool {
+        error.kind() == ErrorKind::UnexpectedEof && !self.missing.is_empty() && offset < self.missing.end
     }
 
     /// The offset of the entry with this index, or `None` if it has not been written.
@@ -252,6 +266,9 @@ impl JournalFile {
     fn object(&self, offset: u64, kind: u8, header: usize, limit: usize) -> io::Result<Vec<u8>> {
         let mut object = vec![0; FIRST_READ];
         let read = self.file.read_at(&mut object, offset)?;
+        if read < OBJECT_HEADER {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
         let size = usize::try_from(number(&object[8..16])).unwrap_or(usize::MAX);
         if object[0] != kind || !(header..=header + limit).contains(&size) {
             return Err(corrupt("an object has an invalid type or size"));

@@ -191,6 +191,8 @@ impl Source {
             let offset = offset.inspect_err(|error| problems.extend(problem(&self.path, error))).ok()??;
             match self.file.record(offset) {
                 Ok(record) => return Some(record),
+                // Entries are appended, so all later ones are missing too. The next poll retries.
+                Err(error) if self.file.is_missing(offset, &error) => return None,
                 Err(_) => pending.reader.errors.with_label_values(&["unreadable"]).inc(),
             }
             self.advance(pending);

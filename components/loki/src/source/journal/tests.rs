@@ -218,6 +218,32 @@ async fn entries_are_not_repeated_when_the_volatile_journal_is_flushed() {
     assert_eq!(messages(&mut open, 1).await.0, ["c"]);
 }
 
+#[tokio::test]
+async fn a_partial_copy_yields_its_entries_and_resumes_when_it_is_complete() {
+    let mut whole = Vec::new();
+    flate2::read::GzDecoder::new(BEFORE).read_to_end(&mut whole).unwrap();
+    let cut = memchr::memmem::find(&whole, b"line 20.").unwrap();
+    // The states are online and archived.
+    for (state, name) in [(1, "system.journal"), (2, "system@1.journal"), (1, "system@1.journal~")] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(name);
+        whole[16] = state;
+        std::fs::write(&path, &whole[..cut]).unwrap();
+        let (journal, mut log) = source(directory.path(), "");
+        let mut running = log.open(&Cursor::default()).await.unwrap().unwrap();
+        let (first, mark) = messages(&mut running, 20).await;
+        assert_eq!(first.len(), 20, "{name}");
+        assert_eq!(journal.errors.with_label_values(&["unreadable"]).get(), 0, "{name}");
+        let mut copy = std::fs::File::options().append(true).open(&path).unwrap();
+        std::io::Write::write_all(&mut copy, &whole[cut..]).unwrap();
+        let mut restarted = open(directory.path(), &mark).await;
+        for open in [&mut running, &mut restarted] {
+            let (rest, _) = messages(open, 20).await;
+            assert_eq!((rest.len(), rest[0].as_str()), (20, "line 20."), "{name}");
+        }
+    }
+}
+
 proptest::proptest! {
     #[test]
     fn no_corruption_panics_or_hangs(
