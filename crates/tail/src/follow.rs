@@ -173,6 +173,13 @@ impl Follower {
             let edited = if is_shorter { None } else { last.edited_checkpoint()? };
             return self.truncated(found, edited, known, options, now);
         }
+        if last.mark.head.length == 0
+            && last.mark.modified != seen.1
+            && self.read_unseen_copies(found, known, options, now)?
+        {
+            return Ok(());
+        }
+        let Some(last) = self.readers.back_mut() else { return Ok(()) };
         last.mark.modified = seen.1;
         if self.has_more {
             last.mark.checkpoint.read_ahead(&mut last.content)?;
@@ -183,6 +190,42 @@ impl Follower {
             last.note(&mut known.positions);
         }
         Ok(())
+    }
+
+    /// Reads the copies of a file that was empty at the last poll, and has since been written, copied and
+    /// truncated. No hash can detect that truncation. Returns false if there are no such copies.
+    fn read_unseen_copies(
+        &mut self,
+        found: &Metadata,
+        known: &mut Known,
+        options: &Options,
+        now: Instant,
+    ) -> io::Result<bool> {
+        let path = self.path.clone();
+        let rotated = Rotated::list(Path::new(&*path), found.ino(), known.marks(&self.kind.about, &path));
+        let Some(last) = self.readers.back_mut() else { return Ok(false) };
+        let mut copies = Vec::new();
+        for file in rotated.missed(known, &self.kind.about, &path) {
+            let Ok(mut copy) = Content::open(&file.path, file.format) else { continue };
+            // Until the truncation, the lines of a copy are read from the original.
+            if file.has_rotated_name && !is_prefix(&mut copy, &mut last.content)? {
+                copies.push((file, copy));
+            }
+        }
+        if copies.is_empty() {
+            return Ok(false);
+        }
+        let mut content = Content::open(Path::new(&*path), None)?;
+        let mark = new_mark(Id::of(found), &content.head()?, 0, modified(found));
+        // The file gets a new position, because positions are ordered by age.
+        known.forget(last.hold.slot);
+        self.readers.pop_back();
+        for (file, copy) in copies {
+            self.read_new(copy, file.id, new_mark(file.id, &file.head, 0, 0), known, options);
+            self.leave(now);
+        }
+        self.read_new(content, Id::of(found), mark, known, options);
+        Ok(true)
     }
 
     /// The path leads to another file than before.
@@ -357,6 +400,12 @@ impl Follower {
         self.leave(now);
         if options.format.is_some() {
             return;
+        }
+        // An open file that was empty at the last poll needs hashes, or its archive looks like a missed file.
+        for reader in self.readers.iter_mut().filter(|reader| reader.mark.head.length == 0) {
+            // An error here is reported when the lines are read.
+            let _ = reader.learn_head().and_then(|()| reader.mark.checkpoint.read_ahead(&mut reader.content));
+            reader.note(&mut known.positions);
         }
         let path = self.path.clone();
         let kind = self.kind.clone();

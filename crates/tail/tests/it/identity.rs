@@ -277,3 +277,58 @@ fn a_position_without_a_checkpoint_resumes() {
         assert_eq!(scene.sink.unique().into_iter().collect::<Vec<_>>(), [("new".to_owned(), 5)]);
     }
 }
+
+/// Writes and rotates the log between two polls, three times. Each poll finds an empty file.
+fn rotate_between_polls(rotate: impl Fn(&mut Scene)) {
+    for header in [String::new(), header()] {
+        let mut scene = Scene::new();
+        scene.header = header;
+        scene.write(30);
+        read(&mut scene);
+        for lines in [0, 40, 1, 40] {
+            scene.write(lines);
+            rotate(&mut scene);
+            read(&mut scene);
+            scene.wait(Duration::from_secs(6));
+        }
+        scene.write(30);
+        read(&mut scene);
+        check(&scene, scene.headers_written);
+        scene.kill();
+        read(&mut scene);
+        check(&scene, scene.headers_written);
+    }
+}
+
+#[test]
+fn the_copy_of_a_file_that_was_empty_at_the_last_poll_is_read() {
+    rotate_between_polls(Scene::copy_and_truncate);
+    rotate_between_polls(|scene| {
+        scene.copy_and_truncate();
+        scene.compress(1);
+    });
+}
+
+#[test]
+fn the_copy_of_a_file_that_was_empty_is_not_read_before_the_truncation() {
+    let mut scene = Scene::new();
+    scene.append("");
+    read(&mut scene);
+    scene.write(30);
+    fs::copy(scene.log(), scene.file("app.log.1")).unwrap();
+    read(&mut scene);
+    fs::write(scene.log(), "").unwrap();
+    read(&mut scene);
+    scene.write(30);
+    read(&mut scene);
+    check(&scene, 0);
+}
+
+#[test]
+fn the_archive_of_an_open_file_that_was_empty_at_the_last_poll_is_not_read() {
+    rotate_between_polls(|scene| {
+        scene.rename();
+        scene.append("");
+        scene.compress(1);
+    });
+}
