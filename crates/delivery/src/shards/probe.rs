@@ -12,6 +12,31 @@ use crate::queue::{Position, Slice};
 /// between the failure and the probe, it may reject the overtaken samples of that one series.
 const MAX_OVERTAKEN: usize = 8;
 
+/// What a pass over a lane has seen of one source.
+struct Source {
+    /// The start of the current payload.
+    payload: Position,
+    earlier_payloads: usize,
+    /// The span of the unresolved rows in earlier payloads, if there are any.
+    earlier_rows: Option<Range<usize>>,
+    /// The same span including the current payload.
+    rows: Range<usize>,
+}
+
+impl Source {
+    fn new<P: Payload>(first: &Slice<P>) -> Self {
+        Self { payload: first.position(0), earlier_payloads: 0, earlier_rows: None, rows: first.rows.clone() }
+    }
+
+    fn advance<P: Payload>(&mut self, slice: &Slice<P>) {
+        if std::mem::replace(&mut self.payload, slice.position(0)) != slice.position(0) {
+            self.earlier_payloads += 1;
+            self.earlier_rows = Some(self.rows.clone());
+        }
+        self.rows = self.rows.start.min(slice.rows.start)..self.rows.end.max(slice.rows.end);
+    }
+}
+
 /// Selects a row from `lane`, the unresolved slices in order.
 ///
 /// Each `turn` selects another row, because the previous one may have been invalid too. `failing` is the
@@ -24,32 +49,25 @@ pub(super) fn select<P: Payload>(
     may_overtake: bool,
 ) -> Option<Slice<P>> {
     let is_single_row = matches!(failing, [only] if only.rows.len() == 1);
-    // By source: the last payload seen, and how many payloads precede it.
-    let mut sources = HashMap::<u64, (Position, usize)>::new();
-    // By source: the span of the unresolved rows of its first payload.
-    let mut unresolved = HashMap::<u64, Range<usize>>::new();
+    let mut sources = HashMap::<u64, Source>::new();
     let mut candidates = Vec::new();
     for (index, slice) in lane.iter().enumerate() {
         let is_first_slice = !sources.contains_key(&slice.payload.source());
-        let (last, overtaken) = sources.entry(slice.payload.source()).or_insert((slice.position(0), 0));
-        *overtaken += usize::from(std::mem::replace(last, slice.position(0)) != slice.position(0));
+        let source = sources.entry(slice.payload.source()).or_insert_with(|| Source::new(slice));
+        source.advance(slice);
         let mut rows = slice.rows.clone();
-        match slice.payload.order() {
-            Order::Preferred => {}
-            Order::ByPayload if *overtaken == 0 => {
-                unresolved.entry(slice.payload.source()).or_insert_with(|| rows.clone()).end = rows.end;
-            }
-            // Consecutive scrapes have almost the same series in the same rows, so the rows that are resolved
-            // in the first one overtake nothing of their series.
-            Order::ByPayload if may_overtake && *overtaken == 1 => {
-                let Some(span) = unresolved.get(&slice.payload.source()) else { continue };
-                let (before, after) =
-                    (rows.start..rows.end.min(span.start), rows.start.max(span.end)..rows.end);
+        match (slice.payload.order(), &source.earlier_rows) {
+            (Order::Preferred, _) | (Order::ByPayload, None) => {}
+            // Consecutive scrapes have almost the same series in the same rows, so a row that is resolved in
+            // all earlier ones overtakes nothing of its series.
+            (Order::ByPayload, Some(span)) if may_overtake => {
+                let before = rows.start..rows.end.min(span.start);
+                let after = rows.start.max(span.end)..rows.end;
                 rows = if before.len() >= after.len() { before } else { after };
             }
-            Order::ByRow if may_overtake && *overtaken <= MAX_OVERTAKEN => {}
-            Order::ByRow if is_first_slice => rows.end = rows.end.min(rows.start + 1),
-            Order::ByPayload | Order::ByRow => continue,
+            (Order::ByRow, _) if may_overtake && source.earlier_payloads <= MAX_OVERTAKEN => {}
+            (Order::ByRow, _) if is_first_slice => rows.end = rows.end.min(rows.start + 1),
+            (Order::ByPayload | Order::ByRow, _) => continue,
         }
         rows.start += usize::from(index == 0 && is_single_row);
         if !rows.is_empty() {

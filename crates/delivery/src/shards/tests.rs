@@ -95,6 +95,20 @@ async fn a_series_that_fails_in_every_scrape_causes_no_lag_and_no_reordering() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_target_with_mostly_invalid_series_still_delivers_the_valid_ones() {
+    let is_invalid = |id: &u32| id % 10 >= 2;
+    let script = move |request: &Items| respond(if request.ids.iter().any(is_invalid) { 500 } else { 200 });
+    let rig = Rig::start(|_| {}, script);
+    for scrape in 0..20 {
+        rig.send(Items { order: Order::ByPayload, ..Items::new("", scrape * 10..(scrape + 1) * 10) });
+        sleep(MINUTE).await;
+    }
+    sleep(HOUR / 2).await;
+    assert_eq!(rig.sorted(), (0..200).filter(|id| !is_invalid(id)).collect::<Vec<_>>());
+    assert!(is_ordered_by_series(&rig.stored(), 10));
+}
+
+#[tokio::test(start_paused = true)]
 async fn isolated_rows_expire_only_while_other_data_is_accepted() {
     let rig = Rig::start(|_| {}, failing_on(0, 500));
     rig.send(Items::new("", 0..10));
