@@ -113,7 +113,14 @@ impl Case {
             (0..PAYLOADS * ITEMS_PER_PAYLOAD).partition(|item| self.scope.affects(*item));
 
         self.writer.send(&exports, 0..PAYLOADS)?;
-        wait("unaffected items were blocked or dropped", &|| has_stored(&others))?;
+        wait("unaffected items were blocked or dropped", &|| {
+            let is_done = has_stored(&others);
+            if !is_done {
+                // The same exports have just accepted the payloads.
+                let _ = self.writer.scrape_healthy_target(&exports);
+            }
+            is_done
+        })?;
         let [lost, unconfirmed, pending] = self.writer.metrics();
         let is_final = self.behavior.is_final();
         if is_final {

@@ -117,6 +117,15 @@ impl Writer {
         format!("{} \"{label}\" {{\n{body}\n}}\n", self.component())
     }
 
+    /// Sends a scrape without items if the writer is for scrapes, which never stop arriving. A row waits for
+    /// the same row of earlier scrapes, so it may need later data as evidence against an invalid one.
+    pub(super) fn scrape_healthy_target(self, exports: &Value) -> Result<(), String> {
+        if self != Self::RemoteWrite {
+            return Ok(());
+        }
+        feed::<Samples>(exports, (), |to| to.consume(testkit::samples(3, TIME, &[1.0; 4])))
+    }
+
     /// Sends payloads to the receiver among `exports`, and flushes it.
     pub(super) fn send(self, exports: &Value, payloads: Range<usize>) -> Result<(), String> {
         let payloads = payloads.map(Payload::new);
