@@ -82,6 +82,10 @@ impl<const FAULT: u8> Component for Wrong<FAULT> {
     type Exports = Exports;
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
+        // The contract requires a failed reload only for arguments that also fail a start.
+        if FAULT == UNREPORTED && arguments.level > 10 {
+            return Err(BuildError::new("level must be at most 10"));
+        }
         let receiver = MetricsReceiver::new(setup.id());
         let elsewhere = Setup::detached(setup.id(), setup.data_path(), Services::default());
         let counted_for = if FAULT == HIDDEN { &elsewhere } else { setup };
