@@ -144,8 +144,8 @@ fn damage(segments: &[PathBuf]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_disk_cap_drops_the_oldest_and_counts_it() {
     calmly(async || {
-        // Wide targets, so that a few seconds fill the smallest cap.
-        let mut pipe = Pipe::with_series(10_000, "disk_queue {\n\t\t\tmax_bytes = 1048576\n\t\t}").await;
+        // Enough series to fill the smallest cap in seconds, but too few to saturate a core in a debug build.
+        let mut pipe = Pipe::with_series(2_000, "disk_queue {\n\t\t\tmax_bytes = 1048576\n\t\t}").await;
         pipe.flows().await;
         pipe.receiver.faults().fail(DOWN, Lasts::UntilHealed);
         until("the cap is reached", PATIENCE, || async { pipe.dropped("disk_full").await > 0.0 }).await;
