@@ -29,7 +29,7 @@ pub struct Arguments {
     /// Modules of a device that are asked for at the same time.
     #[syntax(default = 1)]
     pub concurrency: usize,
-    /// What `config_file` says, as text. It can contain passwords, so it is never shown.
+    /// The text of `config_file`. It can contain passwords, so it is never shown.
     pub config: Option<Secret>,
     /// Whether the given modules and logins `replace` the usual ones, or are added to them: `merge`.
     #[syntax(default = "replace")]

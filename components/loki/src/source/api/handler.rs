@@ -82,7 +82,7 @@ fn report(intake: &Intake<Api>, refusal: &Refusal) {
     let warning = intake.push.rejections.lock().entry(refusal.reason()).or_insert_with(new).clone();
     // A decoding error can quote the body, which may contain a secret, so only the debug log has it.
     warning.add_with(refusal.reason());
-    tracing::debug!(component_id = &*intake.id, error = %refusal, "a request was not taken, or not wholly");
+    tracing::debug!(component_id = &*intake.id, error = %refusal, "request was fully or partly rejected");
 }
 
 async fn take(

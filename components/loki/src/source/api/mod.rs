@@ -103,7 +103,7 @@ impl Push for Api {
         let written = metrics.counter("loki_source_api_entries_written", "Total number of entries written.");
         let rejected = metrics.counters(
             "collector_source_api_rejected_requests_total",
-            "Requests that were not taken, or not wholly, by reason.",
+            "Requests that were fully or partly rejected, by reason.",
             &["reason"],
         );
         let unlabelled = metrics.counter(
