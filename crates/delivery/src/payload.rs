@@ -27,6 +27,12 @@ pub trait Payload: Clone + Send + Sync + 'static {
         ""
     }
 
+    /// Payloads of different groups never share a request. Unlike partitions, groups share their lane and its
+    /// backoff. The group must follow from the content, because it is not stored on disk.
+    fn group(&self) -> u64 {
+        0
+    }
+
     /// The tenant that the payload names, for messages. It never contains secrets.
     fn tenant(&self) -> Option<&str> {
         None

@@ -1,10 +1,14 @@
 //! A request together with the rows of the lane that it covers.
 
+use hashbrown::HashSet;
 use model::Rejection;
 
 use crate::payload::Payload;
 use crate::protocol::{Built, Protocol};
 use crate::queue::{Position, Slice};
+
+/// The most payloads that one request skips in search of others of its group.
+const MAX_SKIPPED: usize = 2048;
 
 /// See the module.
 pub(super) struct Request<R: Protocol> {
@@ -17,7 +21,7 @@ pub(super) struct Request<R: Protocol> {
 
 impl<R: Protocol> Request<R> {
     /// Builds a request that starts with `first` and may continue with `more`. Only payloads of one partition
-    /// share a request.
+    /// and one group share a request. Payloads of other groups are skipped and stay in the lane.
     pub fn build(
         protocol: &R,
         first: Slice<R::Payload>,
@@ -25,11 +29,22 @@ impl<R: Protocol> Request<R> {
         max_bytes: usize,
         state: &mut R::Shard,
     ) -> Self {
+        let group = first.payload.group();
+        let (mut skipped, mut skipped_sources) = (0, HashSet::new());
         let mut slices = vec![first];
         let mut offered = 0;
         let mut payloads = std::iter::from_fn(|| {
             if offered == slices.len() {
-                let next = more(slices[offered - 1].end())?;
+                let mut next = more(slices[offered - 1].end())?;
+                // A payload must not overtake a skipped payload of its own source.
+                while next.payload.group() != group || skipped_sources.contains(&next.payload.source()) {
+                    if skipped == MAX_SKIPPED {
+                        return None;
+                    }
+                    skipped += 1;
+                    skipped_sources.insert(next.payload.source());
+                    next = more(next.end())?;
+                }
                 if next.payload.partition() != slices[0].payload.partition() {
                     return None;
                 }
