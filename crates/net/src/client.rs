@@ -22,6 +22,7 @@ use crate::credentials::{Credentials, basic};
 use crate::environment::Environment;
 use crate::error::{ConfigError, Error, Step, StepError};
 use crate::headers;
+use crate::liveness::Liveness;
 use crate::own::InternalAddress;
 use crate::pool::{Failure, Pool};
 use crate::proxy::{Kind, Proxy};
@@ -77,6 +78,9 @@ pub struct ClientOptions {
     /// How long [`Client::send`] may take, redirects included, until the head of the answer is there. `None`:
     /// the caller sees to it.
     pub timeout: Option<Duration>,
+    /// Enables TCP keepalive and sets the timing of HTTP/2 pings, for responses that stream for a long time.
+    /// With `None`, only HTTP/2 connections are probed, after 60 s.
+    pub liveness: Option<Liveness>,
     /// The largest read buffer of an HTTP/1.1 connection, in bytes; it also bounds the head of an answer. At
     /// least 8192.
     pub max_buffer: usize,
@@ -108,6 +112,7 @@ impl Default for ClientOptions {
             max_kept: 20_000,
             connect_timeout: Duration::from_secs(30),
             timeout: None,
+            liveness: None,
             max_buffer: 64 << 10,
             keeps_body: false,
             http2: Http2Use::Offered,
@@ -168,6 +173,7 @@ impl Client {
             is_http2: options.http2 == Http2Use::Always,
             proxy: Proxy::new(&config.proxy, &options.environment)?,
             timeout: options.connect_timeout,
+            liveness: options.liveness,
             internal: options.internal.clone(),
             round_robin_dns: options.round_robin_dns,
             resolver: Resolver::shared(),

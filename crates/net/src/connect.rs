@@ -20,6 +20,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::dial::dial;
 use crate::error::{Step, StepError};
+use crate::liveness::Liveness;
 use crate::own::InternalAddress;
 use crate::proxy::{Kind, Proxy, Route, socks5, tunnel};
 use crate::resolve::Resolver;
@@ -40,6 +41,8 @@ pub(crate) struct Parts {
     pub(crate) is_http2: bool,
     /// For look-up, connecting and handshakes together.
     pub(crate) timeout: Duration,
+    /// The settings of TCP keepalive, if it is enabled.
+    pub(crate) liveness: Option<Liveness>,
     pub(crate) internal: Option<InternalAddress>,
     /// Whether each connection goes to one of the host's addresses by chance.
     pub(crate) round_robin_dns: bool,
@@ -152,6 +155,20 @@ impl Parts {
         port: u16,
         deadline: Instant,
     ) -> Result<TcpStream, StepError> {
+        let socket = self.resolve_and_dial(host, port, deadline).await?;
+        if let Some(Err(error)) = self.liveness.map(|liveness| liveness.apply(&socket)) {
+            // Some sandboxes lack these socket options. The connection works without them.
+            tracing::debug!(%error, "cannot enable TCP keepalive");
+        }
+        Ok(socket)
+    }
+
+    async fn resolve_and_dial(
+        &self,
+        host: &str,
+        port: u16,
+        deadline: Instant,
+    ) -> Result<TcpStream, StepError> {
         if let Some(own) = self.internal.as_ref().filter(|own| own.is(host, port)) {
             return dial(&[own.dial], deadline).await.inspect(|stream| own.own.opened(stream));
         }
@@ -229,6 +246,7 @@ mod tests {
             socket: None,
             is_http2: false,
             timeout: Duration::from_secs(30),
+            liveness: None,
             internal: None,
             round_robin_dns,
             resolver: Arc::new(Resolver::new(move |_| Box::pin(async move { Ok(ips.to_vec()) }))),
@@ -253,6 +271,21 @@ mod tests {
         assert_eq!(taken(&parts, port).await, [true, false]);
         let (parts, port, _listeners) = host([false, true], false).await;
         assert_eq!(taken(&parts, port).await, [false, true]);
+    }
+
+    #[tokio::test]
+    async fn liveness_enables_tcp_keepalive() {
+        use rustix::net::sockopt::{socket_keepalive, tcp_keepcnt, tcp_keepidle, tcp_keepintvl};
+
+        let (parts, port, _listeners) = host([true, false], false).await;
+        let deadline = Instant::now() + parts.timeout;
+        assert!(!socket_keepalive(parts.dial("h.example", port, deadline).await.unwrap()).unwrap());
+        let liveness = Liveness { idle: Duration::from_secs(20), timeout: Duration::from_secs(9) };
+        let parts = Parts { liveness: Some(liveness), ..parts };
+        let socket = parts.dial("h.example", port, deadline).await.unwrap();
+        assert!(socket_keepalive(&socket).unwrap());
+        assert_eq!(tcp_keepidle(&socket).unwrap(), liveness.idle);
+        assert_eq!(tcp_keepintvl(&socket).unwrap() * tcp_keepcnt(&socket).unwrap(), liveness.timeout);
     }
 
     #[tokio::test]

@@ -7,7 +7,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -18,13 +17,8 @@ use hyper_util::rt::{TokioExecutor, TokioTimer};
 use parking_lot::Mutex;
 
 use crate::connection::Unanswered;
+use crate::liveness::Liveness;
 use crate::stream::Stream;
-
-/// A connection on which nothing comes for so long is asked whether it is alive, idle or not (Prometheus'
-/// `ReadIdleTimeout`).
-const PING_AFTER: Duration = Duration::from_secs(60);
-/// And is closed if that is not answered so soon (Go's `PingTimeout`).
-const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
 type Driver = Connection<Stream, Full<Bytes>, TokioExecutor>;
 
@@ -48,11 +42,11 @@ impl Drop for Running {
 
 impl Http2 {
     /// Begins to speak HTTP/2. `max_head` bounds the headers of an answer.
-    pub(crate) async fn new(stream: Stream, max_head: usize) -> hyper::Result<Self> {
+    pub(crate) async fn new(stream: Stream, max_head: usize, pings: Liveness) -> hyper::Result<Self> {
         let (sender, driver) = Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
-            .keep_alive_interval(PING_AFTER)
-            .keep_alive_timeout(PING_TIMEOUT)
+            .keep_alive_interval(pings.idle)
+            .keep_alive_timeout(pings.timeout)
             .keep_alive_while_idle(true)
             .initial_max_send_streams(1_usize)
             .max_header_list_size(u32::try_from(max_head).unwrap_or(u32::MAX))

@@ -36,6 +36,7 @@ mod heads;
 mod http2;
 pub mod jwt;
 mod lease;
+mod liveness;
 mod mutual;
 mod oauth2;
 mod own;
@@ -76,6 +77,7 @@ pub use decode::{BodyEncoding, DecodeError, Decoder, Encoding, OUTPUT_BUFFER, Un
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
 pub use headers::sensitive;
+pub use liveness::Liveness;
 pub use mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
 pub use oauth2::JWT_BEARER;
 pub use own::{InternalAddress, OwnAnswers, OwnConnections};

@@ -169,7 +169,8 @@ impl Pool {
         if !stream.is_http2() {
             return Ok(Taken::Http1(stream));
         }
-        let own = Http2::new(stream, self.max_buffer()).await.map_err(connect_error)?;
+        let pings = self.options.liveness.unwrap_or(crate::Liveness::HTTP2);
+        let own = Http2::new(stream, self.max_buffer(), pings).await.map_err(connect_error)?;
         let is_kept = self.options.keep_alive && !self.connector.0.open.is_too_many();
         let (connection, place) =
             if is_kept { self.kept.share(peer, own, generation) } else { own.entered() };

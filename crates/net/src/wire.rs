@@ -53,6 +53,7 @@ impl Dialer {
             socket: None,
             is_http2: false,
             timeout: Duration::MAX,
+            liveness: None,
             internal: None,
             round_robin_dns: false,
             resolver: Resolver::shared(),

@@ -175,3 +175,16 @@ async fn what_a_server_may_have_processed_is_not_sent_again() {
         Step::Exchange
     );
 }
+
+#[tokio::test]
+async fn a_request_fails_when_the_connection_does_not_respond_to_pings() {
+    // The kernel completes the TCP handshake, and nothing reads from the connection.
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let short = Duration::from_millis(50);
+    let liveness = Some(net::Liveness { idle: short, timeout: short });
+    let options = net::ClientOptions { liveness, http2: net::Http2Use::Always, ..Default::default() };
+    let client = crate::support::client_with("", options);
+    let response = client.send(get(&format!("http://{}/", listener.local_addr().unwrap())));
+    // With the default pings, the request would take 75 s.
+    assert!(tokio::time::timeout(PATIENCE, response).await.unwrap().is_err());
+}
