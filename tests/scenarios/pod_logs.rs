@@ -138,6 +138,43 @@ async fn nodes_share_the_logs_and_no_line_is_lost_or_doubled_when_they_come_and_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn lines_survive_the_replacement_of_all_nodes_during_an_outage() {
+    let folder = tempfile::tempdir().unwrap();
+    let received = free_port();
+    let mut pods = Pods::start().await;
+    pods.repeats = false;
+    let configuration = configuration(&pods.server.url(), received);
+    let configuration = configuration.replace("/push\"", "/push\"\nmax_backoff_period = \"1s\"");
+    std::fs::write(folder.path().join("config.alloy"), configuration).unwrap();
+    // Each node has its own storage, and none of them returns.
+    let (mut old, mut address) = node_of_folder(folder.path(), "first", None, &[], &[]);
+    until_reading(&mut pods, &address).await;
+    for name in ["second", "third"] {
+        let (new, new_address) = node_of_folder(folder.path(), name, Some(&address), &[], &[]);
+        until_reading(&mut pods, &new_address).await;
+        let (stopped, ()) = tokio::join!(old.stop(PATIENCE), pods.write(Duration::from_secs(1)));
+        stopped.unwrap();
+        (old, address) = (new, new_address);
+    }
+    let sink = source(received, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
+    let (receiver, _) = start(folder.path(), "receiver", &sink);
+    assert_eq!(doubled(&receiver, pods.lines).await, 0);
+}
+
+/// Writes lines until the node at `address` has read some.
+async fn until_reading(pods: &mut Pods, address: &str) {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        pods.write(Duration::from_millis(200)).await;
+        let (_, metrics) = get(&format!("http://{address}/metrics")).await;
+        if metric_sum(&metrics, "collector_source_kubernetes_entries_total").is_some_and(|read| read > 0.0) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "the node at {address} reads no lines");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn objects_choose_whose_logs_are_followed_and_with_which_labels() {
     let folder = tempfile::tempdir().unwrap();
     let pods = Pods::start().await;

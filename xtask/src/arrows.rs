@@ -25,7 +25,10 @@ const LAYERS: &[Layer] = &[
     Layer { crates: &["kubernetes"], uses: &["model", "syntax", "net"] },
     Layer { crates: &["remote_write"], uses: &["model", "delivery"] },
     Layer { crates: &["component"], uses: &["proto", "model", "syntax", "exposition", "metrics"] },
-    Layer { crates: &["endpoints"], uses: &["metrics", "model", "syntax", "net", "delivery", "component"] },
+    Layer {
+        crates: &["endpoints"],
+        uses: &["metrics", "model", "syntax", "net", "cluster", "delivery", "component"],
+    },
     Layer {
         crates: &["mirror"],
         uses: &["cluster", "component", "kubernetes", "metrics", "model", "net", "syntax"],

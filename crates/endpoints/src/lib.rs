@@ -12,6 +12,7 @@ mod names;
 mod outputs;
 mod post;
 mod queued;
+mod transfer;
 mod writer;
 
 pub use counters::queue_counters;
@@ -25,4 +26,5 @@ pub use names::{Addressed, check_each};
 pub use outputs::Outputs;
 pub use post::{Address, Answer, EXCERPT, Poster, headers};
 pub use queued::Queued;
+pub use transfer::Transfer;
 pub use writer::{EXIT_DEADLINE, EndpointState, NamedWay, Sending, Started, Writer, Writing};

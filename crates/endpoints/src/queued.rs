@@ -5,19 +5,21 @@ use std::time::Duration;
 use component::Metrics;
 use delivery::{Delivery, Drained, Payload, Status};
 
+use crate::transfer::Transfer;
 use crate::writer::Sending;
 
 /// A queue with the metrics of its endpoint, which vanish with it.
 pub struct Queued<P: Payload> {
     delivery: Delivery<P>,
+    transfer: Option<Transfer>,
     _metrics: Metrics,
 }
 
 impl<P: Payload> Queued<P> {
-    /// Puts them together.
+    /// `transfer` moves the backlog to another node when this one leaves its cluster.
     #[must_use]
-    pub const fn new(delivery: Delivery<P>, metrics: Metrics) -> Self {
-        Self { delivery, _metrics: metrics }
+    pub const fn new(delivery: Delivery<P>, transfer: Option<Transfer>, metrics: Metrics) -> Self {
+        Self { delivery, transfer, _metrics: metrics }
     }
 }
 
@@ -28,5 +30,9 @@ impl<P: Payload> Sending for Queued<P> {
 
     async fn shutdown(self, deadline: Duration) -> Drained {
         self.delivery.shutdown(deadline).await
+    }
+
+    async fn exit(self) -> Drained {
+        Transfer::exit(self.transfer, self.delivery).await
     }
 }

@@ -18,7 +18,7 @@ use component::{BuildError, Setup, Unsettled};
 use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
 };
-use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Writer};
+use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
 use http::HeaderValue;
 use model::flow::{Consume, Passage, QueueControl};
 use model::logs::{Lines, Logs};
@@ -130,9 +130,10 @@ impl Writer for Write {
         let poster = Poster::new(address, setup)?;
         let opened = Opened::new(&config(name, endpoint, folder), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
+        let transfer = Transfer::register(setup, name, options.tenant.as_ref(), &queue);
         let loki = Arc::new(Loki { poster, metrics: of_requests.clone(), options });
         of_requests.tenant(loki.default_tenant()).show();
-        let delivery = Queued::new(opened.start(loki, &Handle::current()), metrics);
+        let delivery = Queued::new(opened.start(loki, &Handle::current()), transfer, metrics);
         Ok(Started { delivery, consumer: Arc::new(IntoQueue(queue, of_requests)) })
     }
 

@@ -24,7 +24,9 @@ use std::time::Duration;
 use ::otlp::{Kind, Otlp, Telemetry};
 use component::{BuildError, Setup};
 use delivery::{Delivery, Drained, Opened, Payload as _, Status, Undelivered};
-use endpoints::{Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Writer};
+use endpoints::{
+    Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Transfer, Writer,
+};
 use http::HeaderValue;
 use model::flow::{Consume, QueueControl, Room, Signal as _};
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
@@ -136,7 +138,7 @@ impl<E: Exporting> Writer for Export<E> {
 
     fn start(
         &self,
-        _: &str,
+        name: &str,
         target: &Target,
         folder: &Path,
         setup: &Setup,
@@ -153,6 +155,7 @@ impl<E: Exporting> Writer for Export<E> {
         let backend = E::SHARES_OUT.then(|| Backend::new(&metrics)).transpose().map_err(BuildError::new)?;
         let mut headers = endpoints::headers(&target.auth.headers).map_err(BuildError::new)?;
         let host = headers.remove(http::header::HOST);
+        let tenant = headers.get("x-scope-orgid").cloned();
         let cloud = auth::sigv4::for_receiver(&target.auth.cloud, &target.url);
         let address = Address {
             url: &target.url,
@@ -172,7 +175,11 @@ impl<E: Exporting> Writer for Export<E> {
         let options = target.options(memory, host);
         counted.show(&queue.status(), options.capacity);
         let sender = Sender { poster, endpoint: queue.clone(), metrics: counted, backend, options };
+        // Metrics need their order, and forwarded headers may hold credentials, which stay on this node.
+        let is_transferable = target.kind == Kind::Logs && target.auth.from_origin.is_empty();
+        let transfer = is_transferable.then(|| Transfer::register(setup, name, tenant.as_ref(), &queue));
         let delivery = Running {
+            transfer: transfer.flatten(),
             delivery: opened.start(Arc::new(sender), &Handle::current()),
             back: self.router.clone().map(|router| (router, target.clone())),
             _metrics: metrics,
@@ -330,6 +337,8 @@ pub struct Running {
     delivery: Delivery<Waiting>,
     /// Who takes back what a receiver that is gone has not got.
     back: Option<(Arc<Router>, Target)>,
+    /// Moves the backlog to another node when this one leaves its cluster.
+    transfer: Option<Transfer>,
     /// Vanish with the endpoint.
     _metrics: component::Metrics,
 }
@@ -351,6 +360,10 @@ impl Sending for Running {
             drained.on_disk = drained.on_disk.saturating_sub(returned.unwrap_or(0));
         }
         drained
+    }
+
+    async fn exit(self) -> Drained {
+        Transfer::exit(self.transfer, self.delivery).await
     }
 }
 

@@ -14,7 +14,7 @@ use component::{BuildError, Setup};
 use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
 };
-use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Writer};
+use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
 use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
@@ -114,12 +114,14 @@ impl Writer for Write {
             http2: Http2Use::Offered,
             round_robin_dns: false,
         };
+        let tenant = address.headers.get("x-scope-orgid").cloned();
         let poster = Poster::new(address, setup)?;
         let opened = Opened::new(&config(name, endpoint, folder), |_| counters).map_err(BuildError::new)?;
         let queue = opened.endpoint().clone();
         let pyroscope =
             Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout };
-        let delivery = Queued::new(opened.start(Arc::new(pyroscope), &Handle::current()), of_queue);
+        let transfer = Transfer::register(setup, name, tenant.as_ref(), &queue);
+        let delivery = Queued::new(opened.start(Arc::new(pyroscope), &Handle::current()), transfer, of_queue);
         Ok(Started { delivery, consumer: Arc::new(IntoQueue(queue, metrics)) })
     }
 

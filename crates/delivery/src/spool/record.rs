@@ -28,6 +28,19 @@ pub(crate) fn put(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {
     out[start + 8..start + HEADER].copy_from_slice(&checksum);
 }
 
+impl crate::payload::Records {
+    /// Returns the content of each record, without its header.
+    pub fn contents(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let length = u32::from_le_bytes(*rest.get(MARK.len()..)?.first_chunk()?) as usize;
+            let content;
+            (content, rest) = rest.get(HEADER..)?.split_at_checked(length)?;
+            Some(content)
+        })
+    }
+}
+
 fn checksum(length: [u8; 4], content: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(&length);

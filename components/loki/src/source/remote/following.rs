@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use cluster::ClaimEvent;
+use cluster::{ClaimEvent, HANDOVER_TIMEOUT, StopEvent};
 use component::{
     BuildError, Component, Context, Event, Fanout, NoExports, Permission, RunError, Setup, Stability, Told,
 };
@@ -31,6 +31,9 @@ const CLEAN: Duration = Duration::from_secs(3600);
 const MAX_IDLE: usize = 10_000;
 /// At the end, lines that are under way have so long to become safe.
 const SETTLE: Duration = Duration::from_secs(1);
+/// The same before a handover, where the next owner would read these lines again. It covers the default
+/// `max_wait_time` of `stage.multiline` plus the time to reach the disk.
+const SETTLE_FOR_HANDOVER: Duration = Duration::from_secs(5);
 
 /// See the module.
 pub struct Following<R: Remote> {
@@ -213,31 +216,48 @@ impl<R: Remote> Following<R> {
         match event {
             ClaimEvent::Start(start) => {
                 let Some(key) = self.share.take(&start) else { return };
-                let known = self.slots.get(&*key).and_then(|slot| self.positions.get(*slot));
-                let known = known.and_then(|entry| Cursor::parse(&entry.value));
-                if let Some(cursor) = self.share.cursor(&start, known) {
+                if let Some(cursor) = self.share.cursor(&start, self.stored(&key)) {
                     self.leaving.remove(&key); // what it knows is older
                     self.set(&key, &cursor);
                 }
                 let last = self.running.remove(&key);
                 self.start(key, last);
             }
-            ClaimEvent::Stop(stop) => {
-                let Some(key) = self.share.give(&stop) else { return };
-                let Some(mut running) = self.running.remove(&key) else { return };
-                let (task, ledger) = (running.end(), running.ledger.clone());
-                tokio::spawn(async move {
-                    if let Some(task) = task {
-                        let _ = task.await; // it was told to end
-                    }
-                    settled(&ledger, Instant::now() + SETTLE).await;
-                    if let Some(handover) = stop.handover {
-                        handover.with_state(ledger.safe().text().into());
-                    }
-                });
-                self.leaving.insert(key, running);
-            }
+            ClaimEvent::Stop(stop) => self.release(stop),
         }
+    }
+
+    /// Stops following a log, and hands its position to the next owner if there is one.
+    fn release(&mut self, stop: StopEvent) {
+        let Some(key) = self.share.give(&stop) else { return };
+        // A log that is no longer discovered here may still be discovered by the next owner.
+        let running = self
+            .running
+            .remove(&key)
+            .or_else(|| stop.handover.as_ref().and_then(|_| self.leaving.remove(&key)));
+        let Some(mut running) = running else {
+            if let (Some(handover), Some(cursor)) = (stop.handover, self.stored(&key)) {
+                handover.with_state(cursor.text().into());
+            }
+            return;
+        };
+        let (task, ledger) = (running.end(), running.ledger.clone());
+        if let Some(handover) = stop.handover {
+            let until = Instant::now() + SETTLE_FOR_HANDOVER.min(HANDOVER_TIMEOUT.mul_f64(0.8));
+            tokio::spawn(async move {
+                if let Some(task) = task {
+                    let _ = task.await; // it was aborted
+                }
+                settled(&ledger, until).await;
+                handover.with_state(ledger.safe().text().into());
+            });
+        }
+        self.leaving.insert(key, running);
+    }
+
+    /// The stored position of a log.
+    fn stored(&self, key: &str) -> Option<Cursor> {
+        Cursor::parse(&self.positions.get(*self.slots.get(key)?)?.value)
     }
 
     /// Notes where a log is to be read from.
@@ -260,8 +280,7 @@ impl<R: Remote> Following<R> {
         let Some(Wanted { streams, log, .. }) = self.wanted.get(&key) else { return };
         let (streams, log) = (streams.clone(), log.clone());
         let mut last = last.or_else(|| self.leaving.remove(&key));
-        let known = self.slots.get(&*key).and_then(|slot| self.positions.get(*slot));
-        let known = known.and_then(|entry| Cursor::parse(&entry.value));
+        let known = self.stored(&key);
         let cursor = known.or_else(|| R::before(&self.arguments, &key, &self.noted)).unwrap_or_default();
         let slot = self.set(&key, &cursor);
         // What is under way stays in the same ledger, so that nothing is handed on twice.
