@@ -12,6 +12,10 @@ use crate::encode::Tally;
 /// Counted for every batch beside its columns: the entries in queues and the headers of its allocations.
 const OVERHEAD: usize = 256;
 
+/// The first of the 256 sources of pushed samples. The time of a pushed batch is that of its first sample only,
+/// so these batches keep their order of arrival.
+pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
+
 /// A batch that waits.
 #[derive(Clone, Debug)]
 pub struct Queued(pub Batch);
@@ -31,6 +35,14 @@ impl Payload for Queued {
 
     fn source(&self) -> u64 {
         self.0.source
+    }
+
+    fn group(&self) -> u64 {
+        crate::replica::group(&self.0.layout)
+    }
+
+    fn can_move(source: u64) -> bool {
+        source & !0xff != FIRST_PUSH_SOURCE
     }
 
     /// Rows with one timestamp are different series. A pushed batch may repeat a series.

@@ -16,20 +16,22 @@ mod frame;
 mod metadata;
 mod metrics;
 mod negotiation;
+mod replica;
 mod reports;
 mod send;
 mod sender;
 
 pub use backlog::{Backlog, MAX_FRAME_BYTES, NotTaken, Shipped, Successors};
 pub use backlog_receiver::{BacklogReceiver, TakeError, Taken};
-pub use batch::Queued;
+pub use batch::{FIRST_PUSH_SOURCE, Queued};
 pub use config::{Config, MetadataConfig};
 pub use delivery::{
     ANSWER_PATIENCE, BufferConfig, ConfigError, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig,
     Drained, Failure, MIN_DISK_BYTES, QueueConfig, StartError, Status, VOLUME_PERCENT,
 };
+pub use delivery::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use encode::{Content, Message, Relabel, Tally};
-pub use endpoint::Delivery;
+pub use endpoint::{Delivery, EndpointQueue};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
 pub use send::{

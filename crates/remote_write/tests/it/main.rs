@@ -12,3 +12,4 @@ mod metadata;
 mod negotiation;
 mod protocol;
 mod receiver;
+mod replicas;
