@@ -4,6 +4,7 @@
 //! viewer), components, and only when those run is the node admitted to its cluster. It ends the other way
 //! round: hand over, flush, say goodbye, close.
 
+mod admission;
 pub mod clustering;
 mod delivered;
 mod discovery;
@@ -37,6 +38,7 @@ use crate::scale::{LoadMetric, Node};
 use crate::shutdown::{Signals, Wish};
 use crate::spans::Spans;
 
+use admission::Admission;
 pub use reload::Reloads;
 
 /// What a leaving node may take to hand its keys over; then it goes anyway.
@@ -113,6 +115,7 @@ impl App {
         let mut signals = Signals::listen()?;
         let address = socket.local_addr()?;
         let metrics = Arc::new(Metrics::new(VERSION)?);
+        tokio::spawn(cluster::ClockMonitor::register(cluster::Clock::system(), metrics.registry())?.run());
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
         let targets = TargetBoard::default();
@@ -167,7 +170,7 @@ impl App {
             Ok(()) => {
                 gate.settle(&controller);
                 self.data.spawn(gate.follow(controller.clone()));
-                self.admit(&controller, cluster.as_ref(), &api.targets);
+                self.admit(&api);
                 phase.ready();
                 let telling = self.data.spawn(delivered::tell(controller.clone(), api.targets.clone()));
                 let code = self.until_exit(&controller, &source, &reloads, &mut signals).await;
@@ -202,13 +205,19 @@ impl App {
         }
     }
 
-    fn admit(&self, controller: &Controller, cluster: Option<&cluster::Cluster>, targets: &TargetBoard) {
-        let Some(cluster) = cluster else { return };
+    fn admit(&self, api: &Api) {
+        let Api { controller, cluster: Some(cluster), targets, phase, .. } = api else { return };
         if self.options.narrate {
             tokio::spawn(narrate::tell(cluster.clone(), targets.clone()));
         }
         cluster.set_config_hash(controller.config_hash().unwrap_or_default());
-        cluster.participate();
+        Admission {
+            controller: controller.clone(),
+            cluster: cluster.clone(),
+            phase: phase.clone(),
+            data: self.data.clone(),
+        }
+        .start();
         let cluster = cluster.clone();
         let mut loads = controller.loads();
         tokio::spawn(async move {
@@ -296,7 +305,8 @@ impl App {
             .with(door.gate.clone())
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {
-            services = services.with(cluster);
+            let wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
+            services = services.with(cluster).with(wait);
         }
         // Whichever component stored data first would create the directory with the default mode. An error
         // is left to the components that need the directory.

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use crate::{
     auth::Key,
-    discovery::PeerDiscovery,
+    discovery::{PeerDiscovery, ServiceEndpoints},
     membership::MAX_NAME_BYTES,
     quorum::PartitionPolicy,
     resolve::{JoinAddress, JoinAddressError, Source},
@@ -42,6 +42,11 @@ pub struct Config {
     pub join_addresses: Vec<JoinAddress>,
     /// A source that is asked for peers besides.
     pub discovery: Option<Arc<dyn PeerDiscovery>>,
+    /// Whether DNS responses may be stale, as in Kubernetes. A node that its join addresses do not list then
+    /// waits for the cache to expire before it starts a cluster.
+    pub dns_is_cached: bool,
+    /// Takes precedence over DNS while the node searches for its cluster.
+    pub service_endpoints: Option<Arc<dyn ServiceEndpoints>>,
     /// How often join addresses are looked at again while in a cluster; zero never does.
     pub rejoin_interval: Duration,
     /// Most join addresses that are dialled in one round; zero dials all.
@@ -116,6 +121,8 @@ impl Config {
             default_port: advertise_addr.port(),
             join_addresses: Vec::new(),
             discovery: None,
+            dns_is_cached: false,
+            service_endpoints: None,
             rejoin_interval: DEFAULT_REJOIN_INTERVAL,
             max_join_peers: DEFAULT_MAX_JOIN_PEERS,
             wait_for_size: 0,

@@ -20,6 +20,14 @@ pub trait PeerDiscovery: fmt::Debug + Send + Sync + 'static {
     async fn peers(&self) -> Result<Vec<(IpAddr, Option<u16>)>, DiscoveryError>;
 }
 
+/// An uncached source for the addresses behind a DNS name: the endpoints of a Kubernetes Service.
+#[async_trait]
+pub trait ServiceEndpoints: fmt::Debug + Send + Sync + 'static {
+    /// The current addresses of `host`, ready or not. Empty if they are unknown; DNS is used then. Must
+    /// return within a few seconds.
+    async fn addresses(&self, host: &str) -> Vec<IpAddr>;
+}
+
 /// Why a source gave no addresses.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]

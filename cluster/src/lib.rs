@@ -99,7 +99,7 @@
 //!                 return last_row;
 //!             }
 //!         }
-//!         slot = slots.next_after(clock.now().wall_ms).max(slot + 1);
+//!         slot = slots.following(slot, clock.now().wall_ms);
 //!     }
 //! }
 //!
@@ -166,16 +166,16 @@ pub use auth::{Key, KeyError, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
 pub use claims::{
     ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeySetter, Lease, StartEvent, StopEvent, Stopping,
 };
-pub use clock::Clock;
+pub use clock::{Clock, ClockMonitor};
 pub use config::{
     Config, ConfigError, DEFAULT_FORGET_AFTER, DEFAULT_GOSSIP_INTERVAL, DEFAULT_MAX_JOIN_PEERS,
     DEFAULT_REJOIN_INTERVAL,
 };
-pub use discovery::{DiscoveryError, PeerDiscovery};
+pub use discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints};
 pub use membership::{MAX_NAME_BYTES, State};
 pub use node::{
-    Cluster, ForecastError, JoinEvent, Leadership, LeaveReport, LostNode, MoveLog, Moved, MovedWay,
-    NextOwner, Peer, StartError, StatusReader,
+    Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteDiscovery, JoinEvent, Leadership,
+    LeaveReport, LostNode, MoveLog, Moved, MovedWay, NextOwner, Peer, StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,

@@ -21,7 +21,7 @@ use std::{
 use tokio::time::timeout;
 
 use crate::{
-    discovery::{DiscoveryError, PeerDiscovery},
+    discovery::{DiscoveryError, PeerDiscovery, ServiceEndpoints},
     transport::Step,
 };
 pub use dns::{Dns, LookupError};
@@ -106,6 +106,13 @@ pub(crate) enum Source {
     Discovery(Arc<dyn PeerDiscovery>),
 }
 
+impl Source {
+    /// Whether the source is resolved through DNS.
+    pub(crate) fn is_dns_name(&self) -> bool {
+        matches!(self, Self::Address(address) if address.host.parse::<IpAddr>().is_err())
+    }
+}
+
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -157,7 +164,7 @@ pub struct ResolveError {
 }
 
 impl ResolveError {
-    fn dns(absent: bool, cause: String) -> Self {
+    pub(crate) fn dns(absent: bool, cause: String) -> Self {
         let remedy = if absent {
             "check the name; for a Kubernetes headless service set publishNotReadyAddresses so that starting pods are found"
         } else {
@@ -191,10 +198,23 @@ impl Resolver {
         Self { dns, default_port }
     }
 
-    /// The addresses that `source` stands for now, sorted, each once.
-    pub(crate) async fn find(&self, source: &Source) -> Result<Vec<SocketAddr>, ResolveError> {
+    /// The addresses that `source` stands for now, sorted, each once. `endpoints` takes precedence over DNS.
+    pub(crate) async fn find(
+        &self,
+        source: &Source,
+        endpoints: Option<&dyn ServiceEndpoints>,
+    ) -> Result<Vec<SocketAddr>, ResolveError> {
         match source {
-            Source::Address(address) => self.resolve(address).await,
+            Source::Address(address) => {
+                let current = match endpoints.filter(|_| source.is_dns_name()) {
+                    Some(endpoints) => endpoints.addresses(&address.host).await,
+                    None => Vec::new(),
+                };
+                if current.is_empty() {
+                    return self.resolve(address).await;
+                }
+                Ok(self.addrs(current.into_iter().map(|ip| (ip, address.port))))
+            }
             Source::Discovery(discovery) => Ok(self.addrs(discovered(&**discovery).await?)),
         }
     }

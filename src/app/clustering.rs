@@ -46,6 +46,8 @@ pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> R
         key: trust.key()?,
         tls: trust.peers(),
         discovery: discovery::of(&flags.discover_peers)?,
+        dns_is_cached: discovery::is_in_pod(),
+        service_endpoints: discovery::service_endpoints(advertised.ip()),
         version: VERSION.to_owned(),
         partition_policy: flags.partition_policy,
         forget_after: flags.forget_after,

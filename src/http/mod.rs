@@ -103,7 +103,11 @@ pub struct Api {
 
 /// How far the program has come; shared with whoever moves it on.
 #[derive(Clone, Default)]
-pub struct Phase(Arc<AtomicU8>);
+pub struct Phase {
+    step: Arc<AtomicU8>,
+    /// Why the node stays a viewer although it has found its cluster.
+    waiting: Arc<parking_lot::Mutex<Option<String>>>,
+}
 
 impl Phase {
     const READY: u8 = 1;
@@ -113,16 +117,21 @@ impl Phase {
 
     /// The configuration runs and work is admitted.
     pub fn ready(&self) {
-        self.0.store(Self::READY, Ordering::Relaxed);
+        self.step.store(Self::READY, Ordering::Relaxed);
+    }
+
+    /// Sets the reason that `/-/ready` gives while the node waits for its discovery.
+    pub fn set_waiting(&self, reason: Option<String>) {
+        *self.waiting.lock() = reason;
     }
 
     /// The process hands over and flushes: no more work is admitted.
     pub fn leaving(&self) {
-        self.0.store(Self::LEAVING, Ordering::Relaxed);
+        self.step.store(Self::LEAVING, Ordering::Relaxed);
     }
 
     fn is_leaving(&self) -> bool {
-        self.0.load(Ordering::Relaxed) == Self::LEAVING
+        self.step.load(Ordering::Relaxed) == Self::LEAVING
     }
 }
 
@@ -203,17 +212,19 @@ async fn ready(State(api): State<Api>) -> Response {
         return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {why}.\n"))
             .into_response();
     }
-    let _ = api.phase.0.compare_exchange(Phase::READY, Phase::SEEN, Ordering::Relaxed, Ordering::Relaxed);
+    let _ = api.phase.step.compare_exchange(Phase::READY, Phase::SEEN, Ordering::Relaxed, Ordering::Relaxed);
     "Collector is ready.\n".into_response()
 }
 
 /// What this node waits for, if it admits no work.
 fn why_not_ready(api: &Api) -> Option<String> {
     let outside = api.cluster.as_ref().filter(|cluster| !crate::app::clustering::is_admitting(cluster));
-    match (api.phase.0.load(Ordering::Relaxed), outside) {
-        (Phase::READY | Phase::SEEN, Some(cluster)) => Some(
-            cluster.trouble().map_or("it has not joined its cluster yet".to_owned(), |why| (*why).clone()),
-        ),
+    match (api.phase.step.load(Ordering::Relaxed), outside) {
+        (Phase::READY | Phase::SEEN, Some(cluster)) => {
+            let waiting = api.phase.waiting.lock().clone();
+            let why = waiting.or_else(|| cluster.trouble().map(|why| (*why).clone()));
+            Some(why.unwrap_or_else(|| "it has not joined its cluster yet".to_owned()))
+        }
         (Phase::READY, None) => {
             let (id, health) = api.controller.awaited()?;
             Some(format!("{id} does not run yet: {}", health.message))

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
 
+mod admission;
 mod beside;
 mod browser;
 mod browser_cluster;

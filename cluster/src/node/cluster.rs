@@ -24,6 +24,8 @@ use tokio::{
 };
 
 use super::{
+    connectivity::Connectivity,
+    discovery_status::{DiscoveryStatus, DiscoveryStatuses, IncompleteDiscovery},
     input::{Input, JoinInput, LeaveInput},
     io::{self, ForecastError},
     join_event::JoinEvent,
@@ -76,6 +78,7 @@ struct Shared {
     node: Running,
     inbound: Inbound,
     next_claim: AtomicU64,
+    discoveries: DiscoveryStatuses,
     next_owners: ArcSwap<HashMap<u64, NextOwner>>,
     tasks: Mutex<Vec<AbortHandle>>,
 }
@@ -162,6 +165,7 @@ impl Cluster {
             handle: handle.clone(),
             node,
             next_claim: AtomicU64::new(1),
+            discoveries: DiscoveryStatuses::default(),
             next_owners: ArcSwap::default(),
         };
         Ok(Self { shared: Arc::new(shared) })
@@ -190,6 +194,12 @@ impl Cluster {
         }
     }
 
+    /// Returns what is known about this node's network between `start` and `end`.
+    #[must_use]
+    pub fn connectivity(&self, start: Instant, end: Instant) -> Connectivity {
+        self.shared.node.connectivity.during(start, end)
+    }
+
     /// How joining goes. The first caller gets all events since the start, later ones those that follow.
     #[must_use]
     pub fn join_events(&self) -> broadcast::Receiver<JoinEvent> {
@@ -200,6 +210,25 @@ impl Cluster {
     /// for nobody, though it answers those who find it. Components may claim before.
     pub fn participate(&self) {
         self.command(Input::Join(JoinInput::Participate));
+    }
+
+    /// While this is set, a viewer stays a viewer as long as another node does the cluster's work. It has no
+    /// effect on a participant, so it must be set before [`Self::participate`].
+    pub fn set_discovering(&self, is_discovering: bool) {
+        self.command(Input::Join(JoinInput::Discovering(is_discovering)));
+    }
+
+    /// The components that report an incomplete discovery through a [`DiscoveryStatus`].
+    #[must_use]
+    pub fn incomplete_discoveries(&self) -> Vec<IncompleteDiscovery> {
+        self.shared.discoveries.incomplete()
+    }
+
+    /// Registers a component that discovers its own keys. Its discovery counts as incomplete until it calls
+    /// [`DiscoveryStatus::complete`] or drops the status.
+    #[must_use]
+    pub fn discovery_status(&self, component: &str) -> DiscoveryStatus {
+        self.shared.discoveries.register(component)
     }
 
     /// Tells peers the hash of the configuration, so that they see whether all run the same.

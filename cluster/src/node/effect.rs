@@ -33,6 +33,8 @@ pub(super) enum Action {
     Resolve {
         index: usize,
         source: Source,
+        /// Takes precedence over DNS.
+        endpoints: Option<std::sync::Arc<dyn crate::discovery::ServiceEndpoints>>,
     },
     /// Ask a join address who is there.
     DialJoinAddress(SocketAddr),

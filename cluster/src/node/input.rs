@@ -54,6 +54,8 @@ pub(super) type Introduction = Result<(Record, Nodes), DialError>;
 pub(super) enum JoinInput {
     /// The configuration runs: the node may own keys.
     Participate,
+    /// Whether the components are still discovering their keys.
+    Discovering(bool),
     Resolved {
         index: usize,
         result: Result<Vec<SocketAddr>, ResolveError>,

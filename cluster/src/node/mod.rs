@@ -13,7 +13,9 @@
 //! What they share is a `context`, what they ask for an `effect`, and `io` carries it out.
 
 mod cluster;
+mod connectivity;
 mod context;
+mod discovery_status;
 mod driver;
 mod effect;
 mod input;
@@ -34,6 +36,8 @@ mod status;
 mod view;
 
 pub use cluster::{Cluster, StartError};
+pub use connectivity::Connectivity;
+pub use discovery_status::{DiscoveryStatus, IncompleteDiscovery};
 pub use io::ForecastError;
 pub use join_event::JoinEvent;
 pub use keys::{MoveLog, Moved, MovedWay, NextOwner};

@@ -131,3 +131,23 @@ fn an_address_that_cannot_be_meant_is_refused_with_its_text() {
         assert!(error.to_string().contains(&format!("\"{text}\"")), "{error}");
     }
 }
+
+#[tokio::test]
+async fn current_endpoints_replace_a_stale_dns_response() {
+    #[derive(Debug)]
+    struct Endpoints(Vec<IpAddr>);
+
+    #[async_trait]
+    impl ServiceEndpoints for Endpoints {
+        async fn addresses(&self, _: &str) -> Vec<IpAddr> {
+            self.0.clone()
+        }
+    }
+
+    let stale = Answers { ips: HashMap::from([("peers", vec!["10.0.0.1"])]), ..Answers::default() };
+    let (resolver, source) = (Resolver::new(Arc::new(stale), 1), Source::Address("peers:7".parse().unwrap()));
+    let current = Endpoints(vec![[10, 0, 0, 2].into()]);
+    assert_eq!(resolver.find(&source, Some(&current)).await, Ok(vec![([10, 0, 0, 2], 7).into()]));
+    let unknown = Endpoints(Vec::new());
+    assert_eq!(resolver.find(&source, Some(&unknown)).await, Ok(vec![([10, 0, 0, 1], 7).into()]));
+}

@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::Full;
-use net::{AnswerBody, Client, ClientOptions, read_body};
+use net::{AnswerBody, Client, ClientOptions, Liveness, read_body};
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -30,6 +30,8 @@ const WHOLE: Duration = Duration::from_secs(90);
 pub(crate) const MAX_OBJECT: usize = 4 << 20;
 /// So long before they expire credentials are renewed.
 const EARLY: Duration = Duration::from_secs(10);
+/// A silently dropped connection is closed after 30 s at most. client-go takes 45 s.
+const LIVENESS: Liveness = Liveness { idle: Duration::from_secs(15), timeout: Duration::from_secs(15) };
 
 /// An API server as it is asked by somebody.
 pub struct Api {
@@ -71,7 +73,27 @@ impl Api {
         parameters: &'a [(&str, &str)],
         accept: &'a str,
     ) -> BoxFuture<'a, Result<Response<AnswerBody>, Refusal>> {
-        Box::pin(self.answer(path, parameters, accept))
+        Box::pin(self.answer(path, parameters, accept, None))
+    }
+
+    /// Checks whether the client may list a resource in a namespace. Any authenticated client may check.
+    ///
+    /// # Errors
+    /// The request fails, or the response is no review.
+    pub async fn may_list(self: &Arc<Self>, resource: Resource, namespace: &str) -> Result<bool, Refusal> {
+        let Resource { group, plural, .. } = resource;
+        let review = serde_json::json!({
+            "apiVersion": "authorization.k8s.io/v1",
+            "kind": "SelfSubjectAccessReview",
+            "spec": {
+                "resourceAttributes":
+                    { "verb": "list", "group": group, "resource": plural, "namespace": namespace },
+            },
+        });
+        let path = ["apis", "authorization.k8s.io", "v1", "selfsubjectaccessreviews"];
+        let response = self.answer(&path, &[], "application/json", Some(review.to_string())).await?;
+        let review: serde_json::Value = decoded(response, MAX_OBJECT).await?;
+        Ok(review["status"]["allowed"] == true)
     }
 
     async fn answer(
@@ -79,6 +101,7 @@ impl Api {
         path: &[&str],
         parameters: &[(&str, &str)],
         accept: &str,
+        posted: Option<String>,
     ) -> Result<Response<AnswerBody>, Refusal> {
         let api = self.clone();
         // A task of its own: whoever asks may give up before a program has found the credentials, and the
@@ -91,11 +114,18 @@ impl Api {
         if !parameters.is_empty() {
             url.query_pairs_mut().extend_pairs(parameters);
         }
-        let request =
-            http::Request::get(url.as_str()).header(header::ACCEPT, accept).body(Full::<Bytes>::default());
+        let (request, success) = match posted {
+            Some(_) => {
+                let request = http::Request::post(url.as_str());
+                (request.header(header::CONTENT_TYPE, "application/json"), StatusCode::CREATED)
+            }
+            None => (http::Request::get(url.as_str()), StatusCode::OK),
+        };
+        let body = Full::new(Bytes::from(posted.unwrap_or_default()));
+        let request = request.header(header::ACCEPT, accept).body(body);
         let response = session.client.send(request.map_err(Refusal::new)?).await;
         let response = response.map_err(|error| Refusal { step: Some(error.step), ..Refusal::new(error) })?;
-        if response.status() == StatusCode::OK {
+        if response.status() == success {
             return Ok(response);
         }
         if response.status() == StatusCode::UNAUTHORIZED {
@@ -134,6 +164,7 @@ impl Api {
         }
         let options = ClientOptions {
             timeout: Some(PATIENCE),
+            liveness: Some(LIVENESS),
             environment: self.around.environment.clone(),
             ..ClientOptions::default()
         };

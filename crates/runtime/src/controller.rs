@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::catalog::{Catalog, Families};
+use crate::discoveries::{self, PendingDiscovery};
 use crate::engine::{Asker, Command, Engine};
 use crate::error::{Findings, LoadError};
 use crate::evaluate::{Changes, Evaluator, Logging};
@@ -175,6 +176,12 @@ impl Controller {
         answer.await.map_err(|_| LoadError::Stopped)
     }
 
+    /// Whether all exports so far have reached the components that refer to them, and those have applied
+    /// them.
+    pub async fn is_settled(&self) -> bool {
+        self.command(Command::IsSettled).await.unwrap_or(true)
+    }
+
     /// Waits until the controller was shut down.
     pub async fn stopped(&self) {
         self.commands.closed().await;
@@ -296,6 +303,12 @@ impl Controller {
         let import = graph.nodes().iter().find_map(|node| graph.get(node.awaits.as_ref()?));
         let late = import.or_else(|| graph.components().find(is_late))?;
         Some((late.id.to_string(), late.live.health()))
+    }
+
+    /// The discovery components without a current result that clustered components depend on.
+    #[must_use]
+    pub fn pending_discoveries(&self) -> Vec<PendingDiscovery> {
+        discoveries::pending(&self.graph())
     }
 
     /// Who answers a request whose path below `/api/v0/component/` is `path`, and the path below the

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::Stop;
+use futures_util::FutureExt as _;
 use futures_util::future::join;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
@@ -32,6 +33,7 @@ use crate::source::Source;
 pub(crate) enum Command {
     Load(Source, Asker, oneshot::Sender<Result<LoadReport, LoadError>>),
     Reload(oneshot::Sender<Result<LoadReport, LoadError>>),
+    IsSettled(oneshot::Sender<bool>),
     Shutdown(Duration, oneshot::Sender<Vec<String>>),
 }
 
@@ -110,6 +112,7 @@ impl Engine {
                 command = commands.recv() => match command {
                     Some(Command::Load(source, asker, reply)) => drop(reply.send(self.load(source, asker).await)),
                     Some(Command::Reload(reply)) => drop(reply.send(self.reload().await)),
+                    Some(Command::IsSettled(reply)) => drop(reply.send(self.is_settled())),
                     Some(Command::Shutdown(deadline, reply)) => {
                         drop(reply.send(self.shutdown(deadline).await));
                         return;
@@ -125,6 +128,14 @@ impl Engine {
                 () = self.imports.changed() => self.reshape().await,
             }
         }
+    }
+
+    fn is_settled(&mut self) -> bool {
+        // A component exports before it finishes an update, so the updates are checked before the exports.
+        let mut controls = self.graph.nodes().iter().filter_map(|node| node.live.control());
+        let are_applied = controls.all(|control| control.applied().now_or_never().is_some());
+        self.take_changes();
+        are_applied && self.propagation.is_idle() && self.reshaped.is_empty()
     }
 
     async fn shutdown(&mut self, deadline: Duration) -> Vec<String> {

@@ -5,11 +5,14 @@
 #[cfg(feature = "all")]
 mod kubernetes;
 mod pairs;
+#[cfg(feature = "all")]
+mod services;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
-use cluster::PeerDiscovery;
+use cluster::{PeerDiscovery, ServiceEndpoints};
 
 use pairs::Pairs;
 
@@ -60,6 +63,23 @@ pub fn of(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
         ),
         _ => bail!("--cluster.discover-peers: the provider is not known; only k8s is supported"),
     }
+}
+
+/// Whether the process runs in a Kubernetes pod. The kubelet sets the variable in every container.
+pub fn is_in_pod() -> bool {
+    std::env::var_os("KUBERNETES_SERVICE_HOST").is_some_and(|host| !host.is_empty())
+}
+
+/// The API server as a source for the endpoints of Services, if the process runs in a pod.
+#[cfg(feature = "all")]
+pub fn service_endpoints(own: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
+    is_in_pod().then(|| Arc::new(services::Services::new(::kubernetes::Surroundings::of_process(), own)) as _)
+}
+
+/// This build has no Kubernetes client.
+#[cfg(not(feature = "all"))]
+pub fn service_endpoints(_: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
+    None
 }
 
 #[cfg(test)]

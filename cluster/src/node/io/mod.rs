@@ -105,10 +105,11 @@ impl Io {
             Action::Gossip(wanted) => self.gossip_wanted.send_modify(|present| *present = wanted),
             Action::SetRecord(record) => self.local().record.send_modify(|present| *present = record),
             Action::Show(shown) => self.requests.status.show(shown),
-            Action::Resolve { index, source } => {
+            Action::Resolve { index, source, endpoints } => {
                 let resolver = self.resolver.clone();
                 self.spawn(async move {
-                    Input::Join(JoinInput::Resolved { index, result: resolver.find(&source).await })
+                    let result = resolver.find(&source, endpoints.as_deref()).await;
+                    Input::Join(JoinInput::Resolved { index, result })
                 });
             }
             Action::DialJoinAddress(addr) => {

@@ -22,6 +22,9 @@
 //!    looking for them, so that two halves become one cluster. Two nodes wait without end: one that is alone
 //!    and that a collector refuses for its key, certificate, name or version, as there is a cluster that it
 //!    should be in; and under the policy `majority` one that is in touch with fewer than are missing.
+//! 6. Where DNS is cached, a node does not bootstrap until its join addresses list the node itself, for at
+//!    most [`STALE_GRACE`]. Of two responses that each list their recipient, the later one lists both nodes,
+//!    so the nodes meet. The limit is for a Service that lists only ready pods.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,6 +42,10 @@ pub(super) const BOOTSTRAP_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a node waits for addresses that stay unaccounted for.
 pub(super) const SILENT_GRACE: Duration = Duration::from_secs(60);
+
+/// How long a node waits for its own address in DNS. CoreDNS caches responses, including NXDOMAIN, for 30 s
+/// in the default configuration of Kubernetes; the rest is a margin.
+pub(super) const STALE_GRACE: Duration = Duration::from_secs(40);
 
 /// How long it waits until each of many silent addresses was dialled once: one of them may be the cluster.
 const UNTRIED_GRACE: Duration = Duration::from_secs(300);
@@ -97,6 +104,10 @@ pub(super) struct Bootstrap {
     max_peers: usize,
     /// A minority must not go on without silent addresses.
     cautious: bool,
+    /// This node's address, if a DNS response without it is stale.
+    expected: Option<SocketAddr>,
+    /// When the search began.
+    started: Instant,
     /// Since when there is nothing but silence to wait for.
     silent_since: Instant,
     accounted_since: Option<Instant>,
@@ -111,6 +122,8 @@ impl Bootstrap {
             accounted: None,
             max_peers: if max_peers == 0 { usize::MAX } else { max_peers },
             cautious: false,
+            expected: None,
+            started: now,
             silent_since: now,
             accounted_since: None,
             rounds: 0,
@@ -124,11 +137,40 @@ impl Bootstrap {
         self
     }
 
+    /// Treats DNS responses as stale until a join address resolves to `own`.
+    pub(super) fn expecting(mut self, own: Option<SocketAddr>) -> Self {
+        self.expected = own.filter(|_| self.addresses().any(Source::is_dns_name));
+        self
+    }
+
+    /// Whether the join addresses should list this node and do not.
+    pub(super) fn is_unlisted(&self) -> bool {
+        self.expected.is_some_and(|own| {
+            !self.is_target(own) && !self.outcomes.values().any(|(outcome, _)| *outcome == Outcome::Own)
+        })
+    }
+
+    fn is_stale(&self, now: Instant) -> bool {
+        now.duration_since(self.started) < STALE_GRACE && self.is_unlisted()
+    }
+
+    /// The DNS names whose stale responses the node is waiting out. `None` also if there is a more specific
+    /// cause to report: a failed lookup, or a peer that rejects this node.
+    pub(super) fn stale_names(&self, now: Instant) -> Option<String> {
+        let has_failure = self.addresses.iter().any(|(_, resolved)| *resolved == Resolved::Failed)
+            || self
+                .outcomes
+                .values()
+                .any(|(outcome, _)| matches!(outcome, Outcome::Rejected | Outcome::Foreign));
+        let names = self.addresses().filter(|source| source.is_dns_name()).map(ToString::to_string);
+        (self.is_stale(now) && !has_failure).then(|| names.collect::<Vec<_>>().join(", "))
+    }
+
     /// The search begins anew: this node lost its name or starts under another generation.
     pub(super) fn restart(&mut self, now: Instant) {
         self.outcomes.clear();
         self.accounted = None;
-        self.silent_since = now;
+        (self.started, self.silent_since) = (now, now);
         (self.accounted_since, self.rounds) = (None, 0);
     }
 
@@ -221,6 +263,7 @@ impl Bootstrap {
     pub(super) fn may_lack_peers(&self) -> bool {
         self.addresses.iter().any(|(_, resolved)| *resolved == Resolved::Absent)
             || !self.unaccounted().is_empty()
+            || self.is_unlisted()
     }
 
     /// Those of whom this is so because of such an outcome, or because there is none.
@@ -244,7 +287,7 @@ impl Bootstrap {
         if self.addresses.is_empty() || others.joined > 0 {
             return Phase::Joined;
         }
-        if !self.may_bootstrap(others, now) {
+        if !self.may_bootstrap(others, now) || self.is_stale(now) {
             return Phase::Searching;
         }
         if others.searching == 0 || now.duration_since(self.silent_since) >= SILENT_GRACE {

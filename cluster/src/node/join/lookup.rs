@@ -42,8 +42,10 @@ impl Lookup {
         if self.round != Round::Over || cx.now < self.next || never_again {
             return false;
         }
+        // The periodic lookups of a settled node can be stale, and put no load on the API server.
+        let endpoints = cx.config.service_endpoints.clone().filter(|_| !cx.has_joined() || self.overlooked);
         for (index, source) in bootstrap.addresses().cloned().enumerate() {
-            cx.act(Action::Resolve { index, source });
+            cx.act(Action::Resolve { index, source, endpoints: endpoints.clone() });
         }
         self.round = Round::Resolving(bootstrap.addresses().count());
         true

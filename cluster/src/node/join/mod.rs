@@ -47,7 +47,8 @@ impl Join {
         let cautious = cx.config.partition_policy == PartitionPolicy::Majority;
         Self {
             bootstrap: Bootstrap::new(cx.config.sources(), cx.config.max_join_peers, cx.now)
-                .cautious(cautious),
+                .cautious(cautious)
+                .expecting(cx.config.dns_is_cached.then_some(cx.me().identity.addr)),
             lookup: Lookup::new(cx),
             resync: Resync::default(),
             readiness: Readiness::new(cx),
@@ -73,7 +74,7 @@ impl Join {
         }
         self.resync.poll(cx);
         self.progress.tell_ring(cx, configured);
-        if let Some(event) = self.readiness.poll(cx, leaving) {
+        if let Some(event) = self.readiness.poll(cx, leaving, self.resync.is_done()) {
             self.progress.tell(cx, event);
         }
         self.progress.tell_admitted(cx);
@@ -83,6 +84,7 @@ impl Join {
         match input {
             JoinInput::Participate if self.readiness.participate(cx) => self.bootstrap.restart(cx.now),
             JoinInput::Participate => {}
+            JoinInput::Discovering(is_discovering) => self.readiness.set_discovering(is_discovering),
             JoinInput::Resolved { index, result } => {
                 self.resolved(cx, index, result);
                 self.lookup.answered();
@@ -214,6 +216,7 @@ impl Join {
         self.lookup.schedule(cx, &self.bootstrap);
         if cx.me().phase == Phase::Searching {
             self.progress.waiting(cx, self.bootstrap.unaccounted());
+            self.progress.stale(cx, self.bootstrap.stale_names(cx.now));
         }
     }
 
@@ -239,6 +242,13 @@ impl Join {
         cx.change_record(|record| record.phase = phase);
         if phase == Phase::Joined {
             let new_cluster = others.joined == 0;
+            if new_cluster && self.bootstrap.is_unlisted() {
+                tracing::warn!(
+                    address = %cx.me().identity.addr,
+                    "starting a cluster although the join addresses do not list this node; set \
+                     publishNotReadyAddresses on the headless Service, or other pods may start clusters too"
+                );
+            }
             self.progress.joined(cx, new_cluster, &self.bootstrap.unaccounted());
             self.lookup.joined(cx, &self.bootstrap, new_cluster);
             self.resync.joined(cx, new_cluster);

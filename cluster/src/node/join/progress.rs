@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use tokio::time::Instant;
 
-use super::failures::Failures;
+use super::{bootstrap::STALE_GRACE, failures::Failures};
 use crate::{
     membership::State,
     node::{context::Context, effect::Shown, join_event::JoinEvent},
@@ -31,6 +31,8 @@ pub(super) struct Progress {
     ring_to_tell: Option<(bool, Instant)>,
     admitted: bool,
     has_trouble: bool,
+    /// Whether the wait for stale DNS responses is the current trouble.
+    is_stale: bool,
 }
 
 impl Progress {
@@ -86,6 +88,30 @@ impl Progress {
             self.waited_for = Some(unaccounted.clone());
             self.tell(cx, JoinEvent::Waiting { unaccounted });
         }
+    }
+
+    /// Reports the join addresses whose responses lack this node, for as long as the node waits for them.
+    pub(super) fn stale(&mut self, cx: &mut Context, names: Option<String>) {
+        let was_stale = std::mem::replace(&mut self.is_stale, names.is_some());
+        let Some(peer) = names else {
+            if was_stale {
+                self.set_trouble(cx, None);
+            }
+            return;
+        };
+        let cause = format!(
+            "the response does not list this node ({}) and may be stale, so the node waits up to {} s before \
+             it starts a cluster",
+            cx.me().identity.addr.ip(),
+            STALE_GRACE.as_secs()
+        );
+        let remedy = "use a headless Service with publishNotReadyAddresses, and allow the pod to list \
+                      endpointslices to bypass the DNS cache";
+        if !was_stale {
+            tracing::info!(address = peer, cause, remedy, "waiting for the join addresses to list this node");
+        }
+        let event = JoinEvent::Failed { peer, step: Step::Dns, cause, remedy: remedy.to_owned() };
+        if was_stale { self.set_trouble(cx, event.trouble()) } else { self.tell(cx, event) }
     }
 
     pub(super) fn joined(&mut self, cx: &Context, new_cluster: bool, unaccounted: &[String]) {

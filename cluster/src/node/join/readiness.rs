@@ -4,7 +4,7 @@
 use tokio::time::Instant;
 
 use crate::{
-    membership::State,
+    membership::{Record, State},
     node::{context::Context, join_event::JoinEvent},
 };
 
@@ -12,12 +12,14 @@ use crate::{
 pub(super) struct Readiness {
     started: Instant,
     wants_to_participate: bool,
+    /// The components do not know all their keys yet.
+    is_discovering: bool,
     warned_of_size: bool,
 }
 
 impl Readiness {
     pub(super) fn new(cx: &Context) -> Self {
-        Self { started: cx.now, wants_to_participate: false, warned_of_size: false }
+        Self { started: cx.now, wants_to_participate: false, is_discovering: false, warned_of_size: false }
     }
 
     /// The configuration runs; whether that is news.
@@ -33,10 +35,23 @@ impl Readiness {
         self.wants_to_participate
     }
 
+    pub(super) fn set_discovering(&mut self, is_discovering: bool) {
+        self.is_discovering = is_discovering;
+    }
+
+    /// Whether the node leaves the work to its peers until it has discovered its keys. Before it has the list
+    /// of members, it must assume that one of them works.
+    fn defers(&self, cx: &Context, knows_members: bool) -> bool {
+        let works = |record: &Record| record.state == State::Participant && record.ready;
+        self.is_discovering
+            && cx.me().state == State::Viewer
+            && (!knows_members || cx.members.alive().any(works))
+    }
+
     /// Brings the record up to date; what there is to tell.
-    pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool) -> Option<JoinEvent> {
+    pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, knows_members: bool) -> Option<JoinEvent> {
         let joined = cx.has_joined() && !cx.record.has_name_conflict();
-        let state = match (leaving, joined && self.wants_to_participate) {
+        let state = match (leaving, joined && self.wants_to_participate && !self.defers(cx, knows_members)) {
             (true, _) => State::Terminating,
             (false, true) => State::Participant,
             (false, false) => State::Viewer,

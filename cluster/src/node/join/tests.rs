@@ -142,3 +142,76 @@ fn a_new_cluster_waits_for_its_size_until_the_timeout() {
     node.after(1_000);
     assert_eq!(node.told.last(), Some(&JoinEvent::Admitting));
 }
+
+#[test]
+fn a_node_that_is_discovering_stays_a_viewer_while_another_node_works() {
+    let mut node = Fixture::new();
+    node.give(JoinInput::Discovering(true));
+    node.round(welcome());
+    assert!(node.cx.has_joined() && node.cx.me().state == State::Viewer);
+    node.give(JoinInput::Discovering(false));
+    assert_eq!(node.cx.me().state, State::Participant);
+    node.give(JoinInput::Discovering(true));
+    assert_eq!(node.cx.me().state, State::Participant, "a participant never steps back");
+
+    let mut alone = Fixture::new();
+    alone.give(JoinInput::Discovering(true));
+    alone.round(Err(ConnectError::Refused.into()));
+    alone.after(5_000);
+    assert_eq!(alone.cx.me().state, State::Participant);
+}
+
+/// A node in a pod whose first lookup returned `result`. Nothing listens at any of the addresses.
+fn in_pod(result: Result<Vec<SocketAddr>, ResolveError>) -> Fixture {
+    let mut node = Fixture::new();
+    node.cx.configure().dns_is_cached = true;
+    node.join = Join::new(&node.cx);
+    node.give(JoinInput::Participate);
+    resolve(&mut node, result);
+    node
+}
+
+fn resolve(node: &mut Fixture, result: Result<Vec<SocketAddr>, ResolveError>) {
+    for action in node.give(JoinInput::Resolved { index: 0, result }) {
+        if let Action::DialJoinAddress(addr) = action {
+            let result = match addr == node.cx.me().identity.addr {
+                true => Ok((node.cx.me().clone(), Nodes::default())),
+                false => Err(ConnectError::Refused.into()),
+            };
+            node.give(JoinInput::Dialled { addr, result });
+        }
+    }
+}
+
+#[test]
+fn a_cached_response_without_this_node_starts_no_cluster() {
+    for stale in [Err(ResolveError::dns(true, "NXDOMAIN".into())), Ok(vec![seed()])] {
+        let mut node = in_pod(stale);
+        assert!(matches!(node.after(31_000)[..], [Action::Resolve { .. }]));
+        assert!(!node.cx.has_joined());
+        let trouble = node.told.iter().rev().find_map(JoinEvent::trouble).unwrap();
+        assert!(trouble.contains("does not list this node"), "{trouble}");
+        let own = node.cx.me().identity.addr;
+        resolve(&mut node, Ok(vec![own]));
+        node.after(5_000);
+        assert_eq!(node.cx.me().state, State::Participant);
+    }
+}
+
+#[test]
+fn a_service_that_lists_only_ready_pods_does_not_block_the_first_pod() {
+    let mut node = in_pod(Err(ResolveError::dns(true, "NXDOMAIN".into())));
+    node.after(39_000);
+    assert!(!node.cx.has_joined());
+    node.after(1_000);
+    assert_eq!(node.cx.me().state, State::Participant);
+}
+
+#[test]
+fn a_stale_response_that_leads_to_a_cluster_is_joined_at_once() {
+    let mut node = Fixture::new();
+    node.cx.configure().dns_is_cached = true;
+    node.join = Join::new(&node.cx);
+    node.round(welcome());
+    assert_eq!(node.cx.me().state, State::Participant);
+}

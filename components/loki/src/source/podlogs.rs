@@ -110,6 +110,8 @@ pub struct Chosen {
     arguments: Arguments,
     has_changed: bool,
     looked: Instant,
+    /// Keeps a starting node from taking logs until they are all known.
+    discovery: Option<cluster::DiscoveryStatus>,
 }
 
 struct Views {
@@ -152,9 +154,17 @@ impl Remote for Chosen {
         ]
     }
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let views = Views::new(arguments);
-        Ok(Self { views, arguments: arguments.clone(), has_changed: false, looked: Instant::now() })
+        let cluster = setup.services().get::<cluster::Cluster>();
+        let discovery = cluster.map(|cluster| cluster.discovery_status(setup.id()));
+        Ok(Self {
+            views,
+            discovery,
+            arguments: arguments.clone(),
+            has_changed: false,
+            looked: Instant::now(),
+        })
     }
 
     fn is_shared(arguments: &Arguments) -> bool {
@@ -226,6 +236,14 @@ impl Remote for Chosen {
                     }
                 }
             }
+        }
+        let failures: Vec<String> = news.iter().filter_map(kubernetes::News::failure).collect();
+        let is_complete =
+            failures.is_empty() && news.iter().all(|news| news.is_complete || news.missing().is_some());
+        match &self.discovery {
+            Some(status) if is_complete || !Self::is_shared(arguments) => status.complete(),
+            Some(status) => status.incomplete(&failures, wanted.len()),
+            None => {}
         }
         Ok(wanted.into_values().collect())
     }

@@ -69,6 +69,11 @@ impl Lists {
         self.followed.get(name)?.known.lock().error.clone()
     }
 
+    /// Whether the first request for a list is still running.
+    pub fn are_loading(&self) -> bool {
+        self.followed.values().any(|list| matches!(*list.known.lock(), Known { targets: None, error: None }))
+    }
+
     /// Waits until a list is another one. Cancel-safe.
     pub async fn changed(&self) {
         self.changed.notified().await;

@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use cluster::{Cluster, DiscoveryStatus};
 use component::{
     BuildError, Component, Context, Event, NoExports, Permission, Place, RunError, Services, Setup, Stop,
     Told,
@@ -50,7 +51,7 @@ use crate::scrape;
 const MIN_GAP: Duration = Duration::from_secs(5);
 /// The same while something is being read for the first time.
 const MIN_GAP_AT_FIRST: Duration = Duration::from_millis(50);
-/// How often it is looked how jobs and watches are doing, and which secrets are due.
+/// How often the health of jobs and watches is checked.
 const TICK: Duration = Duration::from_secs(10);
 
 /// A job by its name, or what is wrong with it.
@@ -108,6 +109,8 @@ pub struct Operator<K: Kind> {
     told: Told,
     /// How many monitors can't be followed in full.
     broken: IntGauge,
+    /// Keeps a starting node from taking targets until they are all known.
+    discovery: Option<DiscoveryStatus>,
 }
 
 /// How the component is doing.
@@ -180,6 +183,7 @@ impl<K: Kind> Component for Operator<K> {
             has_news: true,
             logged: BTreeSet::new(),
             told: Told::default(),
+            discovery: setup.services().get::<Cluster>().map(|cluster| cluster.discovery_status(setup.id())),
             broken: setup
                 .metrics()
                 .gauge("collector_operator_broken_monitors", "Monitors that can't be followed in full.")
@@ -264,7 +268,7 @@ impl<K: Kind> Operator<K> {
             if std::mem::take(&mut self.has_news) {
                 self.follow(setup);
             }
-            self.secrets.renew(self.monitors.references());
+            self.secrets.retain(self.monitors.references());
         }
         self.is_settled = is_known && self.targets.are_complete() && !self.secrets.are_being_read();
         self.report(setup, &news, is_known);
@@ -368,6 +372,13 @@ impl<K: Kind> Operator<K> {
         let failures: Vec<String> = news.iter().filter_map(News::failure).collect();
         let missing: Vec<String> = news.iter().filter_map(News::missing).collect();
         self.told.tell(setup.id(), &failures.join("; "));
+        let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        let is_complete = self.is_settled && failures.is_empty() && !self.lists.are_loading();
+        match &self.discovery {
+            Some(status) if is_complete || !is_clustered => status.complete(),
+            Some(status) => status.incomplete(&failures, self.jobs.values().map(Running::targets).sum()),
+            None => {}
+        }
         if !failures.is_empty() {
             return setup.health().unhealthy(failures.join("; "));
         }

@@ -382,3 +382,35 @@ fn outside_of_kubernetes_a_kubeconfig_is_asked_for() {
     let error = Kubernetes::new(&Pairs::parse("provider=k8s").unwrap(), around).unwrap_err().to_string();
     assert!(error.contains("KUBERNETES_SERVICE_HOST") && error.contains("kubeconfig=FILE"), "{error}");
 }
+
+#[tokio::test]
+async fn the_endpoints_of_a_service_are_listed_only_with_permission() {
+    use cluster::ServiceEndpoints as _;
+
+    for (allowed, expected) in [(true, vec![IpAddr::from([10, 0, 0, 1])]), (false, Vec::new())] {
+        let api = Api::start(move |asked| {
+            if asked.path.ends_with("/selfsubjectaccessreviews") {
+                return (201, json!({ "status": { "allowed": allowed } }).to_string());
+            }
+            let slice = |name: &str, ip: &str| {
+                let endpoint = json!({ "addresses": [ip], "conditions": { "ready": false } });
+                json!({ "metadata": { "name": name }, "endpoints": [endpoint] })
+            };
+            let items = [slice("v4", "10.0.0.1"), slice("v6", "fd00::1")];
+            (200, json!({ "metadata": {}, "items": items }).to_string())
+        })
+        .await;
+        std::fs::write(api.pod.path().join("namespace"), "monitoring").unwrap();
+        let services = super::super::services::Services::new(api.surroundings(), [10, 0, 0, 9].into());
+        assert_eq!(services.list("peers", None).await.unwrap_or_default(), expected);
+        let last = api.last();
+        if allowed {
+            assert_eq!(last.path, "/apis/discovery.k8s.io/v1/namespaces/monitoring/endpointslices");
+            let selector = "kubernetes.io/service-name=peers,service.kubernetes.io/headless";
+            assert_eq!(last.query("labelSelector"), Some(selector));
+        } else {
+            assert!(services.addresses("peers").await.is_empty());
+            assert_eq!(api.asked.lock().len(), 1, "a denied node lists nothing and backs off");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Lets a component that discovers its own keys report that its discovery is incomplete.
+
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+/// A discovery that has not returned a complete result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IncompleteDiscovery {
+    /// The ID of the component.
+    pub component: String,
+    /// Why the result is incomplete.
+    pub cause: String,
+    /// The number of targets that the component has nevertheless.
+    pub targets: usize,
+}
+
+type Slot = Mutex<Option<IncompleteDiscovery>>;
+
+/// The statuses of a node's components, one for each running component that reports one.
+#[derive(Default)]
+pub(super) struct DiscoveryStatuses(Mutex<Vec<Weak<Slot>>>);
+
+impl DiscoveryStatuses {
+    pub(super) fn register(&self, component: &str) -> DiscoveryStatus {
+        let status = DiscoveryStatus { component: component.to_owned(), slot: Arc::default() };
+        status.incomplete(&[], 0);
+        let mut slots = self.0.lock();
+        slots.retain(|slot| slot.strong_count() > 0);
+        slots.push(Arc::downgrade(&status.slot));
+        status
+    }
+
+    pub(super) fn incomplete(&self) -> Vec<IncompleteDiscovery> {
+        self.0.lock().iter().filter_map(|slot| slot.upgrade()?.lock().clone()).collect()
+    }
+}
+
+/// The discovery status of one component, from [`crate::Cluster::discovery_status`].
+pub struct DiscoveryStatus {
+    component: String,
+    slot: Arc<Slot>,
+}
+
+impl DiscoveryStatus {
+    /// Reports that the component has discovered all its targets, or does not share them with the cluster.
+    pub fn complete(&self) {
+        *self.slot.lock() = None;
+    }
+
+    /// Reports that the component has only `targets` targets so far. `errors` is empty while it is loading.
+    pub fn incomplete(&self, errors: &[String], targets: usize) {
+        let cause = if errors.is_empty() { "no result yet".to_owned() } else { errors.join("; ") };
+        *self.slot.lock() = Some(IncompleteDiscovery { component: self.component.clone(), cause, targets });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_status_is_listed_while_it_is_incomplete_and_alive() {
+        let statuses = DiscoveryStatuses::default();
+        let status = statuses.register("a");
+        assert_eq!(statuses.incomplete()[0].cause, "no result yet");
+        status.complete();
+        assert_eq!(statuses.incomplete(), []);
+        status.incomplete(&["forbidden".to_owned()], 2);
+        let listed = IncompleteDiscovery { component: "a".into(), cause: "forbidden".into(), targets: 2 };
+        assert_eq!(statuses.incomplete(), [listed]);
+        drop(status);
+        assert_eq!(statuses.incomplete(), []);
+    }
+}

@@ -1,0 +1,80 @@
+//! Finds the discovery components that clustered components depend on, and whether they have a result.
+
+use std::collections::HashSet;
+
+use component::{Health, HealthState};
+use syntax::{Statement, Value};
+
+use crate::graph::{Graph, Node};
+use crate::plan::Kind;
+
+/// A discovery component whose last refresh failed, or whose first refresh has not finished.
+#[derive(Clone, Debug)]
+pub struct PendingDiscovery {
+    /// The component's global ID.
+    pub id: String,
+    /// The component's health: unknown during the first refresh, unhealthy after a failure.
+    pub health: Health,
+    /// The number of targets that it exports nevertheless.
+    pub targets: usize,
+}
+
+/// Returns the pending discoveries that a clustered component refers to, directly or through other blocks.
+pub(crate) fn pending(graph: &Graph) -> Vec<PendingDiscovery> {
+    let mut needed: HashSet<&str> = HashSet::new();
+    let mut pending = Vec::new();
+    // In reverse evaluation order, each node comes before its dependencies.
+    for node in graph.nodes().iter().rev() {
+        if !needed.contains(&*node.id) && !is_clustered(node) {
+            continue;
+        }
+        needed.extend(node.dependencies.iter().map(|dependency| &*dependency.id));
+        let health = node.live.health();
+        if is_discovery(node) && health.state != HealthState::Healthy {
+            pending.push(PendingDiscovery { id: node.id.to_string(), health, targets: targets(node) });
+        }
+    }
+    pending.reverse();
+    pending
+}
+
+fn is_discovery(node: &Node) -> bool {
+    let Kind::Component(registration) = node.kind else { return false };
+    match registration.name {
+        "discovery.relabel" => false,
+        "local.file_match" => true,
+        name => name.starts_with("discovery."),
+    }
+}
+
+/// Whether the node shares its targets with the cluster. A `foreach` always counts, because its components
+/// do not exist until its collection is known.
+fn is_clustered(node: &Node) -> bool {
+    match node.kind {
+        Kind::Foreach => true,
+        // The syntax tree is checked first, because converting arguments copies their targets.
+        Kind::Component(_) if node.block.body.blocks().any(|block| block.full_name() == "clustering") => {
+            node.live.arguments().is_none_or(|arguments| enables_clustering(&arguments.to_body()))
+        }
+        _ => false,
+    }
+}
+
+fn enables_clustering(arguments: &[Statement]) -> bool {
+    let is_enabled = |statement: &Statement| match statement {
+        Statement::Attribute { name, value: Value::Bool(enabled) } => name == "enabled" && *enabled,
+        _ => false,
+    };
+    arguments.iter().any(|statement| match statement {
+        Statement::Block { name, body, .. } => name == "clustering" && body.iter().any(is_enabled),
+        Statement::Attribute { .. } => false,
+    })
+}
+
+fn targets(node: &Node) -> usize {
+    let exports = node.live.exports().and_then(|exports| exports.to_object());
+    match exports.as_ref().and_then(|exports| exports.get("targets")) {
+        Some(Value::Array(targets)) => targets.len(),
+        _ => 0,
+    }
+}

@@ -1,0 +1,214 @@
+//! Keeps a starting node out of a working cluster until it has discovered its targets.
+//!
+//! The node stays a viewer, and is not ready, while a discovery of its clustered components is incomplete and
+//! a working peer does better. A rollout that breaks discovery therefore stops at its first node. A failure
+//! that the peers share, or a cluster without a working peer, delays nothing: waiting would protect no
+//! target. See `docs/adr/0036-joining-needs-current-information.md`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cluster::{Cluster, IncompleteDiscovery, Peer, RequestError, State};
+use component::HealthState;
+use futures_util::future::join_all;
+use runtime::Controller;
+use serde::{Deserialize, Serialize};
+use tokio::runtime::Handle;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::clustering::is_admitting;
+use crate::http::Phase;
+
+/// The kind of the peer request that returns a [`Report`].
+const REQUEST: &str = "discovery-status";
+/// How often the node checks its own discoveries.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// How often the node compares them with those of its peers.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a comparison may take.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The number of peers that are compared. The oldest are chosen, as they are most likely to have targets.
+const COMPARED_PEERS: usize = 3;
+/// How long discovered targets may take to reach their consumers. Exports that change constantly never
+/// settle.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A discovery that is merely slow is logged after this time.
+const LOG_AFTER: Duration = Duration::from_secs(2);
+/// The cause while a first refresh is running.
+const NO_RESULT: &str = "no result yet";
+
+/// The state of a node's discoveries, as its peers receive it.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Report {
+    /// Whether the node collects nothing, for example because it has no quorum.
+    idle: bool,
+    /// The number of targets of each incomplete discovery, by component ID.
+    incomplete: BTreeMap<String, usize>,
+}
+
+impl Report {
+    /// Whether the reporting node may have targets that a node with the incomplete discoveries `own` lacks.
+    fn is_ahead_of(&self, own: &[IncompleteDiscovery]) -> bool {
+        let is_ahead = |own: &IncompleteDiscovery| {
+            self.incomplete.get(&own.component).is_none_or(|targets| *targets > own.targets)
+        };
+        !self.idle && own.iter().any(is_ahead)
+    }
+}
+
+/// Decides when a starting node takes part in its cluster.
+#[derive(Clone)]
+pub struct Admission {
+    /// The components.
+    pub controller: Controller,
+    /// The node.
+    pub cluster: Cluster,
+    /// Receives the reason for `/-/ready`.
+    pub phase: Phase,
+    /// Where the components are inspected, which takes time in proportion to their targets.
+    pub data: Handle,
+}
+
+impl Admission {
+    /// Starts the search for the cluster, and admits the node in the background.
+    pub fn start(self) {
+        let this = self.clone();
+        self.cluster.on_request(REQUEST, move |_| {
+            let this = this.clone();
+            let report = this.data.clone().spawn(async move { this.report() });
+            async move {
+                let report = report.await.map_err(|error| error.to_string())?;
+                serde_json::to_vec(&report).map(Into::into).map_err(|error| error.to_string())
+            }
+        });
+        self.cluster.set_discovering(true);
+        self.cluster.participate();
+        self.data.clone().spawn(async move {
+            self.wait().await;
+            self.phase.set_waiting(None);
+            self.cluster.set_discovering(false);
+        });
+    }
+
+    /// Returns when the node has no reason to stay a viewer, or has stopped being one.
+    async fn wait(&self) {
+        let started = Instant::now();
+        let (mut next_comparison, mut unsettled_since) = (started, None);
+        // The component that was logged last, and whether it had failed.
+        let mut logged = None;
+        while self.cluster.peers().iter().any(|peer| peer.is_self && peer.state == State::Viewer) {
+            // Checked before and after: a result must have reached its consumers, and can create further
+            // discovery components.
+            let is_complete = self.incomplete().is_empty();
+            let is_settled = is_complete && self.controller.is_settled().await;
+            let incomplete = self.incomplete();
+            let failed = incomplete.iter().find(|discovery| discovery.cause != NO_RESULT);
+            let Some(IncompleteDiscovery { component, cause, .. }) = failed.or(incomplete.first()) else {
+                if is_settled || unsettled_since.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIMEOUT
+                {
+                    if logged.is_some() {
+                        tracing::info!("discovery is complete; this node takes part in the cluster");
+                    }
+                    return;
+                }
+                sleep(POLL_INTERVAL / 10).await;
+                continue;
+            };
+            unsettled_since = None;
+            let peers = self.working_peers();
+            if !peers.is_empty() && Instant::now() >= next_comparison {
+                self.phase.set_waiting(Some(format!(
+                    "{component} has not discovered its targets ({cause}); the other nodes keep collecting \
+                     them, and this node takes none until its discovery succeeds"
+                )));
+                if !self.is_behind(&peers, &incomplete).await {
+                    tracing::info!(
+                        component_id = component,
+                        cause,
+                        "discovery is incomplete on the other nodes too; this node does not wait for it"
+                    );
+                    return;
+                }
+                next_comparison = Instant::now() + COMPARE_INTERVAL;
+                let state = Some((component.clone(), failed.is_some()));
+                if logged != state && (failed.is_some() || started.elapsed() >= LOG_AFTER) {
+                    logged = state;
+                    tracing::warn!(
+                        component_id = component,
+                        cause,
+                        "this node is not ready and takes no targets until its discovery is complete"
+                    );
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn report(&self) -> Report {
+        let incomplete = self.incomplete().into_iter().map(|found| (found.component, found.targets));
+        Report { idle: !is_admitting(&self.cluster), incomplete: incomplete.collect() }
+    }
+
+    /// Everything that keeps the clustered components from knowing all their targets.
+    fn incomplete(&self) -> Vec<IncompleteDiscovery> {
+        let cause = |health: component::Health| match health.state {
+            HealthState::Unhealthy | HealthState::Exited => health.message,
+            HealthState::Unknown | HealthState::Healthy => NO_RESULT.to_owned(),
+        };
+        // A module or a secret that has not loaded yet can hide discovery components.
+        let awaited = self.controller.awaited().map(|(id, health)| (id, health, 0));
+        let pending = self.controller.pending_discoveries().into_iter();
+        let components =
+            awaited.into_iter().chain(pending.map(|found| (found.id, found.health, found.targets)));
+        let components = components.map(|(component, health, targets)| IncompleteDiscovery {
+            component,
+            cause: cause(health),
+            targets,
+        });
+        let reported = self.cluster.incomplete_discoveries().into_iter().map(|found| IncompleteDiscovery {
+            cause: syntax::redact_urls(&found.cause).into_owned(),
+            ..found
+        });
+        components.chain(reported).collect()
+    }
+
+    fn working_peers(&self) -> Vec<Peer> {
+        let is_working = |peer: &&Peer| !peer.is_self && peer.ready && peer.state == State::Participant;
+        let mut peers: Vec<Peer> = self.cluster.peers().iter().filter(is_working).cloned().collect();
+        peers.sort_by_key(|peer| peer.started);
+        peers.truncate(COMPARED_PEERS);
+        peers
+    }
+
+    /// Whether one of `peers` may have targets that this node lacks. A peer that does not respond counts.
+    async fn is_behind(&self, peers: &[Peer], own: &[IncompleteDiscovery]) -> bool {
+        let own_keys = self.cluster.peers().iter().find(|peer| peer.is_self).and_then(|peer| peer.keys);
+        let requests = peers.iter().map(|peer| self.cluster.request(&peer.name, REQUEST, "".into()));
+        let Ok(responses) = timeout(COMPARE_TIMEOUT, join_all(requests)).await else { return true };
+        peers.iter().zip(responses).any(|(peer, response)| match response {
+            Ok(body) => {
+                serde_json::from_slice::<Report>(&body).map_or(true, |report| report.is_ahead_of(own))
+            }
+            // Earlier releases reject the request by name, but publish the number of their keys.
+            Err(RequestError::Failed(why)) if why.contains(REQUEST) => peer.keys > own_keys,
+            Err(_) => true,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_is_ahead_unless_it_is_idle_or_fails_in_the_same_way() {
+        let own = [IncompleteDiscovery { component: "a".into(), cause: "403".into(), targets: 1 }];
+        let failing = |id: &str, targets| Report { idle: false, incomplete: [(id.into(), targets)].into() };
+        assert!(Report::default().is_ahead_of(&own));
+        assert!(failing("b", 0).is_ahead_of(&own));
+        assert!(failing("a", 8).is_ahead_of(&own), "the peer keeps targets from an earlier refresh");
+        assert!(!failing("a", 1).is_ahead_of(&own));
+        assert!(!Report { idle: true, ..Report::default() }.is_ahead_of(&own));
+    }
+}

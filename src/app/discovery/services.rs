@@ -1,0 +1,120 @@
+//! Reads the endpoints of a headless Service from the API server, because cluster DNS caches its responses.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::kubernetes::object::{EndpointSlice, Object as _};
+use ::kubernetes::{Access, Api, Page, Query, Surroundings, right};
+use async_trait::async_trait;
+use cluster::ServiceEndpoints;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+
+/// How long a lookup may take. It delays each attempt to join, and DNS is the fallback.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the API server is not queried after it has denied access.
+const DENIED_BACKOFF: Duration = Duration::from_secs(10);
+
+/// The API server of the pod that the process runs in.
+pub struct Services {
+    api: Arc<Api>,
+    around: Surroundings,
+    /// The node's advertised address. Only endpoints of its family are returned.
+    own: IpAddr,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    retry_at: Option<Instant>,
+    /// Whether the current failure has been logged.
+    is_logged: bool,
+}
+
+impl std::fmt::Debug for Services {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Services")
+    }
+}
+
+impl Services {
+    /// Makes no request yet.
+    pub fn new(around: Surroundings, own: IpAddr) -> Self {
+        Self { api: Api::new(Access::Pod, around.clone()), around, own, state: Mutex::default() }
+    }
+
+    /// The addresses of a headless Service, or why they cannot be read.
+    pub(super) async fn list(&self, name: &str, namespace: Option<&str>) -> Result<Vec<IpAddr>, String> {
+        let namespace = namespace.map_or_else(|| self.around.namespace(), |given| Ok(given.to_owned()))?;
+        // The lookup is optional, so it must not leave denied requests in the audit log.
+        let is_allowed = self.api.may_list(EndpointSlice::RESOURCE, &namespace).await;
+        if !is_allowed.map_err(|refusal| refusal.message)? {
+            self.state.lock().retry_at = Some(Instant::now() + DENIED_BACKOFF);
+            let remedy = right(EndpointSlice::RESOURCE, &namespace, &["list"]);
+            return Err(format!("the API server denies access; {remedy}"));
+        }
+        // The name of any other Service resolves to a virtual address, whose port may differ from the pods'.
+        let labels = format!("kubernetes.io/service-name={name},service.kubernetes.io/headless");
+        let query = Query { namespace, labels, ..Query::default() };
+        // One page of slices holds more endpoints than a join address may have.
+        let page: Page<EndpointSlice> = query.page(&self.api, "").await.map_err(|refusal| refusal.message)?;
+        let endpoints = page.objects.iter().flat_map(|slice| &slice.endpoints);
+        let ips = endpoints.filter_map(|endpoint| endpoint.addresses.first()?.parse::<IpAddr>().ok());
+        Ok(ips.filter(|ip| ip.is_ipv4() == self.own.is_ipv4()).collect())
+    }
+}
+
+#[async_trait]
+impl ServiceEndpoints for Services {
+    async fn addresses(&self, host: &str) -> Vec<IpAddr> {
+        let host = host.to_ascii_lowercase();
+        let is_backing_off = self.state.lock().retry_at.is_some_and(|at| Instant::now() < at);
+        let Some((name, namespace)) = service_of(&host).filter(|_| !is_backing_off) else {
+            return Vec::new();
+        };
+        let listed = timeout(TIMEOUT, self.list(name, namespace)).await;
+        let listed = listed.unwrap_or_else(|_| Err(format!("the API server did not respond in {TIMEOUT:?}")));
+        let was_logged = std::mem::replace(&mut self.state.lock().is_logged, listed.is_err());
+        if let (Err(cause), false) = (&listed, was_logged) {
+            tracing::info!(
+                service = host,
+                cause,
+                "cannot read the endpoints of the join address from the API server; using DNS only"
+            );
+        }
+        listed.unwrap_or_default()
+    }
+}
+
+/// The Service that a DNS name may refer to: its name, and its namespace unless that is the pod's own.
+fn service_of(host: &str) -> Option<(&str, Option<&str>)> {
+    // SRV names start with `_port._protocol`.
+    let labels: Vec<&str> = host.split('.').skip_while(|label| label.starts_with('_')).collect();
+    let is_name = |label: &str| {
+        !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
+    };
+    match labels[..] {
+        [name] if is_name(name) => Some((name, None)),
+        [name, namespace] | [name, namespace, "svc", ..] if is_name(name) && is_name(namespace) => {
+            Some((name, Some(namespace)))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_names_of_services_are_looked_up() {
+        assert_eq!(service_of("peers"), Some(("peers", None)));
+        for host in ["peers.ns", "peers.ns.svc", "peers.ns.svc.cluster.local.", "_http._tcp.peers.ns.svc"] {
+            assert_eq!(service_of(host), Some(("peers", Some("ns"))), "{host}");
+        }
+        for host in ["peers.example.com", "pod-0.peers.ns.svc.cluster.local", "peers.", "a,b=c"] {
+            assert_eq!(service_of(host), None, "{host}");
+        }
+    }
+}

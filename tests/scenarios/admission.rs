@@ -1,0 +1,125 @@
+//! A node that joins a working cluster is not ready, and takes no targets, until it has discovered them.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use loadtest::process::Process;
+use testkit::kubernetes::{ApiServer, Refusal};
+use testkit::server::{Server, answer};
+
+use crate::support::node::{counter, node, node_of_folder, ready};
+use crate::support::{PATIENCE, get, until};
+
+/// Discovery and relabelling in one module, and a clustered scrape in another.
+const MODULES: &str = r#"
+declare "found" {
+    discovery.http "inventory" {
+        url              = sys.env("SOURCE")
+        refresh_interval = "1s"
+    }
+    discovery.relabel "all" { targets = discovery.http.inventory.targets }
+    export "targets" { value = discovery.relabel.all.output }
+}
+declare "scraped" {
+    argument "targets" { }
+    prometheus.scrape "all" {
+        targets    = argument.targets.value
+        forward_to = []
+        clustering { enabled = sys.env("CLUSTERED") != "no" }
+    }
+}
+found "a" { }
+scraped "b" { targets = found.a.targets }
+"#;
+
+/// An HTTP discovery endpoint with one target. It responds with 403 while the flag is set.
+async fn inventory(is_denied: bool) -> (Server, Arc<AtomicBool>) {
+    let denied = Arc::new(AtomicBool::new(is_denied));
+    let flag = denied.clone();
+    let server = Server::start(move |_| {
+        let status = if flag.load(Ordering::Relaxed) { 403 } else { 200 };
+        let mut response = answer(status, r#"[{"targets": ["127.0.0.1:1"]}]"#);
+        response.headers_mut().insert("content-type", "application/json".parse().unwrap());
+        response
+    });
+    (server.await, denied)
+}
+
+fn folder(config: &str) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("config.alloy"), config).unwrap();
+    folder
+}
+
+fn start(folder: &Path, name: &str, peer: Option<&str>, source: String) -> (Process, String) {
+    node_of_folder(folder, name, peer, &[], &[("SOURCE", source)])
+}
+
+async fn until_ready(address: &str) {
+    until("the node is ready", PATIENCE, || async { ready(address).await.0 == 200 }).await;
+}
+
+/// Waits until the node reports the denied component, and checks that it is only a viewer.
+async fn until_held(process: &Process, address: &str, component: &str) {
+    until("the node reports its discovery", PATIENCE, || async {
+        let (status, body) = ready(address).await;
+        assert_ne!(status, 200, "the node is ready without targets");
+        let log = std::fs::read_to_string(process.log()).unwrap();
+        body.contains(component) && body.contains("403") && log.contains("takes no targets until")
+    })
+    .await;
+    let (_, peers) = get(&format!("http://{address}/api/v0/web/peers")).await;
+    assert_eq!(peers.matches("\"viewer\"").count(), 1, "{peers}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_is_ready_once_the_discovery_behind_its_modules_has_a_result() {
+    let folder = folder(MODULES);
+    let ((working, _), (broken, denied)) = (inventory(false).await, inventory(true).await);
+    let (_first, seed) = start(folder.path(), "first", None, working.url("/"));
+    until("the first node has its target", PATIENCE, || async {
+        ready(&seed).await.0 == 200 && counter(&seed, "prometheus_scrape_targets_gauge|").await == 1.0
+    })
+    .await;
+    let (second, address) = start(folder.path(), "second", Some(&seed), broken.url("/"));
+    until_held(&second, &address, "found.a/discovery.http.inventory").await;
+
+    let environment = [("SOURCE", broken.url("/")), ("CLUSTERED", "no".to_owned())];
+    let (_third, unclustered) = node_of_folder(folder.path(), "third", Some(&seed), &[], &environment);
+    until_ready(&unclustered).await;
+
+    denied.store(false, Ordering::Relaxed);
+    until_ready(&address).await;
+    let (_, targets) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
+    assert!(targets.contains("127.0.0.1:1"), "{targets}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_discovery_that_fails_on_every_node_keeps_no_node_waiting() {
+    let folder = folder(MODULES);
+    let (broken, _) = inventory(true).await;
+    let (_first, seed) = start(folder.path(), "first", None, broken.url("/"));
+    until_ready(&seed).await;
+    let (_second, address) = start(folder.path(), "second", Some(&seed), broken.url("/"));
+    until_ready(&address).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn components_that_watch_kubernetes_themselves_delay_readiness_too() {
+    for component in ["prometheus.operator.podmonitors", "loki.source.podlogs"] {
+        let other = tempfile::tempdir().unwrap();
+        let (_first, seed) = node(other.path(), "first", None, &[]);
+        until_ready(&seed).await;
+        let folder = folder(&format!(
+            "{component} \"all\" {{\nforward_to = []\nclient {{ api_server = sys.env(\"SOURCE\") }}\n\
+             clustering {{ enabled = true }}\n}}\n"
+        ));
+        let broken = ApiServer::start().await;
+        broken.faults(|faults| faults.refuse = Some((String::new(), Refusal::new(403, "Forbidden", "no"))));
+        let (second, address) = start(folder.path(), "second", Some(&seed), broken.url());
+        until_held(&second, &address, component).await;
+        broken.faults(|faults| faults.refuse = None);
+        until_ready(&address).await;
+    }
+}
