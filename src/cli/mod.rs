@@ -21,6 +21,7 @@ mod play;
 mod queue;
 #[cfg(feature = "all")]
 mod rbac;
+mod repeated;
 mod run;
 mod spelling;
 #[cfg(feature = "all")]
@@ -56,6 +57,9 @@ Every flag can be given as an environment variable: --server.http.listen-addr is
 struct Cli {
     #[command(subcommand)]
     command: Command,
+    /// Arguments that have no effect.
+    #[arg(skip)]
+    warnings: Vec<String>,
 }
 
 #[derive(Subcommand)]
@@ -109,13 +113,14 @@ enum Command {
 
 /// Reads the command line, the program's name first.
 fn parse(arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
-    let mut command = spelling::without_empty_variables(Cli::command());
+    let unbuilt = spelling::without_empty_variables(Cli::command());
+    let mut command = unbuilt.clone();
     command.build();
     let arguments = spelling::unified(arguments, &command);
     let matches = command
         .try_get_matches_from_mut(&arguments)
         .map_err(|error| hints::better(error, &arguments, &command))?;
-    Cli::from_arg_matches(&matches)
+    Ok(Cli { warnings: repeated::warnings(unbuilt, &arguments), ..Cli::from_arg_matches(&matches)? })
 }
 
 /// What a program exits with that is ended by SIGPIPE, which Rust ignores: 128 and the signal's number.
@@ -146,7 +151,8 @@ pub fn tell(line: impl Display) {
 
 /// Runs the command line.
 pub fn main() -> ExitCode {
-    let command = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit()).command;
+    let Cli { command, warnings } = parse(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+    warnings.iter().for_each(|warning| tell(format_args!("Warning: {warning}")));
     if !matches!(command, Command::Run(_) | Command::Join(_)) {
         end_with_the_reader();
     }

@@ -14,29 +14,34 @@ const MAX_LISTED: usize = 20;
 /// Where targets would go if nodes came or went
 #[derive(Args)]
 pub(super) struct Simulate {
-    /// Nodes that come: how many, or their names separated by commas
+    /// Nodes that come: how many, or their names separated by commas; repeatable
     #[arg(long, value_name = "N|NAMES")]
-    add: Option<String>,
-    /// Nodes that go, separated by commas
+    add: Vec<String>,
+    /// Nodes that go, separated by commas; repeatable
     #[arg(long, value_name = "NAMES")]
-    remove: Option<String>,
+    remove: Vec<String>,
     #[command(flatten)]
     asked: Asked,
 }
 
 impl Simulate {
     pub(super) async fn answer(&self) -> Result<String> {
-        if self.add.is_none() && self.remove.is_none() {
+        let data = self.asked.data(&format!("/api/v1/cluster/simulate?{}", self.query()?)).await?;
+        self.asked.print(&data, told)
+    }
+
+    fn query(&self) -> Result<String> {
+        if self.add.is_empty() && self.remove.is_empty() {
             bail!("say what changes: --add N, --add NAMES or --remove NAMES");
         }
-        let part = |text: &Option<String>| {
-            byte_serialize(text.as_deref().unwrap_or_default().as_bytes()).collect::<String>()
+        let counts: Vec<usize> = self.add.iter().filter_map(|add| add.trim().parse().ok()).collect();
+        let add = match counts.len() {
+            0 => self.add.join(","),
+            all if all == self.add.len() => counts.into_iter().fold(0, usize::saturating_add).to_string(),
+            _ => bail!("--add was given both a number and names; use only numbers or only names"),
         };
-        let data = self
-            .asked
-            .data(&format!("/api/v1/cluster/simulate?add={}&remove={}", part(&self.add), part(&self.remove)))
-            .await?;
-        self.asked.print(&data, told)
+        let encode = |text: String| byte_serialize(text.as_bytes()).collect::<String>();
+        Ok(format!("add={}&remove={}", encode(add), encode(self.remove.join(","))))
     }
 }
 
@@ -88,9 +93,25 @@ fn load(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn repeated_flags_accumulate() {
+        #[derive(Parser)]
+        #[command(args_override_self = true)]
+        struct Line {
+            #[command(flatten)]
+            simulate: Simulate,
+        }
+        let query = |flags: &str| Line::parse_from(format!("simulate {flags}").split(' ')).simulate.query();
+        assert_eq!(query("--remove n0 --remove n1,n2").unwrap(), "add=&remove=n0%2Cn1%2Cn2");
+        assert_eq!(query("--add 1 --add 2").unwrap(), "add=3&remove=");
+        assert_eq!(query("--add a --add b").unwrap(), "add=a%2Cb&remove=");
+        assert!(query("--add 1 --add b").unwrap_err().to_string().contains("both a number and names"));
+    }
 
     #[test]
     fn the_cluster_is_told_before_and_after_with_what_moves() {

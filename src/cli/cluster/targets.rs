@@ -1,7 +1,7 @@
 //! `collector cluster targets`: which node scrapes what, and how it goes.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
 use clap::Args;
@@ -14,6 +14,9 @@ use super::watch::Watch;
 /// Targets that are not scraped and are listed below the table; JSON of `/api/v1/targets` has all.
 const MAX_DROPPED: usize = 10;
 
+/// Nodes or jobs that a hint lists.
+const MAX_NAMES: usize = 10;
+
 /// The targets, and which node scrapes each
 #[derive(Args)]
 pub(super) struct Targets {
@@ -22,12 +25,12 @@ pub(super) struct Targets {
     /// Only those whose last scrape failed
     #[arg(long)]
     down: bool,
-    /// Only those that this node scrapes
+    /// Only those that this node scrapes; repeatable
     #[arg(long, value_name = "NAME")]
-    node: Option<String>,
-    /// Only those of this job: the label `job`, or the component
+    node: Vec<String>,
+    /// Only those of this job: the label `job`, or the component; repeatable
     #[arg(long, value_name = "NAME")]
-    job: Option<String>,
+    job: Vec<String>,
     #[command(flatten)]
     watch: Watch,
     #[command(flatten)]
@@ -48,35 +51,87 @@ impl Targets {
         };
         let (mut targets, dropped) = (list("activeTargets"), list("droppedTargets"));
         let all = targets.len();
+        let hints = self.hints(&targets);
         targets.retain(|target| self.wants(target));
         if self.asked.output == Output::Json {
+            hints.iter().for_each(|hint| eprintln!("Hint: {hint}"));
             return self.asked.print(&targets, |_| String::new());
         }
         let mut text = rows(&targets);
         if targets.len() < all {
             text.push_str(&format!("{} of {all} targets\n", targets.len()));
         }
+        text.extend(hints.iter().map(|hint| format!("Hint: {hint}\n")));
         text.push_str(&not_scraped(&dropped));
         Ok(text)
     }
 
     fn wants(&self, target: &Value) -> bool {
-        let is = |value: &Value, wanted: &str| value.as_str() == Some(wanted);
-        let has = |word: &str| {
-            let texts = [&target["scrapeUrl"], &target["scrapePool"], &target["owner"], &target["lastError"]];
-            let labels = target["labels"].as_object().into_iter().flat_map(|labels| labels.values());
-            texts
-                .into_iter()
-                .chain(labels)
-                .any(|value| value.as_str().is_some_and(|text| text.contains(word)))
-        };
-        (!self.down || is(&target["health"], "down"))
-            && self.node.as_deref().is_none_or(|node| is(&target["owner"], node))
-            && self
-                .job
-                .as_deref()
-                .is_none_or(|job| is(&target["labels"]["job"], job) || is(&target["scrapePool"], job))
-            && self.word.as_deref().is_none_or(has)
+        (!self.down || is_down(target))
+            && (self.node.is_empty() || self.node.iter().any(|node| target["owner"] == *node))
+            && (self.job.is_empty() || self.job.iter().any(|job| jobs(target).any(|name| name == job)))
+            && self.word.as_deref().is_none_or(|word| contains(target, word))
+    }
+
+    /// Explains each filter that matches none of `all` targets, or else why the result is empty.
+    fn hints(&self, all: &[Value]) -> Vec<String> {
+        if all.is_empty() {
+            return vec!["there are no targets; check the discovery components in the UI".to_owned()];
+        }
+        let mut hints = Vec::new();
+        let owners: BTreeSet<&str> = all.iter().filter_map(|target| target["owner"].as_str()).collect();
+        for node in self.node.iter().filter(|node| !owners.contains(node.as_str())) {
+            hints
+                .push(format!("no node named {node:?} has targets; nodes with targets: {}", listed(&owners)));
+        }
+        let known: BTreeSet<&str> = all.iter().flat_map(jobs).collect();
+        for job in self.job.iter().filter(|job| !known.contains(job.as_str())) {
+            hints.push(format!(
+                "no job is named {job:?}; --job takes a whole job label or component ID: {}",
+                listed(&known)
+            ));
+        }
+        if let Some(word) = self.word.as_deref().filter(|word| !all.iter().any(|one| contains(one, word))) {
+            let remedy = match word.split_once('=') {
+                Some((_, value)) => format!(
+                    "the filter is plain text, not a label matcher, so try {:?}",
+                    value.trim_matches(['~', '"', '\'', '}'])
+                ),
+                None => "the filter is case-sensitive".to_owned(),
+            };
+            hints.push(format!("no URL, job, node, label value or error contains {word:?}; {remedy}"));
+        }
+        if hints.is_empty() && !all.iter().any(|target| self.wants(target)) {
+            hints.push(match self.down && !all.iter().any(is_down) {
+                true => "no target is down".to_owned(),
+                false => "each filter matches some targets, but no target matches all filters".to_owned(),
+            });
+        }
+        hints
+    }
+}
+
+fn is_down(target: &Value) -> bool {
+    target["health"] == "down"
+}
+
+/// The names by which `--job` selects a target.
+fn jobs(target: &Value) -> impl Iterator<Item = &str> {
+    [&target["labels"]["job"], &target["scrapePool"]].into_iter().filter_map(Value::as_str)
+}
+
+fn contains(target: &Value, word: &str) -> bool {
+    let texts = [&target["scrapeUrl"], &target["scrapePool"], &target["owner"], &target["lastError"]];
+    let labels = target["labels"].as_object().into_iter().flat_map(|labels| labels.values());
+    texts.into_iter().chain(labels).any(|value| value.as_str().is_some_and(|text| text.contains(word)))
+}
+
+fn listed(names: &BTreeSet<&str>) -> String {
+    let names: Vec<&str> = names.iter().copied().filter(|name| !name.is_empty()).collect();
+    match names.len() {
+        0 => "none".to_owned(),
+        1..=MAX_NAMES => names.join(", "),
+        all => format!("{} and {} more", names[..MAX_NAMES].join(", "), all - MAX_NAMES),
     }
 }
 
@@ -226,6 +281,29 @@ mod tests {
         assert_eq!(kept(&["--job=node"]), [true, true], "the component");
         assert_eq!(kept(&["refused"]), [true, false]);
         assert_eq!(kept(&["--down", "b:1"]), [false, false]);
+        assert_eq!(kept(&["--node", "n1", "--node", "n2"]), [true, true]);
+        assert_eq!(kept(&["--job", "db", "--job", "other"]), [true, false]);
+    }
+
+    #[test]
+    fn an_empty_result_is_explained() {
+        let all = [target("http://t3/metrics", "n1", 1), target("http://t4/metrics", "n2", 1)];
+        let hints = |words: &[&str], all: &[Value]| {
+            Line::parse_from([&["targets"], words].concat()).targets.hints(all).join("\n")
+        };
+        for (words, expected) in [
+            (&["instance=t3"][..], "not a label matcher, so try \"t3\""),
+            (&["T3"], "case-sensitive"),
+            (&["--node", "nope"], "nodes with targets: n1, n2"),
+            (&["--node", "n1", "--node", "nope"], "no node named \"nope\""),
+            (&["--job", "no"], "whole job label or component ID: node"),
+            (&["--down"], "no target is down"),
+            (&["--node", "n1", "t4"], "no target matches all filters"),
+        ] {
+            assert!(hints(words, &all).contains(expected), "{words:?}: {}", hints(words, &all));
+        }
+        assert_eq!(hints(&["--node", "n1", "t3"], &all), "");
+        assert!(hints(&[], &[]).contains("there are no targets"));
     }
 
     #[test]

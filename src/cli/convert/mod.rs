@@ -41,15 +41,8 @@ pub struct Convert {
     #[arg(long, short)]
     bypass_errors: bool,
     /// Flags that the other program was started with: -config.expand-env, -enable-features=integrations-next
-    #[arg(
-        long,
-        short,
-        value_name = "FLAGS",
-        default_value = "",
-        hide_default_value = true,
-        allow_hyphen_values = true
-    )]
-    extra_args: String,
+    #[arg(long, short, value_name = "FLAGS", allow_hyphen_values = true)]
+    extra_args: Vec<String>,
     /// Let the nodes of a cluster share the targets of each job, by a `clustering` block
     #[arg(long)]
     clustering: bool,
@@ -220,14 +213,19 @@ impl Convert {
     pub fn execute(self) -> Result<ExitCode> {
         let text = self.read()?;
         let mut report = Report::default();
-        let converted =
-            match convert(&text, self.source_format, &self.extra_args, self.clustering, &mut report) {
-                Ok(converted) => converted,
-                Err(error) => {
-                    eprintln!("(Critical) failed to parse the file: {error}");
-                    return Ok(ExitCode::FAILURE);
-                }
-            };
+        let converted = match convert(
+            &text,
+            self.source_format,
+            &self.extra_args.join(" "),
+            self.clustering,
+            &mut report,
+        ) {
+            Ok(converted) => converted,
+            Err(error) => {
+                eprintln!("(Critical) failed to parse the file: {error}");
+                return Ok(ExitCode::FAILURE);
+            }
+        };
         let told: String = report.lines.iter().map(|line| format!("{line}\n")).collect();
         match &self.report {
             Some(file) => std::fs::write(file, &told).with_context(|| file.display().to_string())?,

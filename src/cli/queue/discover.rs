@@ -26,12 +26,12 @@ pub struct Selection {
     /// Other directories to search, such as that of an otelcol.storage.file component, or a single queue
     #[arg(value_name = "DIR")]
     directories: Vec<PathBuf>,
-    /// Select only the queues of the component with this ID
+    /// Select only the queues of the component with this ID; repeatable
     #[arg(long, value_name = "ID")]
-    component: Option<String>,
-    /// Select only the queues with this endpoint name, as `list` shows it
+    component: Vec<String>,
+    /// Select only the queues with this endpoint name, as `list` shows it; repeatable
     #[arg(long, value_name = "NAME")]
-    endpoint: Option<String>,
+    endpoint: Vec<String>,
 }
 
 /// The type of component that wrote a queue. It determines the record format.
@@ -76,12 +76,12 @@ impl Selection {
             })?;
             search(&root, &mut queues)?;
         }
-        let matches = |filter: &Option<String>, name: &str| filter.as_ref().is_none_or(|only| only == name);
+        let matches = |filter: &[String], name: &String| filter.is_empty() || filter.contains(name);
         queues.retain(|queue| {
             matches(&self.component, &queue.component) && matches(&self.endpoint, &queue.endpoint)
         });
         anyhow::ensure!(
-            !queues.is_empty() || self.component.is_none() && self.endpoint.is_none(),
+            !queues.is_empty() || self.component.is_empty() && self.endpoint.is_empty(),
             "no queue matches --component and --endpoint; run `collector queue list` to see the queues"
         );
         queues.sort_by(|a, b| (&a.component, &a.endpoint).cmp(&(&b.component, &b.endpoint)));
@@ -177,7 +177,8 @@ mod tests {
     use super::*;
 
     fn found(directories: Vec<PathBuf>) -> Vec<String> {
-        let selection = Selection { storage_path: None, directories, component: None, endpoint: None };
+        let selection =
+            Selection { storage_path: None, directories, component: Vec::new(), endpoint: Vec::new() };
         let line = |queue: &DiskQueue| format!("{} {} {}", queue.component, queue.endpoint, queue.signal);
         selection.queues().unwrap().iter().map(line).collect()
     }

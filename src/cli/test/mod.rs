@@ -27,9 +27,9 @@ pub struct Test {
     /// Files with tests; without any, the one beside the file that ends in `.test`, or those in the folder
     #[arg(value_name = "TESTS")]
     tests: Vec<PathBuf>,
-    /// Run only the tests whose name has this in it
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    run: String,
+    /// Run only the tests whose name has this in it; repeatable
+    #[arg(long, value_name = "TEXT")]
+    run: Vec<String>,
     /// Run only this test of the file, and in this process: for tests with variables of their own
     #[arg(long, hide = true)]
     number: Option<usize>,
@@ -61,7 +61,9 @@ impl Test {
             self.file(file, &mut outcomes)?;
         }
         if outcomes.is_empty() {
-            bail!("no test has {:?} in its name", self.run);
+            let texts: Vec<String> = self.run.iter().map(|text| format!("{text:?}")).collect();
+            anyhow::ensure!(!texts.is_empty(), "the files contain no tests");
+            bail!("no test has {} in its name", texts.join(" or "));
         }
         let failed = outcomes.iter().filter(|outcome| outcome.problem.is_some()).count();
         println!("{} passed, {failed} failed", outcomes.len() - failed);
@@ -96,7 +98,7 @@ impl Test {
         let (_, cases) = read(path)?;
         let is_wanted = |(number, case): &(usize, &Case)| match self.number {
             Some(wanted) => wanted == *number,
-            None => case.name.contains(&self.run),
+            None => self.run.is_empty() || self.run.iter().any(|text| case.name.contains(text)),
         };
         let wanted: Vec<(usize, &Case)> = cases.iter().enumerate().filter(is_wanted).collect();
         let (elsewhere, here): (Vec<_>, Vec<_>) =

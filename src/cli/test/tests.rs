@@ -93,7 +93,7 @@ fn outcomes(config: &str, tests: &str, update: bool) -> (Vec<Option<String>>, St
     let test = Test {
         config: config_path,
         tests: vec![],
-        run: String::new(),
+        run: Vec::new(),
         number: None,
         update,
         junit: None,
