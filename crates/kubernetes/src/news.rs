@@ -12,6 +12,9 @@ use crate::watches::Events;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// The first objects of large clusters take seconds.
 const FIRST_PATIENCE: Duration = Duration::from_secs(30);
+/// A server responds with 429 while it initializes its watch cache, which for a custom resource happens at
+/// the first request.
+const THROTTLING_GRACE: Duration = Duration::from_secs(10);
 
 /// What happened to a watch.
 #[derive(Clone, Debug)]
@@ -63,6 +66,7 @@ impl News {
                 "; renew the credentials: the service account's token, or the kubeconfig's user".to_owned()
             }
             Some(403) => format!("; {}", right(self.resource, &self.namespace, &["list", "watch"])),
+            Some(429) if since.elapsed() < THROTTLING_GRACE => return None,
             _ if since.elapsed() < PATIENCE && self.is_complete => return None,
             _ => String::new(),
         };

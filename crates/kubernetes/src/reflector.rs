@@ -72,11 +72,14 @@ impl Reflector {
         }
         let goes_on = self.version.is_some();
         match self.watch().await {
-            // Kubernetes has lists as part of a watch since 1.32 (KEP 3157), but not with every setting.
-            Err(refusal) if !goes_on && matches!(refusal.status, Some(400 | 422)) => {
+            Err(refusal) if !goes_on && self.version.is_none() && self.may_list_after(&refusal) => {
+                let resource = self.kind.resource.plural;
+                tracing::debug!(resource, error = %refusal, "streaming list failed; using a list request");
                 self.list().await?;
-                // Not before: a wrong selector is refused in the same way.
-                self.api.lists_in_pages.store(true, Ordering::Relaxed);
+                // Only now, because an invalid selector is rejected with the same status.
+                if matches!(refusal.status, Some(400 | 422)) {
+                    self.api.lists_in_pages.store(true, Ordering::Relaxed);
+                }
                 self.watch().await
             }
             Err(refusal) if goes_on && refusal.is_gone() => {
@@ -84,6 +87,19 @@ impl Reflector {
                 Ok(())
             }
             ended => ended,
+        }
+    }
+
+    /// Whether a list request may succeed although the streaming list (KEP 3157) failed. Streaming depends on
+    /// the server's version, its feature gates, its etcd and any proxy, and each of them fails in a different
+    /// way. Like client-go, the reflector therefore falls back after almost any error.
+    fn may_list_after(&self, refusal: &Refusal) -> bool {
+        match refusal.status {
+            // A list request would be rejected too, or would add load to an overloaded server.
+            Some(401 | 403 | 404 | 429) => false,
+            Some(_) => true,
+            // The stream started and ended early, or else the server is unreachable.
+            None => self.in_pages,
         }
     }
 

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kubernetes::object::{Namespace, Pod, Service};
-use kubernetes::{Query, View, Watches};
+use kubernetes::{Access, Query, View, Watched as _, Watches};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::json;
 use testkit::kubernetes::{ApiServer, Refusal};
+use testkit::server::{Server, answer};
 use testkit::until;
 
 use crate::{access, pod, view};
@@ -284,4 +285,46 @@ async fn schedules_end_with_the_server_s_objects() {
         .await;
     };
     futures_util::future::join_all((0..24).map(one)).await;
+}
+
+/// Responds to a streaming list with `streamed`, to a list request with one pod, and ends other watches.
+async fn server_with_streaming_list(streamed: (u16, String)) -> (Server, View<Pod>) {
+    let server = Server::start(move |request| match request.uri().query().unwrap_or_default() {
+        query if query.contains("sendInitialEvents") => answer(streamed.0, streamed.1.clone()),
+        query if query.contains("watch=") => answer(200, ""),
+        _ => answer(200, json!({"metadata": {"resourceVersion": "1"}, "items": [pod("p", "1")]}).to_string()),
+    })
+    .await;
+    let access = Access::Server { url: server.url("").parse().unwrap(), client: Box::default() };
+    let view = Watches::shared().view(&access, Query::default());
+    (server, view)
+}
+
+fn error_event(code: u16, message: &str) -> (u16, String) {
+    (200, json!({"type": "ERROR", "object": {"code": code, "message": message}}).to_string() + "\n")
+}
+
+#[tokio::test]
+async fn a_failed_streaming_list_falls_back_to_a_list_request_without_a_failure() {
+    let old_etcd = error_event(500, "the required storage feature RequestWatchProgress is disabled");
+    for streamed in [old_etcd, (500, String::new()), (405, String::new()), (200, String::new())] {
+        let (_server, mut view) = server_with_streaming_list(streamed.clone()).await;
+        until("the set", || view.is_complete() || view.trouble().is_some()).await;
+        assert_eq!((view.news().failures, seen(&view)), (0, set(&[("p", "1")])), "{streamed:?}");
+    }
+}
+
+#[tokio::test]
+async fn brief_throttling_of_the_first_request_is_not_reported() {
+    let server = ApiServer::start().await;
+    let refusal = Refusal::new(429, "TooManyRequests", "storage is (re)initializing");
+    server.faults(|faults| faults.refuse = Some(("/pods".to_owned(), refusal)));
+    let mut view = view::<Pod>(&server);
+    until("the rejection", || view.trouble().is_some()).await;
+    let mut news = view.news();
+    for (seconds, is_reported) in [(0, false), (20, true)] {
+        news.trouble.as_mut().unwrap().0 = tokio::time::Instant::now() - Duration::from_secs(seconds);
+        assert_eq!(news.failure().is_some(), is_reported);
+    }
+    assert!(server.asked().iter().all(|asked| asked.uri.contains("watch=")), "no list request adds load");
 }
