@@ -21,6 +21,7 @@ mod reflector;
 mod refusal;
 pub mod selector;
 pub mod target;
+mod tracker;
 mod watches;
 pub mod written;
 
@@ -34,4 +35,5 @@ pub use news::News;
 pub use objects::Objects;
 pub use page::{PAGE, Page};
 pub use refusal::{Refusal, right};
+pub use tracker::{Data, Holder, Tracker};
 pub use watches::{Events, Query, View, Watched, Watches};

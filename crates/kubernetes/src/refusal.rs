@@ -34,6 +34,12 @@ impl Refusal {
         Self { message: message.to_string(), ..Self::default() }
     }
 
+    /// Whether the same request may succeed soon without anybody changing the object or the permissions.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        matches!(self.status, None | Some(401 | 408 | 429 | 500..))
+    }
+
     /// The changes since a version can't be told: they are too old, or the version is one that this server
     /// has never seen, as it was restored from a backup. A proxy's 504 says nothing of the kind.
     pub(crate) fn is_gone(&self) -> bool {

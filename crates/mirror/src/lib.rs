@@ -7,7 +7,7 @@ mod objects;
 pub mod ruler;
 mod service;
 
-use std::future::Future;
+use std::future::{Future, pending};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +47,12 @@ pub trait Mirror: Sized + Send + Sync + 'static {
     /// The rights that it needs besides those to watch the objects.
     fn permissions() -> Vec<Permission> {
         Vec::new()
+    }
+
+    /// Waits until something that the last `apply` read besides the objects has changed, such as a referenced
+    /// Secret. Cancel-safe.
+    fn references_changed(&self) -> impl Future<Output = ()> + Send {
+        pending()
     }
 
     /// Makes the service equal to the objects. Given up at any point, the next call does the rest.

@@ -112,6 +112,7 @@ impl<M: Mirror> Mirroring<M> {
             let occasion = tokio::select! {
                 () = self.leadership.changed() => continue,
                 () = objects.changed() => "resource-changed",
+                () = self.mirror.references_changed() => "resource-changed",
                 () = sleep_until(self.next) => "sync",
             };
             // What else changes now is seen with it, and wakes once more for nothing.

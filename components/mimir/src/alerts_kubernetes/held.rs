@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use kubernetes::object::{ConfigMap, Secret};
-use kubernetes::{Access, Watches};
+use futures_util::future::select_all;
+use kubernetes::{Access, Data, Holder, Tracker};
 use serde_json::Value;
+use tokio::sync::Mutex;
 
 use super::AlertmanagerConfig;
 
@@ -14,7 +15,22 @@ type Reference = (&'static str, String, String);
 
 /// Secrets and ConfigMaps that AlertmanagerConfigs name, with their values.
 #[derive(Default)]
-pub(super) struct Held(BTreeMap<Reference, Result<BTreeMap<String, String>, String>>);
+pub(super) struct Held(BTreeMap<Reference, Data>);
+
+/// Tracks the objects that the last [`Held::read`] needed.
+#[derive(Default)]
+pub(super) struct Trackers(Mutex<BTreeMap<Reference, Tracker>>);
+
+impl Trackers {
+    /// Waits until one of the objects has changed. Cancel-safe.
+    pub async fn changed(&self) {
+        let mut trackers = self.0.lock().await;
+        if trackers.is_empty() {
+            return std::future::pending().await;
+        }
+        let _ = select_all(trackers.values_mut().map(|tracker| Box::pin(tracker.changed()))).await;
+    }
+}
 
 /// A value of one of them: `{"name": "s", "key": "k"}`.
 #[derive(Clone, Copy)]
@@ -41,30 +57,31 @@ impl<'a> Key<'a> {
 
 impl Held {
     /// Reads all of them, each once. An error says that it is not known now what one of them holds.
-    pub async fn read(access: &Access, objects: &[Arc<AlertmanagerConfig>]) -> Result<Self, String> {
+    pub async fn read(
+        access: &Access,
+        objects: &[Arc<AlertmanagerConfig>],
+        trackers: &Trackers,
+    ) -> Result<Self, String> {
         let mut wanted = Vec::new();
         for object in objects {
             find(&object.spec["receivers"], &object.metadata.namespace, &mut wanted);
         }
         wanted.sort();
         wanted.dedup();
-        let api = Watches::shared().api(access);
+        let mut trackers = trackers.0.lock().await;
+        trackers.retain(|reference, _| wanted.binary_search(reference).is_ok());
         let mut held = Self::default();
         for (kind, namespace, name) in wanted {
-            let values: Result<BTreeMap<String, String>, _> = if kind == "secret" {
-                let secret = api.object::<Secret>(&namespace, &name).await;
-                secret.map(|secret| {
-                    secret.data.into_iter().map(|(key, value)| (key, value.expose().to_owned())).collect()
-                })
-            } else {
-                api.object::<ConfigMap>(&namespace, &name).await.map(|map| map.data)
-            };
+            let holder = if kind == "secret" { Holder::Secret } else { Holder::ConfigMap };
+            let tracker = trackers.entry((kind, namespace.clone(), name.clone()));
+            let values =
+                tracker.or_insert_with(|| Tracker::new(access, holder, &namespace, &name)).read().await;
             if let Err(refusal) = &values
-                && matches!(refusal.status, None | Some(401 | 408 | 429 | 500..))
+                && refusal.is_transient()
             {
                 return Err(format!("the {kind} {namespace}/{name}: {refusal}"));
             }
-            held.0.insert((kind, namespace, name), values.map_err(|refusal| refusal.to_string()));
+            held.0.insert((kind, namespace, name), values);
         }
         Ok(held)
     }
@@ -74,7 +91,7 @@ impl Held {
         let place = || format!("the {kind} {namespace}/{name}");
         match self.0.get(&(kind, namespace.to_owned(), name.to_owned())) {
             Some(Ok(values)) => {
-                let value = values.get(key).map(|value| value.trim_end_matches(['\r', '\n']));
+                let value = values.get(key).map(|value| value.expose().trim_end_matches(['\r', '\n']));
                 value.ok_or_else(|| format!("{} has no key {key:?}", place()))
             }
             Some(Err(error)) => Err(format!("{}: {error}", place())),

@@ -20,7 +20,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::{Block, Secret, Stability};
 
-use held::Held;
+use held::{Held, Trackers};
 
 /// Where Mimir takes the configuration of a tenant's Alertmanager.
 const PATH: &str = "/api/v1/alerts";
@@ -61,7 +61,8 @@ pub struct Arguments {
     pub global_config: Secret,
     /// Templates for messages, by the names of their files.
     pub template_files: BTreeMap<String, String>,
-    /// How often to send everything, even if nothing has changed.
+    /// How often to send everything, even if nothing has changed. A change of a referenced Secret or
+    /// ConfigMap is sent at once if the account may `list` and `watch` it, and otherwise within about 30 s.
     #[syntax(default = Duration::from_secs(300))]
     pub sync_interval: Duration,
     /// How to reach Mimir. The tenant is a header in `http_headers`: `{"X-Scope-OrgID" = ["ops"]}`.
@@ -159,6 +160,7 @@ pub struct DebugInfo {
 /// The component.
 pub struct Alerts {
     service: Service,
+    trackers: Trackers,
 }
 
 impl Mirror for Alerts {
@@ -172,7 +174,7 @@ impl Mirror for Alerts {
     fn new(arguments: &Arguments, metrics: &Metrics) -> Result<Self, String> {
         let timing = "mimir_alerts_mimir_client_request_duration_seconds";
         let service = Service::new(&arguments.address, &arguments.http_client, "", metrics, timing)?;
-        Ok(Self { service })
+        Ok(Self { service, trackers: Trackers::default() })
     }
 
     fn source(arguments: &Arguments) -> Source<'_> {
@@ -189,8 +191,12 @@ impl Mirror for Alerts {
         vec![get("secrets"), get("configmaps")]
     }
 
+    async fn references_changed(&self) {
+        self.trackers.changed().await;
+    }
+
     async fn apply(&self, arguments: &Arguments, objects: &[Arc<AlertmanagerConfig>]) -> Applied<DebugInfo> {
-        let held = match Held::read(&Self::source(arguments).access(), objects).await {
+        let held = match Held::read(&Self::source(arguments).access(), objects, &self.trackers).await {
             Ok(held) => held,
             // Sent without those who need it, the configuration would take their routes away.
             Err(error) => return Applied { failures: vec![Failure::passing(error)], ..Applied::default() },

@@ -34,9 +34,14 @@ async fn mimir() -> (String, Told) {
 }
 
 fn start(api: &ApiServer, mimir: &str) -> Running {
+    start_with(api, mimir, "1s")
+}
+
+fn start_with(api: &ApiServer, mimir: &str, sync_interval: &str) -> Running {
     let global = "global: {resolve_timeout: 5m}\\nroute: {receiver: default, routes: [{receiver: default, matchers: ['x=\\\"y\\\"']}]}\\nreceivers: [{name: default}]";
     let body = format!(
-        "address = \"{mimir}\"\nglobal_config = \"{global}\"\ntemplate_files = {{\"t\" = \"x\"}}\nsync_interval = \"1s\"\n\
+        "address = \"{mimir}\"\nglobal_config = \"{global}\"\ntemplate_files = {{\"t\" = \"x\"}}\n\
+         sync_interval = \"{sync_interval}\"\n\
          client {{\napi_server = \"{}\"\n}}\n\
          alertmanagerconfig_matcher {{\nstrategy = \"OnNamespaceExceptForAlertmanagerNamespace\"\nalertmanager_namespace = \"monitoring\"\n}}",
         api.url()
@@ -90,5 +95,26 @@ async fn a_redirect_that_leaves_the_configuration_behind_is_no_success() {
     .await;
     let running = start(&api, &mimir.url(""));
     running.until("unhealthy", "set address to where it leads").await;
+    running.stop().await;
+}
+
+#[tokio::test]
+async fn a_changed_secret_applies_before_the_next_sync() {
+    let api = ApiServer::start().await;
+    install(&api, "v1alpha1", "alertmanagerconfigs", "AlertmanagerConfig");
+    let webhook = json!({"urlSecret": {"name": "s", "key": "url"}});
+    api.apply(json!({
+        "apiVersion": "monitoring.coreos.com/v1alpha1", "kind": "AlertmanagerConfig",
+        "metadata": {"name": "a", "namespace": "shop"},
+        "spec": {"route": {"receiver": "web"}, "receivers": [{"name": "web", "webhookConfigs": [webhook]}]},
+    }));
+    let (url, told) = mimir().await;
+    let running = start_with(&api, &url, "1h");
+    let urls = [("aHR0cDovL2Ev", "http://a/"), ("aHR0cDovL2Iv", "http://b/"), ("aHR0cDovL2Mv", "http://c/")];
+    for (stored, url) in urls {
+        let (metadata, data) = (json!({"name": "s", "namespace": "shop"}), json!({"url": stored}));
+        api.apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}));
+        until(url, || told.lock().as_ref().is_some_and(|told| told.to_string().contains(url))).await;
+    }
     running.stop().await;
 }

@@ -27,7 +27,8 @@ pub struct Arguments {
     /// Whether ServiceMonitors may name files of this machine: `bearerTokenFile`, and `caFile`, `certFile`
     /// and `keyFile` of `tlsConfig`. Who may create one can then read them.
     pub allow_arbitrary_file_access: bool,
-    /// Which API server to ask.
+    /// Which API server to use. A change of a referenced Secret or ConfigMap applies within about 5 s if the
+    /// account may `list` and `watch` that object, and within about 35 s if it may only `get` it.
     #[syntax(block)]
     pub client: ClientArguments,
     /// Which monitors count, by their labels.

@@ -1,71 +1,53 @@
-//! What Secrets and ConfigMaps hold that monitors refer to. Each is read once for all, and again from time to
-//! time; who asks for one that is not known yet is told when it is.
+//! The values of the Secrets and ConfigMaps that monitors reference. Each object is tracked once for all
+//! monitors, from the first request for one of its values until no monitor uses it.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
-use kubernetes::object::{ConfigMap, Secret as SecretObject};
-use kubernetes::{Access, Api, Refusal, Watches};
+pub use kubernetes::Holder;
+use kubernetes::{Access, Data, Tracker};
 use parking_lot::Mutex;
 use syntax::Secret;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
 
 use super::spec::KeyOf;
-
-/// How often they are read again, as in Alloy.
-const EVERY: Duration = Duration::from_secs(300);
-/// The same for one that could not be read: somebody may create it now.
-const MISSING_EVERY: Duration = Duration::from_secs(30);
-/// For an answer.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// What holds a value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Holder {
-    Secret,
-    ConfigMap,
-}
 
 /// Said of a value that is not there yet, but will be in a moment.
 pub const BEING_READ: &str = "is being read";
 
 /// Kind, namespace and name.
 pub type Reference = (Holder, String, String);
-type Values = Result<BTreeMap<String, Secret>, String>;
 
 /// See the module.
 pub struct Secrets {
-    api: Arc<Api>,
-    known: Arc<Mutex<HashMap<Reference, Known>>>,
+    access: Access,
+    known: Mutex<HashMap<Reference, Known>>,
     changed: Arc<Notify>,
     /// Grows with each change.
     generation: Arc<AtomicU64>,
     /// What was asked for since that was last taken.
     asked: Mutex<Vec<Reference>>,
-    reading: Mutex<JoinSet<()>>,
 }
 
 struct Known {
     /// None as long as nothing has come.
-    values: Option<Values>,
-    read_at: Instant,
-    /// It may have changed since.
-    is_old: bool,
+    values: Arc<Mutex<Option<Data>>>,
+    /// Triggers a read.
+    expired: Arc<Notify>,
+    /// Dropping it stops the tracking.
+    _task: JoinSet<()>,
 }
 
 impl Secrets {
     pub fn new(access: &Access) -> Self {
         Self {
-            api: Watches::shared().api(access),
-            known: Arc::default(),
+            access: access.clone(),
+            known: Mutex::default(),
             changed: Arc::default(),
             generation: Arc::default(),
             asked: Mutex::default(),
-            reading: Mutex::default(),
         }
     }
 
@@ -79,12 +61,8 @@ impl Secrets {
         let kind = if holder == Holder::Secret { "secret" } else { "ConfigMap" };
         self.asked.lock().push(reference.clone());
         let mut all = self.known.lock();
-        let Some(known) = all.get(&reference) else {
-            all.insert(reference.clone(), Known { values: None, read_at: Instant::now(), is_old: false });
-            self.read(reference);
-            return Err(format!("the {kind} {namespace}/{name} {BEING_READ}"));
-        };
-        match &known.values {
+        let known = all.entry(reference).or_insert_with_key(|reference| self.track(reference));
+        match &*known.values.lock() {
             None => Err(format!("the {kind} {namespace}/{name} {BEING_READ}")),
             Some(Err(error)) => Err(format!("the {kind} {namespace}/{name}: {error}")),
             Some(Ok(values)) => values
@@ -106,33 +84,19 @@ impl Secrets {
 
     /// Has these read again at once.
     pub fn expire<'a>(&self, references: impl Iterator<Item = &'a Reference>) {
-        let mut all = self.known.lock();
-        for reference in references {
-            if let Some(known) = all.get_mut(reference) {
-                known.is_old = true;
-            }
-        }
+        let all = self.known.lock();
+        references.filter_map(|reference| all.get(reference)).for_each(|known| known.expired.notify_one());
     }
 
-    /// Forgets what is no longer in use, and reads again what is due.
-    pub fn renew<'a>(&self, used: impl Iterator<Item = &'a Reference>) {
+    /// Stops tracking the objects that are no longer in use.
+    pub fn retain<'a>(&self, used: impl Iterator<Item = &'a Reference>) {
         let used: HashSet<&Reference> = used.collect();
-        let mut due = Vec::new();
-        self.known.lock().retain(|reference, known| {
-            let every = if matches!(known.values, Some(Err(_))) { MISSING_EVERY } else { EVERY };
-            if known.read_at.elapsed() >= every || known.is_old {
-                (known.read_at, known.is_old) = (Instant::now(), false);
-                due.push(reference.clone());
-            }
-            used.contains(reference)
-        });
-        due.retain(|reference| used.contains(reference));
-        due.into_iter().for_each(|reference| self.read(reference));
+        self.known.lock().retain(|reference, _| used.contains(reference));
     }
 
     /// Whether something is being read for the first time.
     pub fn are_being_read(&self) -> bool {
-        self.known.lock().values().any(|known| known.values.is_none())
+        self.known.lock().values().any(|known| known.values.lock().is_none())
     }
 
     /// Waits until a value has come or changed. Cancel-safe.
@@ -140,33 +104,27 @@ impl Secrets {
         self.changed.notified().await;
     }
 
-    fn read(&self, reference: Reference) {
-        let (api, known, changed) = (self.api.clone(), self.known.clone(), self.changed.clone());
-        let generation = self.generation.clone();
-        let mut reading = self.reading.lock();
-        while reading.try_join_next().is_some() {}
-        reading.spawn(async move {
-            let values = timeout(PATIENCE, read(&api, &reference)).await;
-            let values = values.unwrap_or_else(|_| Err(format!("no answer within {PATIENCE:?}")));
-            if let Some(known) = known.lock().get_mut(&reference)
-                && known.values.as_ref() != Some(&values)
-            {
-                known.values = Some(values);
-                generation.fetch_add(1, Ordering::AcqRel);
-                changed.notify_one();
+    fn track(&self, (holder, namespace, name): &Reference) -> Known {
+        let mut tracker = Tracker::new(&self.access, *holder, namespace, name);
+        let (values, expired) = (Arc::new(Mutex::new(None)), Arc::new(Notify::new()));
+        let (published, is_expired) = (values.clone(), expired.clone());
+        let (generation, changed) = (self.generation.clone(), self.changed.clone());
+        let publish = move |data| {
+            *published.lock() = Some(data);
+            generation.fetch_add(1, Ordering::AcqRel);
+            changed.notify_one();
+        };
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            publish(tracker.read().await);
+            loop {
+                tokio::select! {
+                    data = tracker.changed() => publish(data),
+                    () = is_expired.notified() => tracker.expire(),
+                }
             }
         });
-    }
-}
-
-async fn read(api: &Arc<Api>, (holder, namespace, name): &Reference) -> Values {
-    let told = |refusal: Refusal| refusal.to_string();
-    match holder {
-        Holder::Secret => Ok(api.object::<SecretObject>(namespace, name).await.map_err(told)?.data),
-        Holder::ConfigMap => {
-            let data = api.object::<ConfigMap>(namespace, name).await.map_err(told)?.data;
-            Ok(data.into_iter().map(|(name, value)| (name, Secret::new(value))).collect())
-        }
+        Known { values, expired, _task: task }
     }
 }
 
@@ -178,7 +136,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_that_is_missing_is_looked_for_again_and_one_that_nobody_wants_is_forgotten() {
+    async fn a_created_or_changed_secret_is_picked_up_and_an_unused_one_is_dropped() {
         let server = ApiServer::start().await;
         let client = Box::default();
         let secrets = Secrets::new(&Access::Server { url: server.url().parse().unwrap(), client });
@@ -187,17 +145,15 @@ mod tests {
         assert_eq!(value().unwrap_err(), "the secret a/s is being read");
         secrets.changed().await;
         assert!(value().unwrap_err().contains("404"));
-        server.apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "a"}, "data": {"k": "eA=="}}));
-        let used = secrets.take_asked();
-        secrets.renew(used.iter());
-        assert!(value().is_err(), "not before its time");
-        secrets.known.lock().values_mut().for_each(|known| known.read_at -= MISSING_EVERY);
-        let before = secrets.generation();
-        secrets.renew(used.iter());
-        secrets.changed().await;
-        assert_eq!(value().unwrap().expose(), "x");
-        assert!(secrets.generation() > before);
-        secrets.renew([].iter());
+        for (stored, expected) in [("eA==", "x"), ("eQ==", "y")] {
+            let before = secrets.generation();
+            let (metadata, data) = (json!({"name": "s", "namespace": "a"}), json!({"k": stored}));
+            server.apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data}));
+            secrets.retain(secrets.take_asked().iter());
+            testkit::until("the new value", || value().is_ok_and(|value| value.expose() == expected)).await;
+            assert!(secrets.generation() > before);
+        }
+        secrets.retain([].iter());
         assert!(secrets.known.lock().is_empty());
     }
 }
