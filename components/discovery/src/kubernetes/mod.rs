@@ -17,12 +17,18 @@ pub use arguments::{Arguments, AttachMetadata, Namespaces, Role, Selectors};
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The first change counts at once, and then all of 5 seconds together, as in Alloy.
 const MIN_GAP: Duration = Duration::from_secs(5);
+/// The gap for the role `pod`, because the logs of a pod that lives for seconds are deleted with it.
+const MIN_GAP_OF_PODS: Duration = Duration::from_secs(1);
+/// That gap grows up to [`MIN_GAP`] with the number of targets, which determines the cost of an update.
+const GAP_PER_TARGET: Duration = Duration::from_micros(500);
 
 /// `discovery.kubernetes`.
 pub struct Kubernetes {
     arguments: Arguments,
     /// None until it is known where to look.
     finder: Option<Box<dyn Find>>,
+    /// How many targets the last refresh found.
+    targets: usize,
 }
 
 /// What is counted of the watches.
@@ -47,7 +53,7 @@ impl Discovery for Kubernetes {
     }
 
     fn new(arguments: Arguments) -> Result<Self, String> {
-        Ok(Self { arguments, finder: None })
+        Ok(Self { arguments, finder: None, targets: 0 })
     }
 
     fn interval(&self) -> Duration {
@@ -55,7 +61,10 @@ impl Discovery for Kubernetes {
     }
 
     fn min_gap(&self) -> Duration {
-        MIN_GAP
+        if self.arguments.role != Role::Pod {
+            return MIN_GAP;
+        }
+        GAP_PER_TARGET.mul_f64(self.targets as f64).clamp(MIN_GAP_OF_PODS, MIN_GAP)
     }
 
     fn source(&self) -> String {
@@ -81,7 +90,9 @@ impl Discovery for Kubernetes {
             metrics.observe(&news);
             let failures: Vec<String> = news.iter().filter_map(News::failure).collect();
             let missing: Vec<String> = news.iter().filter_map(News::missing).collect();
-            let targets = finder.targets().map(|targets| targets.into_iter().map(Target).collect());
+            let targets: Option<Vec<_>> =
+                finder.targets().map(|targets| targets.into_iter().map(Target).collect());
+            self.targets = targets.as_ref().map_or(self.targets, Vec::len);
             if targets.is_some() || !failures.is_empty() || !missing.is_empty() {
                 let remarks: Vec<String> = missing.into_iter().chain(finder.remarks()).collect();
                 return Refreshed { targets, failures, remark: remarks.join(", ") };
@@ -165,5 +176,19 @@ impl Metrics {
             let stale = self.stale.with_label_values(&[plural]);
             stale.set(stale.get().max(news.stale().as_secs_f64()));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pods_are_updated_sooner_than_other_roles_unless_there_are_many() {
+        let gap = |role: &str, targets| {
+            let arguments = syntax::decode_str(&format!("role = {role:?}"), &syntax::Scope::new()).unwrap();
+            Kubernetes { targets, ..Kubernetes::new(arguments).unwrap() }.min_gap().as_secs()
+        };
+        assert_eq!([gap("pod", 100), gap("pod", 5000), gap("pod", 100_000), gap("node", 100)], [1, 2, 5, 5]);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use component::{BuildError, Permission, Place, Setup, Target};
+use futures_util::future::BoxFuture;
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Api, ClientArguments, End, Lines, Refusal, Watches};
 use model::Labels;
@@ -25,6 +26,8 @@ const BATCH: usize = 1000;
 /// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
 const REMOVED: &[u8] = b"unable to retrieve container logs";
+/// The error of a response that ended early.
+const BROKEN: &str = "the connection broke";
 /// How soon to look at a container whose log has ended.
 const PAUSE: Duration = Duration::from_secs(2);
 
@@ -118,6 +121,10 @@ pub struct ContainerLog {
     pod: String,
     container: String,
     uid: String,
+    /// The ID of the container's current run, if the target has it.
+    run: String,
+    /// Whether the container was last seen to have terminated for good.
+    has_terminated: bool,
 }
 
 impl ContainerLog {
@@ -132,6 +139,8 @@ impl ContainerLog {
             pod: label("__pod_name__", "__meta_kubernetes_pod_name")?,
             container: label("__pod_container_name__", "__meta_kubernetes_pod_container_name")?,
             uid: label("__pod_uid__", "__meta_kubernetes_pod_uid")?,
+            run: labels.get("__meta_kubernetes_pod_container_id").unwrap_or_default().to_owned(),
+            has_terminated: false,
         })
     }
 
@@ -164,7 +173,43 @@ impl ContainerLog {
         let response = self.api.get(&path, &parameters, "*/*").await?;
         let lasts = Duration::from_secs(rand::random_range(LASTS));
         let lines = Lines::new(response.into_body(), lasts).cut_at(MAX_LINE);
-        Ok(Reading { lines, goes_on: None, received: None })
+        Ok(Reading { lines, goes_on: None, received: None, first: None })
+    }
+
+    /// Requests the lines from the second `since`, or all lines if it is zero.
+    async fn request_since(&self, parameter: (&str, &str), since: i64) -> Result<Reading, Refusal> {
+        let time = jiff::Timestamp::from_second(since).unwrap_or_default().to_string();
+        let mut parameters = vec![parameter];
+        if since > 0 {
+            parameters.push(("sinceTime", &time));
+        }
+        self.request(&parameters).await
+    }
+
+    /// Follows the current run of the container from the second `since`.
+    async fn follow(self, since: i64) -> Result<Option<Reading>, String> {
+        match self.request_since(("follow", "true"), since).await {
+            Ok(reading) => Ok(Some(reading)),
+            // The pod has no node yet, or the container has not started.
+            Err(refusal)
+                if refusal.status == Some(400)
+                    && ["is waiting to start", "does not have a host assigned"]
+                        .iter()
+                        .any(|text| refusal.message.contains(text)) =>
+            {
+                Err(String::new())
+            }
+            // A kubelet that has just started or does not know the pod yet also responds with 404. For an
+            // evicted container, 400 is permanent (`getContainerLogs` in `pkg/kubelet/server/server.go`).
+            Err(refusal) if matches!(refusal.status, Some(400 | 404)) => {
+                if self.lives().await? {
+                    Err(refusal.to_string())
+                } else {
+                    Ok(None)
+                }
+            }
+            Err(refusal) => Err(refusal.to_string()),
+        }
     }
 
     /// The pod, if it is still the same. None if it is gone.
@@ -197,60 +242,31 @@ impl ContainerLog {
 }
 
 impl Log for ContainerLog {
-    type Open = Reading;
+    type Open = Runs;
 
-    async fn open(&mut self, from: &Cursor) -> Result<Option<Reading>, String> {
-        let since = from.since();
-        let time = jiff::Timestamp::from_second(since).unwrap_or_default().to_string();
-        let mut parameters = vec![("follow", "true")];
-        if since > 0 {
-            parameters.push(("sinceTime", &time));
-        }
-        match self.request(&parameters).await {
-            Ok(reading) => Ok(Some(reading)),
-            // So says the API server of a pod without a node, and the kubelet of a container that has not
-            // begun.
-            Err(refusal)
-                if refusal.status == Some(400)
-                    && ["is waiting to start", "does not have a host assigned"]
-                        .iter()
-                        .any(|text| refusal.message.contains(text)) =>
-            {
-                Err(String::new())
-            }
-            // A kubelet that has not heard of a pod yet, or has just started, answers 404 too; of a container
-            // that was evicted it says 400 for good (`getContainerLogs` in `pkg/kubelet/server/server.go`).
-            Err(refusal) if matches!(refusal.status, Some(400 | 404)) => {
-                if self.lives().await? {
-                    Err(refusal.to_string())
-                } else {
-                    Ok(None)
-                }
-            }
-            Err(refusal) => Err(refusal.to_string()),
+    /// The kubelet serves each run of a container separately, and keeps the last two. The previous run comes
+    /// first, because it may have ended before it was read.
+    async fn open(&mut self, from: &Cursor) -> Result<Option<Runs>, String> {
+        // Not requested before it is read: an unread response would hold the connection's HTTP/2 window.
+        let current = Box::pin(self.clone().follow(from.since()));
+        match self.request_since(("previous", "true"), from.since()).await {
+            Ok(previous) => Ok(Some(Runs::new(previous, Some(current)))),
+            Err(refusal) if matches!(refusal.status, None | Some(429)) => Err(refusal.to_string()),
+            // Usually 400: the container has not restarted.
+            Err(_) => Ok(current.await?.map(|current| Runs::new(current, None))),
         }
     }
 
-    async fn read(open: &mut Reading) -> Result<Option<Batch>, String> {
-        let first = match open.lines.next().await {
-            Ok(line) => line,
-            Err(End::Over | End::Late) => return Ok(None),
-            Err(End::Broken | End::TooLong) => return Err("the connection broke".to_owned()),
-        };
-        if open.goes_on.is_none() && first.starts_with(REMOVED) {
-            return Ok(None);
-        }
-        let mut lines = vec![open.line(&first)?];
-        while lines.len() < BATCH
-            && let Some(next) = open.lines.ready()
-        {
-            lines.push(open.line(&next)?);
-        }
-        Ok(Some(lines.into()))
+    async fn read(open: &mut Runs) -> Result<Option<Batch>, String> {
+        open.batch().await
     }
 
-    fn received(open: &Reading) -> Option<i64> {
-        open.received
+    fn revision(&self) -> &str {
+        &self.run
+    }
+
+    fn received(open: &Runs) -> Option<i64> {
+        open.reading.received.max(open.previous.map(|previous| previous.newest))
     }
 
     async fn newest(&mut self) -> Result<Option<i64>, String> {
@@ -260,14 +276,17 @@ impl Log for ContainerLog {
             Err(refusal) if refusal.status.is_some() => return Ok(None),
             Err(refusal) => return Err(refusal.to_string()),
         };
-        while let Ok(Some(_)) = Self::read(&mut last).await {}
+        while let Ok(Some(_)) = last.batch().await {}
         Ok(last.received)
     }
 
     async fn goes_on(&mut self) -> bool {
         tokio::time::sleep(PAUSE).await;
         // While nobody knows it is tried again.
-        self.lives().await.unwrap_or(true)
+        let lives = self.lives().await.unwrap_or(true);
+        // The final run may have started and ended since the last read, so the log is read once more.
+        let had_terminated = std::mem::replace(&mut self.has_terminated, !lives);
+        lives || !had_terminated
     }
 
     async fn is_over(&mut self) -> bool {
@@ -275,16 +294,92 @@ impl Log for ContainerLog {
     }
 }
 
-/// A log while it is read.
-pub struct Reading {
+/// The previous and the current run of a container, read as one log.
+pub struct Runs {
+    reading: Reading,
+    /// The request for the current run, while `reading` is the previous run.
+    current: Option<BoxFuture<'static, Result<Option<Reading>, String>>>,
+    /// Whether `reading` has ended and `current` is awaited.
+    is_switching: bool,
+    previous: Option<Previous>,
+}
+
+/// What was read of the previous run. During a restart backoff, the kubelet serves the same run as the
+/// current one too.
+#[derive(Clone, Copy)]
+struct Previous {
+    /// The time of its first line, which identifies the run.
+    first: i64,
+    newest: i64,
+    /// How many lines to skip if the run is served again.
+    lines: usize,
+}
+
+impl Runs {
+    fn new(reading: Reading, current: Option<BoxFuture<'static, Result<Option<Reading>, String>>>) -> Self {
+        Self { reading, current, is_switching: false, previous: None }
+    }
+
+    /// Waits for lines; `None` at the end of the current run. Cancel-safe.
+    async fn batch(&mut self) -> Result<Option<Batch>, String> {
+        if let Some(current) = &mut self.current {
+            if !self.is_switching {
+                match self.reading.batch().await {
+                    Ok(Some(batch)) => {
+                        let lines = batch.lines.len() + self.previous.map_or(0, |previous| previous.lines);
+                        let times = self.reading.first.zip(self.reading.received);
+                        self.previous = times.map(|(first, newest)| Previous { first, newest, lines });
+                        return Ok(Some(batch));
+                    }
+                    Err(error) if error == BROKEN => return Err(error),
+                    // A previous run that the kubelet cannot read must not block the current one.
+                    Ok(None) | Err(_) => self.is_switching = true,
+                }
+            }
+            let opened = current.await;
+            self.current = None;
+            let Some(reading) = opened? else { return Ok(None) };
+            self.reading = reading;
+        }
+        let Some(mut batch) = self.reading.batch().await? else { return Ok(None) };
+        if let Some(same) = self.previous.as_mut().filter(|run| Some(run.first) == self.reading.first) {
+            same.lines -= batch.lines.drain(..same.lines.min(batch.lines.len())).count();
+        }
+        Ok(Some(batch))
+    }
+}
+
+/// One run of a container while it is read.
+struct Reading {
     lines: Lines,
     /// The time of a line that goes on.
     goes_on: Option<i64>,
     /// The time of the newest line.
     received: Option<i64>,
+    /// The time of the first line.
+    first: Option<i64>,
 }
 
 impl Reading {
+    /// Waits for lines; `None` at the end. Cancel-safe.
+    async fn batch(&mut self) -> Result<Option<Batch>, String> {
+        let first = match self.lines.next().await {
+            Ok(line) => line,
+            Err(End::Over | End::Late) => return Ok(None),
+            Err(End::Broken | End::TooLong) => return Err(BROKEN.to_owned()),
+        };
+        if self.goes_on.is_none() && first.starts_with(REMOVED) {
+            return Ok(None);
+        }
+        let mut lines = vec![self.line(&first)?];
+        while lines.len() < BATCH
+            && let Some(next) = self.lines.ready()
+        {
+            lines.push(self.line(&next)?);
+        }
+        Ok(Some(lines.into()))
+    }
+
     /// What comes without a time is an error of the kubelet, such as `failed to create fsnotify watcher`.
     fn line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
         let text = String::from_utf8_lossy(bytes);
@@ -300,6 +395,7 @@ impl Reading {
         };
         self.goes_on = self.lines.is_cut().then_some(time);
         self.received = self.received.max(Some(time));
+        self.first.get_or_insert(time);
         Ok(Line { time, text: rest.strip_suffix('\r').unwrap_or(rest).to_owned(), stream: 0 })
     }
 }
@@ -311,6 +407,50 @@ mod tests {
     use testkit::server::{Server, answer};
 
     use super::*;
+
+    fn container_log(api: &Arc<Api>, pod: &str) -> ContainerLog {
+        let [namespace, pod, container, uid, run] = ["x", pod, "x", "x", ""].map(str::to_owned);
+        ContainerLog { api: api.clone(), namespace, pod, container, uid, run, has_terminated: false }
+    }
+
+    #[tokio::test]
+    async fn the_previous_run_is_read_once_before_the_current_one() {
+        let server = Server::start(|request| {
+            let pod = request.uri().path().rsplit("/pods/").next().unwrap();
+            match (pod, request.uri().query().unwrap().contains("previous=true")) {
+                ("restarted/log", true) | ("backoff/log", _) => {
+                    answer(200, "1970-01-01T00:00:01Z a\n1970-01-01T00:00:02Z b\n")
+                }
+                ("unreadable/log", true) => answer(200, "failed to try resolving symlinks"),
+                ("failing/log", true) => answer(500, "{}"),
+                (_, true) => answer(400, "{}"),
+                (_, false) => answer(200, "1970-01-01T00:00:03Z c\n"),
+            }
+        })
+        .await;
+        let client = Box::default();
+        let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
+        for (pod, expected) in
+            [("restarted", "abc"), ("backoff", "ab"), ("unreadable", "c"), ("failing", "c"), ("new", "c")]
+        {
+            let mut open = container_log(&api, pod).open(&Cursor::default()).await.unwrap().unwrap();
+            let mut text = String::new();
+            while let Some(batch) = ContainerLog::read(&mut open).await.unwrap() {
+                text.extend(batch.lines.into_iter().map(|line| line.text));
+            }
+            assert_eq!(text, expected, "{pod}");
+        }
+    }
+
+    #[tokio::test]
+    async fn the_log_of_a_terminated_container_is_read_once_more() {
+        let succeeded = r#"{"metadata":{"uid":"x"},"status":{"phase":"Succeeded"}}"#;
+        let server = Server::start(move |_| answer(200, succeeded)).await;
+        let client = Box::default();
+        let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
+        let mut log = container_log(&api, "x");
+        assert_eq!((log.goes_on().await, log.goes_on().await), (true, false));
+    }
 
     #[tokio::test]
     async fn a_container_that_has_not_begun_is_no_error_and_long_lines_come_in_parts_that_are_always_the_same()
@@ -352,8 +492,7 @@ mod tests {
         .await;
         let client = Box::default();
         let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
-        let [namespace, pod, container, uid] = ["x"; 4].map(str::to_owned);
-        let mut log = ContainerLog { api, namespace, pod, container, uid };
+        let mut log = container_log(&api, "x");
         let mut open = log.open(&Cursor::default()).await.unwrap().unwrap();
         ContainerLog::read(&mut open).await.unwrap();
         assert_eq!(ContainerLog::received(&open), Some(1_000_000_000));
@@ -374,11 +513,7 @@ mod tests {
         .await;
         let client = Box::default();
         let api = Watches::shared().api(&Access::Server { url: server.url("").parse().unwrap(), client });
-        let open = async |pod: &str| {
-            let [namespace, pod, container, uid] = ["x", pod, "x", "x"].map(str::to_owned);
-            let mut log = ContainerLog { api: api.clone(), namespace, pod, container, uid };
-            log.open(&Cursor::default()).await
-        };
+        let open = async |pod: &str| container_log(&api, pod).open(&Cursor::default()).await;
         assert!(open("new").await.is_err_and(|error| error.contains("404")));
         assert!(matches!(open("gone").await, Ok(None)));
         assert!(matches!(open("evicted").await, Ok(None)));

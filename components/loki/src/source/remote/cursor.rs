@@ -108,16 +108,18 @@ impl Skipping {
         if held.len() < self.known {
             return Vec::new();
         }
-        let mut all = self.held.take().unwrap_or_default();
-        if hash(&all[self.known - 1]) == self.last {
-            all.drain(..self.known);
-        }
-        all
+        self.give_up()
     }
 
-    /// No more come for now: the log is not the one that it was.
+    /// Stops waiting for known lines, and returns the held lines that follow the last known one. Fewer known
+    /// lines than expected arrive if the server has dropped the earlier ones, such as those of an older run
+    /// of a container.
     pub fn give_up(&mut self) -> Vec<Line> {
-        self.held.take().unwrap_or_default()
+        let mut held = self.held.take().unwrap_or_default();
+        if let Some(last) = held.iter().take(self.known).rposition(|line| hash(line) == self.last) {
+            held.drain(..=last);
+        }
+        held
     }
 }
 
@@ -139,6 +141,17 @@ mod tests {
         assert_eq!(skipping.give_up(), [line(3, "c")]);
         let mut skipping = Skipping::new(&cursor);
         assert_eq!(skipping.take(vec![line(3, "c"), line(4, "d"), line(5, "e")]).len(), 3);
+    }
+
+    #[test]
+    fn known_lines_are_skipped_although_the_server_has_dropped_earlier_ones() {
+        let mut cursor = Cursor::default();
+        [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.add(line));
+        let mut skipping = Skipping::new(&cursor);
+        assert_eq!(skipping.take(vec![line(2, "run 1")]), []);
+        assert_eq!(skipping.give_up(), []);
+        let mut skipping = Skipping::new(&cursor);
+        assert_eq!(skipping.take(vec![line(2, "run 1"), line(3, "run 2")]), [line(3, "run 2")]);
     }
 
     proptest! {

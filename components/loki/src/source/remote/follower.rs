@@ -33,7 +33,7 @@ pub(super) struct Follower<L> {
     pub shared: Arc<Shared>,
     pub ledger: Arc<Ledger<Cursor>>,
     pub error: Arc<Mutex<String>>,
-    /// Whether the log is no longer wanted.
+    /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
     pub is_left: watch::Receiver<bool>,
     /// In a cluster: whether this node may still hand on lines.
     pub consent: Option<Consent>,
@@ -98,8 +98,10 @@ impl<L: Log> Follower<L> {
                             return;
                         }
                     }
-                    sleep(pause).await;
-                    pause = (pause * 2).min(PAUSES.1);
+                    pause = tokio::select! {
+                        () = sleep(pause) => (pause * 2).min(PAUSES.1),
+                        Ok(()) = self.is_left.changed() => PAUSES.0,
+                    };
                 }
             }
             cursor = self.ledger.take_lost().unwrap_or(cursor);
@@ -163,10 +165,12 @@ impl<L: Log> Follower<L> {
 
     /// Waits for this node's turn. If that has passed, another node goes on from where the last lines were
     /// safe, and this task is ended.
-    async fn may_hand_on(&self) -> bool {
+    async fn may_hand_on(&mut self) -> bool {
         while self.consent.as_ref().is_some_and(|consent| !consent.is_given()) {
             if *self.is_left.borrow() {
-                return false;
+                // No other node will read a log that has ended and is no longer discovered.
+                self.consent = None;
+                return self.log.is_over().await;
             }
             sleep(FULL).await;
         }

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::follower::Follower;
 use super::share::Share;
-use super::{Cursor, Remote, Shared, Wanted};
+use super::{Cursor, Log as _, Remote, Shared, Wanted};
 use crate::source::file::cursors;
 
 /// How often positions are saved.
@@ -63,6 +63,8 @@ struct Running {
     slot: Slot,
     ledger: Arc<Ledger<Cursor>>,
     streams: Vec<Labels>,
+    /// See [`super::Log::revision`].
+    revision: String,
     error: Arc<Mutex<String>>,
     leave: watch::Sender<bool>,
 }
@@ -199,7 +201,12 @@ impl<R: Remote> Following<R> {
         let mine: Vec<String> = self.wanted.keys().filter(|key| self.share.is_mine(key)).cloned().collect();
         for key in mine {
             match before.remove(&key) {
-                Some(running) if is_same && running.streams == self.wanted[&key].streams => {
+                Some(mut running) if is_same && running.streams == self.wanted[&key].streams => {
+                    let revision = self.wanted[&key].log.revision();
+                    if running.revision != revision {
+                        revision.clone_into(&mut running.revision);
+                        running.leave.send_replace(false);
+                    }
                     self.running.insert(key, running);
                 }
                 last => self.start(key, last),
@@ -278,7 +285,7 @@ impl<R: Remote> Following<R> {
     /// Follows a log from where it was left. `last`: who followed it until now, with other labels for one.
     fn start(&mut self, key: String, last: Option<Running>) {
         let Some(Wanted { streams, log, .. }) = self.wanted.get(&key) else { return };
-        let (streams, log) = (streams.clone(), log.clone());
+        let (streams, revision, log) = (streams.clone(), log.revision().to_owned(), log.clone());
         let mut last = last.or_else(|| self.leaving.remove(&key));
         let known = self.stored(&key);
         let cursor = known.or_else(|| R::before(&self.arguments, &key, &self.noted)).unwrap_or_default();
@@ -298,7 +305,7 @@ impl<R: Remote> Following<R> {
             last: last.as_mut().and_then(Running::end),
         };
         let task = Some(component::spawn(follower.run()));
-        self.running.insert(key, Running { task, slot, ledger, streams, error, leave });
+        self.running.insert(key, Running { task, slot, ledger, streams, revision, error, leave });
     }
 
     /// Saves positions and says how it is going.

@@ -91,6 +91,11 @@ pub trait Log: Clone + Send + Sync + Sized + 'static {
     /// Waits for lines; none at the end. Cancel-safe.
     fn read(open: &mut Self::Open) -> impl Future<Output = Result<Option<Batch>, String>> + Send;
 
+    /// Changes when discovery sees that the log may have become available. That ends a retry backoff.
+    fn revision(&self) -> &str {
+        ""
+    }
+
     /// The time of the newest line that the stream has yielded or filtered out.
     fn received(_open: &Self::Open) -> Option<i64> {
         None

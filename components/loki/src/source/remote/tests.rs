@@ -63,6 +63,23 @@ impl Log for Stalling {
     }
 }
 
+fn follower<L>(log: L, lines: &CollectedLines, is_left: &watch::Sender<bool>) -> Follower<L> {
+    let to = LogsReceiver::new("to");
+    to.fill(lines.clone());
+    let setup = Setup::detached("source", Path::new("/nowhere"), Services::default());
+    let next = ArcSwap::from_pointee(Fanout::new(vec![to], &setup).unwrap());
+    Follower {
+        log,
+        streams: vec![[("job", "a")].into_iter().collect()],
+        shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
+        ledger: Arc::new(Ledger::new(Cursor::default())),
+        error: Arc::default(),
+        is_left: is_left.subscribe(),
+        consent: None,
+        last: None,
+    }
+}
+
 struct Followed {
     log: Stalling,
     lines: CollectedLines,
@@ -73,21 +90,8 @@ struct Followed {
 impl Followed {
     /// Follows a log with two lines, and waits for them.
     async fn start() -> Self {
-        let (lines, to) = (CollectedLines::default(), LogsReceiver::new("to"));
-        to.fill(lines.clone());
-        let setup = Setup::detached("source", Path::new("/nowhere"), Services::default());
-        let next = ArcSwap::from_pointee(Fanout::new(vec![to], &setup).unwrap());
-        let wanted = watch::Sender::new(false);
-        let follower = Follower {
-            log: Stalling::default(),
-            streams: vec![[("job", "a")].into_iter().collect()],
-            shared: Arc::new(Shared { next, lines: IntCounter::new("a", "a").unwrap() }),
-            ledger: Arc::new(Ledger::new(Cursor::default())),
-            error: Arc::default(),
-            is_left: wanted.subscribe(),
-            consent: None,
-            last: None,
-        };
+        let (lines, wanted) = (CollectedLines::default(), watch::Sender::new(false));
+        let follower = follower(Stalling::default(), &lines, &wanted);
         let followed =
             Self { log: follower.log.clone(), lines, error: follower.error.clone(), _wanted: wanted };
         followed.write();
@@ -157,4 +161,34 @@ async fn a_stream_that_does_not_recover_is_reported_until_it_does() {
         sleep(Duration::from_secs(60)).await;
         assert_eq!((followed.texts(), followed.error.lock().clone()), ("012".to_owned(), String::new()));
     }
+}
+
+/// A container that has not started for as long as the flag is false, and then has one line.
+#[derive(Clone, Default)]
+struct Waiting(Arc<Mutex<bool>>);
+
+impl Log for Waiting {
+    type Open = Option<Line>;
+
+    async fn open(&mut self, _: &Cursor) -> Result<Option<Self::Open>, String> {
+        let line = Line { time: SECOND, text: "started".to_owned(), stream: 0 };
+        if *self.0.lock() { Ok(Some(Some(line))) } else { Err(String::new()) }
+    }
+
+    async fn read(line: &mut Self::Open) -> Result<Option<Batch>, String> {
+        let Some(line) = line.take() else { return pending().await };
+        Ok(Some(vec![line].into()))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_update_from_discovery_ends_the_backoff_of_a_waiting_container() {
+    let (log, lines, wanted) = (Waiting::default(), CollectedLines::default(), watch::Sender::new(false));
+    tokio::spawn(follower(log.clone(), &lines, &wanted).run());
+    // The next retry is due at 61 s.
+    sleep(Duration::from_secs(40)).await;
+    *log.0.lock() = true;
+    wanted.send_replace(false);
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(lines.len(), 1);
 }
