@@ -2,13 +2,20 @@
 //! follow. All components of a node read the same one, so that a slot begins for its scrape loop when it
 //! begins for the ownership machine.
 
+mod monitor;
+
 use std::{
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicI64, Ordering},
+    },
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
+
+pub use monitor::ClockMonitor;
 
 use crate::{
     ownership::Now,
@@ -25,7 +32,10 @@ struct Shared {
     origin: Instant,
     /// With virtual time: the wall time at the origin.
     fixed: Option<Duration>,
+    /// With virtual time: the sum of all steps, in milliseconds.
+    stepped_ms: AtomicI64,
     steady: Mutex<SteadyClock>,
+    has_jumped_back: AtomicBool,
 }
 
 impl Clock {
@@ -45,7 +55,20 @@ impl Clock {
     fn new(fixed: Option<Duration>) -> Self {
         let wall = fixed.unwrap_or_else(wall);
         let steady = Mutex::new(SteadyClock::new(Duration::ZERO, wall));
-        Self { shared: Arc::new(Shared { origin: Instant::now(), fixed, steady }) }
+        let (stepped_ms, has_jumped_back) = Default::default();
+        Self {
+            shared: Arc::new(Shared { origin: Instant::now(), fixed, stepped_ms, steady, has_jumped_back }),
+        }
+    }
+
+    /// Steps the wall clock of [`Self::virtual_from`]. It has no effect on the system's clock.
+    pub fn step_virtual(&self, ms: i64) {
+        self.shared.stepped_ms.fetch_add(ms, Ordering::Relaxed);
+    }
+
+    /// Returns whether any reading has jumped back.
+    pub(crate) fn has_jumped_back(&self) -> bool {
+        self.shared.has_jumped_back.load(Ordering::Acquire)
     }
 
     /// Both clocks now.
@@ -59,7 +82,15 @@ impl Clock {
         let mut steady = self.shared.steady.lock();
         // Within the lock, so that readings come in order.
         let mono = self.shared.origin.elapsed();
-        let reading = steady.read(mono, self.shared.fixed.map_or_else(wall, |start| start + mono));
+        let virtual_wall = |start: Duration| {
+            let stepped_ms = self.shared.stepped_ms.load(Ordering::Relaxed);
+            let step = Duration::from_millis(stepped_ms.unsigned_abs());
+            if stepped_ms < 0 { (start + mono).saturating_sub(step) } else { start + mono + step }
+        };
+        let reading = steady.read(mono, self.shared.fixed.map_or_else(wall, virtual_wall));
+        if reading.jumped_ms < 0 {
+            self.shared.has_jumped_back.store(true, Ordering::Release);
+        }
         (Now { mono_ms: millis(mono), wall_ms: reading.now_ms }, reading)
     }
 

@@ -179,13 +179,12 @@ groups:
           runbook_url: docs/alerts.md#collectorclockskew
 
       - alert: CollectorClockStepped
-        expr: abs(collector_cluster_clock_offset_seconds) > 1
-        for: 5m
+        expr: increase(collector_clock_steps_total[15m]) > 0
         labels:
           severity: warning
         annotations:
           summary: The wall clock of a node was set by more than a second.
-          description: 'The wall clock of {{ $labels.instance }} of {{ $labels.job }} differs by {{ $value | humanizeDuration }} from the one that scrapes follow; they are being brought together slowly.'
+          description: 'The wall clock of {{ $labels.instance }} of {{ $labels.job }} stepped {{ $labels.direction }} within the last 15 minutes.'
           runbook_url: docs/alerts.md#collectorclockstepped
 
   - name: collector_node

@@ -322,20 +322,20 @@ tests:
   - name: CollectorClockStepped
     interval: 1m
     input_series:
-      - series: 'collector_cluster_clock_offset_seconds{job="cluster",cluster_name="blue",instance="a"}'
-        values: '-3600x60'
-      - series: 'collector_cluster_clock_offset_seconds{job="cluster",cluster_name="blue",instance="b"}'
-        values: '0.5x60'
+      - series: 'collector_clock_steps_total{job="cluster",instance="a",direction="backward"}'
+        values: '0x4 1x55'
+      - series: 'collector_clock_steps_total{job="cluster",instance="b",direction="backward"}'
+        values: '1x60'
     alert_rule_test:
       - alertname: CollectorClockStepped
         eval_time: 3m
       - alertname: CollectorClockStepped
         eval_time: 6m
         exp_alerts:
-          - exp_labels: {job: cluster, cluster_name: blue, instance: a, severity: warning}
+          - exp_labels: {job: cluster, instance: a, direction: backward, severity: warning}
             exp_annotations:
               summary: 'The wall clock of a node was set by more than a second.'
-              description: 'The wall clock of a of cluster differs by 1h 0m 0s from the one that scrapes follow; they are being brought together slowly.'
+              description: 'The wall clock of a of cluster stepped backward within the last 15 minutes.'
               runbook_url: 'docs/alerts.md#collectorclockstepped'
   - name: UnhealthyComponents
     interval: 1m

@@ -1,5 +1,5 @@
-//! Time cut into slots: which slot of a key it is, when the next one begins, and a clock that never goes
-//! back. Pure arithmetic: readings come in as arguments; timers and the scraping itself are the caller's.
+//! Time cut into slots: which slot of a key it is, when the next one begins, and a clock that smooths small
+//! steps. Pure arithmetic: readings come in as arguments; timers and the scraping itself are the caller's.
 
 use std::time::Duration;
 
@@ -63,6 +63,13 @@ impl SlotClock {
         }
         self.slot_at(now_ms).saturating_add(1)
     }
+
+    /// Returns the slot to wait for after `slot`. It is a later one, unless the clock has jumped back.
+    #[must_use]
+    pub fn following(&self, slot: u64, now_ms: u64) -> u64 {
+        let has_jumped_back = self.instant(slot) > now_ms.saturating_add(MAX_SLEWED_BACK_MS);
+        self.next_after(now_ms).max(if has_jumped_back { 0 } else { slot.saturating_add(1) })
+    }
 }
 
 /// Offsets of the wall clock that are worth reporting, in milliseconds.
@@ -72,12 +79,14 @@ const JUMP: Duration = Duration::from_secs(10);
 /// Share of the elapsed time by which the clock is slewed: one tenth, so that intervals keep within 10 % of
 /// their length.
 const SLEW_DIVISOR: u128 = 10;
-/// The share for backward offsets of more than [`JUMP`], which can't be jumped: half, so that an hour is made
-/// up in two.
+/// Backward offsets up to this many milliseconds are slewed, which keeps each series in order. Larger ones
+/// are jumped, because timestamps would otherwise stay in the future for twice as long as the offset.
+pub const MAX_SLEWED_BACK_MS: u64 = 60_000;
+/// The share for slewed backward offsets of more than [`JUMP`]: half of the elapsed time.
 const STEEP_SLEW_DIVISOR: u128 = 2;
 
-/// Wall time that is derived from a monotonic clock and slewed towards the wall clock. It never goes back and
-/// never stands still, so a step of the wall clock can't repeat a slot.
+/// Wall time that is derived from a monotonic clock and slewed towards the wall clock. It never stands
+/// still, and goes back only if the wall clock is more than [`MAX_SLEWED_BACK_MS`] behind.
 #[derive(Debug, Clone)]
 pub struct SteadyClock {
     mono: Duration,
@@ -91,8 +100,8 @@ pub struct Reading {
     pub now_ms: u64,
     /// How far the wall clock is ahead of `now_ms`, in milliseconds.
     pub offset_ms: i64,
-    /// Milliseconds jumped forward by this reading, or 0.
-    pub jumped_ms: u64,
+    /// Milliseconds jumped by this reading: positive if forward, negative if back, otherwise 0.
+    pub jumped_ms: i64,
 }
 
 impl Reading {
@@ -116,13 +125,12 @@ impl SteadyClock {
         let elapsed = mono.saturating_sub(self.mono);
         self.mono = self.mono.max(mono);
         self.steady += elapsed;
-        let mut jumped = Duration::ZERO;
-        if wall >= self.steady {
-            let ahead = wall - self.steady;
-            if ahead > JUMP {
-                jumped = ahead;
-            }
-            self.steady += if ahead > JUMP { ahead } else { ahead.min(share(elapsed, SLEW_DIVISOR)) };
+        let mut jumped_ms = 0;
+        if wall > self.steady + JUMP || self.steady > wall + Duration::from_millis(MAX_SLEWED_BACK_MS) {
+            jumped_ms = signed_millis(wall) - signed_millis(self.steady);
+            self.steady = wall;
+        } else if wall >= self.steady {
+            self.steady += (wall - self.steady).min(share(elapsed, SLEW_DIVISOR));
         } else {
             let behind = self.steady - wall;
             let divisor = if behind > JUMP { STEEP_SLEW_DIVISOR } else { SLEW_DIVISOR };
@@ -131,7 +139,7 @@ impl SteadyClock {
         Reading {
             now_ms: millis(self.steady),
             offset_ms: signed_millis(wall) - signed_millis(self.steady),
-            jumped_ms: millis(jumped),
+            jumped_ms,
         }
     }
 }
@@ -189,7 +197,7 @@ mod tests {
         }
 
         #[test]
-        fn the_steady_clock_never_stands_nor_goes_back_whatever_the_wall_clock_does(
+        fn the_steady_clock_advances_unless_it_jumps_back_to_the_wall_clock(
             steps in prop::collection::vec((1..5_000_u64, -40_000_000..40_000_000_i64), 1..200)
         ) {
             let (mut mono, mut wall) = (7_u64, 1_700_000_000_000_i64);
@@ -199,7 +207,12 @@ mod tests {
                 mono += elapsed;
                 wall += elapsed.cast_signed() + if elapsed % 10 == 0 { step } else { 0 };
                 let reading = clock.read(Duration::from_millis(mono), Duration::from_millis(wall.cast_unsigned()));
-                prop_assert!(reading.now_ms >= before + elapsed / 2);
+                if reading.jumped_ms < 0 {
+                    prop_assert!(reading.jumped_ms.unsigned_abs() >= MAX_SLEWED_BACK_MS);
+                    prop_assert_eq!(reading.offset_ms, 0);
+                } else {
+                    prop_assert!(reading.now_ms >= before + elapsed / 2);
+                }
                 before = reading.now_ms;
             }
         }
@@ -267,5 +280,25 @@ mod tests {
             clock.read(mono + Duration::from_secs(1), wall + Duration::from_secs(1)).now_ms,
             1_700_000_001_000
         );
+    }
+
+    #[test]
+    fn a_large_step_back_is_jumped_and_a_moderate_one_slewed() {
+        let second = Duration::from_secs(1);
+        let (mut jumped, mono, wall) = clock();
+        jumped.read(mono, wall + 3_600 * second);
+        let reading = jumped.read(mono + second, wall + second);
+        assert_eq!(reading, Reading { now_ms: 1_700_000_001_000, offset_ms: 0, jumped_ms: -3_600_000 });
+        let (mut slewed, mono, wall) = clock();
+        let reading = slewed.read(mono + second, wall - 59 * second);
+        assert_eq!(reading, Reading { now_ms: 1_700_000_000_500, offset_ms: -59_500, jumped_ms: 0 });
+    }
+
+    #[test]
+    fn the_following_slot_is_an_earlier_one_only_after_a_jump_back() {
+        let slots = SlotClock::new("prod", 1, 15_000);
+        assert_eq!(slots.following(1_000, slots.instant(1_000) - 5), 1_001);
+        assert_eq!(slots.following(1_000, slots.instant(1_003)), 1_004);
+        assert_eq!(slots.following(1_000, slots.instant(760)), 761);
     }
 }

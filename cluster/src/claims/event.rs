@@ -1,13 +1,15 @@
 //! What a component is told about its keys, and how it answers a handover.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::lease::Lease;
 use crate::ownership::{Name, StartReason, StopReason};
 
-/// How long a component may take to say what it hands over with a key; then the key goes without it.
+/// How long a component may take to complete a handover, unless it calls [`Handover::extend`]. After that,
+/// the key moves without its state.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a component is to do about a key.
@@ -91,6 +93,16 @@ impl From<StopReason> for Stopping {
 pub struct Handover {
     answer: Box<dyn Fn(Option<Bytes>) + Send + Sync>,
     pub(super) state: Option<Bytes>,
+    progress: Arc<Mutex<Progress>>,
+}
+
+/// What the node needs to know about a handover besides its state.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// Added to [`HANDOVER_TIMEOUT`].
+    pub(crate) extension: Duration,
+    /// Whether the pull of the last slot was cancelled.
+    pub(crate) is_interrupted: bool,
 }
 
 impl std::fmt::Debug for Handover {
@@ -102,7 +114,22 @@ impl std::fmt::Debug for Handover {
 impl Handover {
     /// `answer` is called once.
     pub(crate) fn new(answer: impl Fn(Option<Bytes>) + Send + Sync + 'static) -> Self {
-        Self { answer: Box::new(answer), state: None }
+        Self { answer: Box::new(answer), state: None, progress: Arc::default() }
+    }
+
+    pub(crate) fn progress(&self) -> Arc<Mutex<Progress>> {
+        self.progress.clone()
+    }
+
+    /// Extends [`HANDOVER_TIMEOUT`] by `duration`, usually the timeout of a pull that may still be running.
+    pub fn extend(&self, duration: Duration) {
+        self.progress.lock().extension = duration;
+    }
+
+    /// Reports that the pull of the last slot was cancelled. The next owner repeats that slot if it has not
+    /// ended yet.
+    pub fn repeat_last_slot(&self) {
+        self.progress.lock().is_interrupted = true;
     }
 
     /// Hands over the key with what the next owner needs to continue (layouts, what is acknowledged), at most

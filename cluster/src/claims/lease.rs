@@ -10,7 +10,11 @@ use std::sync::{
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 
-use crate::clock::Clock;
+use crate::{clock::Clock, slots::MAX_SLEWED_BACK_MS};
+
+/// A slot that is further ahead than this was begun before the clock jumped back. Clock skew between nodes
+/// accounts for a few seconds at most.
+const MAX_AHEAD_MS: u64 = MAX_SLEWED_BACK_MS / 2;
 
 /// Until when slots may be begun at all; shared by all leases of a node.
 #[derive(Clone)]
@@ -53,11 +57,23 @@ struct Cell {
     /// The next slot that may begin.
     next: u64,
     last: Option<u64>,
+    interval_ms: u64,
+}
+
+impl Cell {
+    /// Forgets slots that lie in the future. They would block the key until the clock has caught up.
+    fn rewind(&mut self, now_ms: u64) {
+        if self.next > now_ms.saturating_add(MAX_AHEAD_MS) / self.interval_ms + 1 {
+            // Depending on the key's phase, the current slot is this quotient or the one before it.
+            (self.next, self.last) = ((now_ms / self.interval_ms).saturating_sub(1), None);
+        }
+    }
 }
 
 impl Lease {
-    pub(crate) fn new(node: NodeLease, first_slot: u64) -> Self {
-        Self { cell: Arc::new(Mutex::new(Cell { open: true, next: first_slot, last: None })), node }
+    pub(crate) fn new(node: NodeLease, first_slot: u64, interval_ms: u64) -> Self {
+        let cell = Cell { open: true, next: first_slot, last: None, interval_ms: interval_ms.max(1) };
+        Self { cell: Arc::new(Mutex::new(cell)), node }
     }
 
     /// Begins a slot: to be asked right before its scrape. `false` if the key is no longer held, if the slot
@@ -75,8 +91,11 @@ impl Lease {
         self.begin_if(slot, |cell| slot >= cell.next || cell.last == Some(slot))
     }
 
-    fn begin_if(&self, slot: u64, fits: impl FnOnce(&Cell) -> bool) -> bool {
+    fn begin_if(&self, slot: u64, fits: impl Fn(&Cell) -> bool) -> bool {
         let mut cell = self.cell.lock();
+        if !fits(&cell) && self.node.clock.has_jumped_back() {
+            cell.rewind(self.node.clock.now().wall_ms);
+        }
         // Within the lock: a loop that was stopped between the two looks must not pass.
         let begins = cell.open && fits(&cell) && !self.node.is_passed();
         if begins {

@@ -12,6 +12,7 @@ use std::{collections::HashMap, sync::Arc};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
+pub(crate) use event::Progress;
 pub use event::{ClaimEvent, HANDOVER_TIMEOUT, Handover, StartEvent, StopEvent, Stopping};
 use inbox::Inbox;
 pub use lease::Lease;
@@ -246,7 +247,7 @@ impl Standalone {
             None => StartReason::Free { left: None },
         };
         let first_slot = SlotClock::new(&self.cluster, key, interval_ms).next_after(self.clock.now().wall_ms);
-        let lease = Lease::new(self.node_lease.clone(), first_slot);
+        let lease = Lease::new(self.node_lease.clone(), first_slot, interval_ms);
         self.held.insert(key, (interval_ms, lease.clone()));
         self.port.inbox.start(StartEvent { key, first_slot, lease, reason, state: None, gap: None });
     }

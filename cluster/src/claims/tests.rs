@@ -16,7 +16,7 @@ fn spec(key: u64) -> KeySpec {
 }
 
 fn lease(first_slot: u64) -> Lease {
-    Lease::new(NodeLease::open(clock()), first_slot)
+    Lease::new(NodeLease::open(clock()), first_slot, 1_000)
 }
 
 fn start_event(key: u64, reason: StartReason, state: Option<&'static [u8]>) -> StartEvent {
@@ -74,7 +74,7 @@ async fn no_slot_begins_behind_the_fence() {
     let clock = clock();
     let refused = IntCounter::new("refused", "refused").unwrap();
     let fence = NodeLease::new(clock, refused.clone());
-    let lease = Lease::new(fence.clone(), 0);
+    let lease = Lease::new(fence.clone(), 0, 1_000);
     assert!(!lease.begin(1), "the fence is shut until the node moves it");
     fence.move_to(3_000);
     assert!(lease.begin(1));
@@ -201,4 +201,16 @@ async fn standalone_claims_stop_what_is_no_longer_there_and_reschedule_what_chan
     assert!(start.lease.is_held(), "the same keys again change nothing");
     drop(claims);
     assert!(!start.lease.is_held(), "without its claims a component begins nothing");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_follows_a_clock_that_jumps_back() {
+    let clock = Clock::virtual_from(Duration::from_secs(1_700_003_600));
+    let lease = Lease::new(NodeLease::open(clock.clone()), 1_700_003_600, 1_000);
+    assert!(lease.begin(1_700_003_600));
+    clock.step_virtual(-3_600_000);
+    let slot = clock.now().wall_ms / 1_000;
+    assert_eq!(slot, 1_700_000_000);
+    assert!(lease.begin(slot));
+    assert!(!lease.begin(slot), "a slot still begins only once");
 }

@@ -238,6 +238,24 @@ impl Members {
         self.entries.values().filter(is_silent).map(|entry| &entry.record)
     }
 
+    /// Returns the peers that a network partition may separate from this node, each with its presence and
+    /// the time it was last heard: live nodes, and nodes lost within `window` that may still be running.
+    pub(crate) fn possibly_running(
+        &self,
+        window: Duration,
+        now: Instant,
+    ) -> impl Iterator<Item = (&Identity, Presence, Instant)> {
+        let counts = move |entry: &&Entry| match entry.presence {
+            Presence::Alive => true,
+            Presence::Lost => entry.refused.is_none() && now.duration_since(entry.since) < window,
+            Presence::Left => false,
+        };
+        self.entries
+            .values()
+            .filter(counts)
+            .map(|entry| (&entry.record.identity, entry.presence, entry.heard))
+    }
+
     /// A process that is not lost, and when this node last heard it itself.
     pub(crate) fn heard_directly(&self, identity: &Identity) -> Option<(&Record, Instant)> {
         let entry = self.entries.get(&identity.name)?;

@@ -4,6 +4,7 @@
 use tokio::time::Instant;
 
 use super::{
+    connectivity::ConnectivityTracker,
     context::Context,
     effect::{Effect, Signal},
     input::{Input, Inputs},
@@ -26,6 +27,7 @@ pub(super) struct Driver {
     quorum: QuorumGuard,
     leave: Leave,
     view: ViewPublisher,
+    connectivity: ConnectivityTracker,
     io: Io,
     clock: Clock,
 }
@@ -40,10 +42,15 @@ impl Driver {
             quorum,
             leave: Leave::default(),
             view: ViewPublisher::new(&cx),
+            connectivity: ConnectivityTracker::default(),
             io,
             clock,
             cx,
         }
+    }
+
+    pub(super) fn connectivity(&self) -> ConnectivityTracker {
+        self.connectivity.clone()
     }
 
     /// Runs the node until it has left.
@@ -107,6 +114,7 @@ impl Driver {
             Input::Tick => {
                 self.step(|d| d.quorum.tick(&mut d.cx));
                 self.keys.tick(&mut self.cx);
+                self.connectivity.update(&self.cx.members, self.cx.now);
             }
             Input::Second => {
                 keys.each_second(cx);

@@ -10,6 +10,7 @@ use tokio::{
 };
 
 use super::{
+    connectivity::ConnectivityTracker,
     context::Context,
     driver::Driver,
     input::{Commands, EVENT_BATCH, Inputs},
@@ -41,6 +42,7 @@ pub(super) struct Running {
     pub(super) requests: Requests,
     pub(super) status: Arc<Status>,
     pub(super) moves: MoveLog,
+    pub(super) connectivity: ConnectivityTracker,
     pub(super) clock: Clock,
     pub(super) task: AbortHandle,
 }
@@ -74,8 +76,10 @@ pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Env
 
     let mut keys = Keys::new(&cx, clock.clone(), commands.for_components());
     let moves = keys.leases().move_log();
-    let task = tokio::spawn(Driver::new(cx, keys, io, clock.clone()).run(inputs)).abort_handle();
-    Running { commands, transport, requests, status, moves, clock, task }
+    let driver = Driver::new(cx, keys, io, clock.clone());
+    let connectivity = driver.connectivity();
+    let task = tokio::spawn(driver.run(inputs)).abort_handle();
+    Running { commands, transport, requests, status, moves, connectivity, clock, task }
 }
 
 fn local(cx: &Context, clock: &Clock) -> Local {

@@ -253,8 +253,8 @@ impl Ownership {
         let mut out = Outbox::default();
         let late_ms = now.mono_ms.saturating_sub(self.last.mono_ms);
         self.sequence += 1;
-        self.last =
-            Now { mono_ms: now.mono_ms.max(self.last.mono_ms), wall_ms: now.wall_ms.max(self.last.wall_ms) };
+        // The wall clock may jump back, and slots must follow it.
+        self.last = Now { mono_ms: now.mono_ms.max(self.last.mono_ms), wall_ms: now.wall_ms };
         if late_ms >= self.settings.fence_after_ms && self.standing.synced {
             self.fence(late_ms, &mut out);
         }

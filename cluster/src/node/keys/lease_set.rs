@@ -1,14 +1,14 @@
 //! The leases of one component's keys, and those of keys that it no longer knows, which begin no slot until
 //! another node has taken them or they have ended.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use crate::{claims::Lease, ownership::KeySpec};
 
 #[derive(Default)]
 pub(super) struct LeaseSet {
-    /// The keys that the component has discovered.
-    known: HashSet<u64>,
+    /// The keys that the component has discovered, with their intervals in milliseconds.
+    known: HashMap<u64, u64>,
     open: HashMap<u64, Lease>,
     left: HashMap<u64, Lease>,
 }
@@ -16,19 +16,25 @@ pub(super) struct LeaseSet {
 impl LeaseSet {
     /// The component knows these keys and no others: the leases of others are shut.
     pub(super) fn know(&mut self, keys: &[KeySpec]) {
-        self.known = keys.iter().map(|spec| spec.key).collect();
+        // Reversed, because the first of several specs with the same key counts.
+        self.known = keys.iter().rev().map(|spec| (spec.key, spec.interval_ms)).collect();
         let known = &self.known;
-        let left = self.open.extract_if(|key, _| !known.contains(key)).inspect(|(_, lease)| {
+        let left = self.open.extract_if(|key, _| !known.contains_key(key)).inspect(|(_, lease)| {
             lease.close();
         });
         self.left.extend(left);
+    }
+
+    /// Returns the interval of a key, or 0 if the component has not discovered it.
+    pub(super) fn interval_ms(&self, key: u64) -> u64 {
+        self.known.get(&key).copied().unwrap_or(0)
     }
 
     /// Takes a key's lease in place of an earlier one. The lease of a key that has come back and is not known
     /// any more is shut.
     pub(super) fn open(&mut self, key: u64, lease: Lease) {
         self.close(key);
-        if self.known.contains(&key) {
+        if self.known.contains_key(&key) {
             self.open.insert(key, lease);
         } else {
             lease.close();
@@ -63,7 +69,7 @@ mod tests {
     use crate::{claims::NodeLease, clock::Clock};
 
     fn lease() -> Lease {
-        Lease::new(NodeLease::open(Clock::system()), 0)
+        Lease::new(NodeLease::open(Clock::system()), 0, 1_000)
     }
 
     fn spec(key: u64) -> KeySpec {

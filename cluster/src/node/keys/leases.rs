@@ -1,9 +1,10 @@
 //! Carries out what the ownership machine decides: opens and closes leases, tells components, collects what
 //! they hand over. The machine's messages and its view of the cluster come from and go to the driver.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use super::{
     handover_log::{MoveLog, Moves},
@@ -11,7 +12,8 @@ use super::{
 };
 use crate::{
     claims::{
-        HANDOVER_TIMEOUT, Handover, Lease, NodeLease, Port, Request, StartEvent, StopEvent, Stopping, ToNode,
+        HANDOVER_TIMEOUT, Handover, Lease, NodeLease, Port, Progress, Request, StartEvent, StopEvent,
+        Stopping, ToNode,
     },
     clock::Clock,
     metrics::Metrics,
@@ -34,7 +36,21 @@ struct Domain {
 struct Releasing {
     number: u64,
     last_slot: Option<u64>,
-    until_ms: u64,
+    started_ms: u64,
+    progress: Arc<Mutex<Progress>>,
+}
+
+impl Releasing {
+    fn has_timed_out(&self, now_ms: u64) -> bool {
+        let timeout = HANDOVER_TIMEOUT.saturating_add(self.progress.lock().extension);
+        Duration::from_millis(now_ms.saturating_sub(self.started_ms)) >= timeout
+    }
+
+    /// Returns the last slot that the next owner must not repeat.
+    fn last_completed_slot(&self) -> Option<u64> {
+        let interrupted = u64::from(self.progress.lock().is_interrupted);
+        self.last_slot.map(|slot| slot.saturating_sub(interrupted))
+    }
 }
 
 /// The machine and what hangs on it.
@@ -165,7 +181,7 @@ impl KeyLeases {
 
     fn answer(&mut self, id: &(Name, u64), state: Option<Bytes>) {
         if let Some(releasing) = self.releasing.remove(id) {
-            let stopped = Stopped { key: id.1, last_slot: releasing.last_slot, state };
+            let stopped = Stopped { key: id.1, last_slot: releasing.last_completed_slot(), state };
             self.answers.entry(id.0.clone()).or_default().push(stopped);
         }
     }
@@ -223,7 +239,7 @@ impl KeyLeases {
         let late: Vec<_> = self
             .releasing
             .iter()
-            .filter(|(_, releasing)| releasing.until_ms <= now_ms)
+            .filter(|(_, releasing)| releasing.has_timed_out(now_ms))
             .map(|(id, _)| id.clone())
             .collect();
         for id in late {
@@ -282,7 +298,8 @@ impl KeyLeases {
 
     fn start(&mut self, start: Start) {
         let Some(domain) = self.domains.get_mut(&start.domain) else { return };
-        let lease = Lease::new(self.node_lease.clone(), start.first_slot);
+        let interval_ms = domain.leases.interval_ms(start.key);
+        let lease = Lease::new(self.node_lease.clone(), start.first_slot, interval_ms);
         domain.leases.open(start.key, lease.clone());
         self.moves.arrived(&start);
         domain.port.inbox.start(StartEvent {
@@ -315,12 +332,13 @@ impl KeyLeases {
     fn handover(&mut self, cx: &Context, domain: Name, key: u64, last_slot: Option<u64>) -> Handover {
         self.next_release += 1;
         let number = self.next_release;
-        let until_ms = cx.clock.mono_ms + HANDOVER_TIMEOUT.as_millis() as u64;
-        self.releasing.insert((domain.clone(), key), Releasing { number, last_slot, until_ms });
-        let node = self.node.clone();
-        Handover::new(move |state| {
+        let (node, id) = (self.node.clone(), (domain.clone(), key));
+        let handover = Handover::new(move |state| {
             node(Request::Stopped { domain: domain.clone(), key, handover: number, state });
-        })
+        });
+        let (started_ms, progress) = (cx.clock.mono_ms, handover.progress());
+        self.releasing.insert(id, Releasing { number, last_slot, started_ms, progress });
+        handover
     }
 
     fn fence_all(&mut self) {

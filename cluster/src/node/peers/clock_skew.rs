@@ -20,7 +20,6 @@ const RECOVERED_MS: u64 = REPORTED_OFFSET_MS / 2;
 pub(super) struct ClockSkew {
     skews: BTreeMap<Name, Skew>,
     warned: BTreeSet<Name>,
-    own_is_off: bool,
 }
 
 impl ClockSkew {
@@ -38,16 +37,9 @@ impl ClockSkew {
         self.skews = skews;
     }
 
-    pub(super) fn watch_own(&mut self, cx: &Context, reading: Reading) {
+    /// Only sets the gauge, because [`crate::ClockMonitor`] logs steps.
+    pub(super) fn watch_own(cx: &Context, reading: Reading) {
         cx.metrics.clock_offset.set(reading.offset_ms as f64 / 1000.0);
-        let off = reading.is_off();
-        if std::mem::replace(&mut self.own_is_off, off) != off {
-            tracing::warn!(
-                offset_ms = reading.offset_ms,
-                off,
-                "the wall clock stepped; scrape times follow it slowly"
-            );
-        }
     }
 
     pub(super) fn ahead_ms(&self, name: &str) -> Option<i64> {

@@ -100,7 +100,7 @@ impl Peers {
     pub(super) fn each_second(&mut self, cx: &mut Context, skews: &Skews, own: Reading) {
         self.hearsay.each_second(cx, &self.connections);
         self.clocks.watch_peers(cx, skews);
-        self.clocks.watch_own(cx, own);
+        ClockSkew::watch_own(cx, own);
     }
 
     /// This node has another generation than its streams have shown.

@@ -248,6 +248,7 @@ impl Scrape {
         let Some(handover) = stop.handover else {
             return running.into_iter().for_each(|running| drop(running.finish()));
         };
+        handover.extend(running.iter().map(|running| running.pull.timeout).max().unwrap_or_default());
         tokio::spawn(async move {
             let left = join_all(running.into_iter().map(Running::leave)).await;
             handover.with_state(to_state(left.into_iter().flatten()).into());

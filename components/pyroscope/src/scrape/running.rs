@@ -22,8 +22,6 @@ use crate::now;
 
 /// The largest profile that is taken, as it comes: those of large programs have some megabytes.
 const MAX_BYTES: usize = 64 << 20;
-/// How long the next owner of a target may wait: less than `cluster::HANDOVER_TIMEOUT`.
-const SOON: Duration = Duration::from_millis(1500);
 /// So much of an answer explains its status.
 const EXCERPT: usize = 200;
 
@@ -87,7 +85,7 @@ impl Running {
                 if lease.begin_shared(slot) {
                     puller.pull().await;
                 }
-                slot = slots.next_after(clock.now().wall_ms).max(slot + 1);
+                slot = slots.following(slot, clock.now().wall_ms);
             }
         });
         Self { pull, status, counts, leave, task: Some(task) }
@@ -104,12 +102,12 @@ impl Running {
         self.task.take()
     }
 
-    /// The same; what the next owner needs, if the pull ends soon. Of one that takes longer, this node still
-    /// sends what was added, so that the next owner has to begin anew.
+    /// Like [`Self::finish`], but for cumulative profiles it waits for the running pull and returns the counts
+    /// that the next owner continues from.
     pub async fn leave(self) -> Option<(u64, Vec<u8>)> {
         let (id, counts, is_counted) = (self.pull.id, self.counts(), !self.pull.kind.counts.is_empty());
         let task = self.finish().filter(|_| is_counted)?;
-        timeout(SOON, task).await.ok()?.ok()?;
+        task.await.ok()?;
         let counts = counts.lock().to_bytes();
         Some((id, counts))
     }

@@ -7,7 +7,7 @@ use futures_util::FutureExt;
 use super::*;
 use crate::{
     claims::{ClaimEvent, Claims},
-    ownership::{Message, Node, NodeState},
+    ownership::{Grant, Message, Node, NodeState},
 };
 
 struct Fixture {
@@ -58,10 +58,14 @@ impl Fixture {
 
     /// The state of a grant that was sent.
     fn granted(&mut self) -> Option<Option<Bytes>> {
+        self.grant().map(|grant| grant.state)
+    }
+
+    fn grant(&mut self) -> Option<Grant> {
         self.cx.signals().into_iter().find_map(|signal| {
             let Signal::Ownership { message, .. } = signal else { return None };
             let Message::Grant(grants) = Envelope::decode(&message).unwrap().message else { return None };
-            Some(grants[0].state.clone())
+            grants.into_iter().next()
         })
     }
 }
@@ -95,4 +99,38 @@ async fn no_slot_begins_without_the_majority_or_after_the_node_was_late() {
     node.leases.set_node_lease(u64::MAX);
     assert!(matches!(node.after(3_000), Some(ClaimEvent::Stop(stop)) if stop.reason == Stopping::Fenced));
     assert!(!lease.is_held() && node.cx.signals() == [Signal::Fenced]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_extended_handover_waits_for_a_slow_pull_but_not_forever() {
+    for is_completed in [true, false] {
+        let (mut node, _) = Fixture::holding();
+        let handover = node.handover();
+        handover.extend(Duration::from_secs(10));
+        for _ in 0..11 {
+            node.after(1_000);
+        }
+        assert_eq!(node.granted(), None);
+        if is_completed {
+            handover.with_state("rows".into());
+        }
+        node.after(1_000);
+        assert_eq!(node.granted(), Some(is_completed.then(|| "rows".into())));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_owner_repeats_an_interrupted_slot() {
+    let last_ms = |is_interrupted: bool| {
+        let (mut node, lease) = Fixture::holding();
+        assert!(lease.begin(node.cx.clock.wall_ms / 1_000 + 3));
+        let handover = node.handover();
+        if is_interrupted {
+            handover.repeat_last_slot();
+        }
+        drop(handover);
+        node.after(0);
+        node.grant().unwrap().last_ms
+    };
+    assert_eq!(last_ms(true), last_ms(false) - 1_000);
 }
