@@ -15,7 +15,7 @@ use crate::largest::Largest;
 use crate::partitions::{Key, Opener, Partitions, Start};
 use crate::payload::Payload;
 use crate::protocol::Protocol;
-use crate::queue::{Limits, Queue, Wake};
+use crate::queue::{Coordination, Limits, Queue, Wake};
 use crate::shards::Context;
 use crate::spool::Log;
 use crate::worker::{Drained, Unstarted, Worker};
@@ -104,6 +104,15 @@ impl<P: Payload> Opened<P> {
             None => Vec::new(),
         };
         Ok(Self { main, opener, partitions })
+    }
+
+    /// Makes the endpoint keep each source in order across a cluster. The caller must then run the rounds that
+    /// release held data; see [`Endpoint::begin_round`].
+    pub fn coordinate(&self) {
+        self.main.endpoint.with(|queue| queue.coordinate(Coordination::Holds));
+        for (_, partition) in &self.partitions {
+            partition.endpoint.with(|queue| queue.coordinate(Coordination::Reports));
+        }
     }
 
     /// Returns the main queue.

@@ -33,6 +33,9 @@ pub struct Endpoint<P: Payload> {
     lanes: Box<[Notify]>,
     pub(crate) spool: Notify,
     idle: Notify,
+    pub(crate) hold_begun: Notify,
+    /// When a request of this queue or one of its partitions last succeeded.
+    pub(crate) delivered_at: Mutex<Option<Instant>>,
     pub(crate) progress: Progress,
     /// How it is doing, see `reports`.
     pub(crate) condition: Mutex<Condition>,
@@ -64,6 +67,8 @@ impl<P: Payload> Endpoint<P> {
             lanes: (0..config.queue.max_shards).map(|_| Notify::new()).collect(),
             spool: Notify::new(),
             idle: Notify::new(),
+            hold_begun: Notify::new(),
+            delivered_at: Mutex::default(),
             progress: Progress::default(),
             condition: Mutex::default(),
             family: Family::default(),
@@ -176,6 +181,7 @@ impl<P: Payload> Endpoint<P> {
         }
         self.progress.came.fetch_add(rows, Relaxed);
         self.counters.adopted.inc_by(rows);
+        self.hold_begun.notify_one();
         Ok(())
     }
 
@@ -270,6 +276,7 @@ impl<P: Payload> QueueControl for Endpoint<P> {
 
     fn pause(&self, source: u64) {
         self.with(|queue| queue.pause(source));
+        self.hold_begun.notify_one();
     }
 
     fn resume(&self, source: u64) {

@@ -53,6 +53,11 @@ impl<P: Payload> Family<P> {
         self.members.read().contains_key(&key)
     }
 
+    /// Returns the partitions of tenants, without the isolation queue.
+    pub fn tenants(&self) -> Vec<Arc<Endpoint<P>>> {
+        self.members.read().range(..Key::Isolation).map(|(_, partition)| partition.clone()).collect()
+    }
+
     /// Notes that a request of the main queue succeeded. A request that was in flight when its tenant got a
     /// partition shows nothing about other tenants.
     pub fn note_main_success(&self, payload: &P) {

@@ -11,6 +11,7 @@ mod delivery;
 mod endpoint;
 mod family;
 mod largest;
+mod ordering;
 mod partitions;
 mod payload;
 mod protocol;
@@ -33,6 +34,7 @@ pub use config::{
 pub use counters::{Counters, GaugeShare, Pending};
 pub use delivery::{Delivery, Opened, StartError, Undelivered};
 pub use endpoint::Endpoint;
+pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use payload::{Codec, Head, Malformed, Order, Payload, Records};
 pub use protocol::{Built, Protocol};
 pub use queue::Refused;

@@ -24,7 +24,7 @@ use crate::budget::Quota;
 use crate::config::{Config, WhenFull};
 use crate::endpoint::Endpoint;
 use crate::payload::Payload;
-use crate::queue::{Limits, Queue, Resolution};
+use crate::queue::{Coordination, Limits, Queue, Resolution};
 use crate::spool::{Log, SEGMENT_BYTES, SEGMENTS_AT_LEAST};
 use crate::worker::{Drained, Unstarted, Worker};
 
@@ -138,6 +138,9 @@ impl<P: Payload> Opener<P> {
         };
         let mut queue = Queue::new(limits, 1, config.queue.max_samples_per_send);
         queue.note_failing();
+        if self.main.with(|main| main.is_coordinated()) {
+            queue.coordinate(Coordination::Reports);
+        }
         let counters = self.main.counters.for_partition();
         counters.partitions.set(1);
         let endpoint =

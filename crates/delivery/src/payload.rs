@@ -21,6 +21,13 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// Whose it is: payloads of one source keep their order, those of others may overtake them.
     fn source(&self) -> u64;
 
+    /// Whether the source can move between the nodes of a cluster. Only the payloads of such sources are
+    /// sorted by [`Payload::time`] when they come from several nodes.
+    fn can_move(source: u64) -> bool {
+        let _ = source;
+        true
+    }
+
     /// Payloads with different keys never share a request, and the failures of one key do not delay the
     /// others. The key may contain secrets. It is empty for data without a tenant of its own.
     fn partition(&self) -> &str {

@@ -205,7 +205,7 @@ async fn maintain<R: Protocol>(context: Arc<Context<R>>) {
 fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
     let mut expired = 0;
     endpoint.change(|queue| {
-        let (count, wake) = queue.age_holds(sizing::INTERVAL);
+        let (count, wake) = queue.age_pauses(sizing::INTERVAL);
         expired = count;
         wake
     });

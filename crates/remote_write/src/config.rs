@@ -34,6 +34,8 @@ pub struct Config {
     pub queue: QueueConfig,
     /// Memory and disk.
     pub buffer: BufferConfig,
+    /// Whether the caller orders samples across a cluster; see [`delivery::Opened::coordinate`].
+    pub is_clustered: bool,
 }
 
 /// The arguments of the block `metadata_config`.

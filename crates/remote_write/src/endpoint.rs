@@ -23,6 +23,9 @@ use crate::reports::Reporter;
 use crate::send::{Post, Posting, posting};
 use crate::sender::{Encoders, Sender};
 
+/// The queue of an endpoint.
+pub type EndpointQueue = Endpoint<Queued>;
+
 /// Sends batches to one endpoint: durably if it has a disk, in order per source, and again until the receiver
 /// has judged them. Dropping it without [`Delivery::shutdown`] loses what is only in memory.
 pub struct Delivery {
@@ -76,6 +79,9 @@ impl Delivery {
         })?;
         let metrics = own.unwrap_or_else(|| metrics.endpoint(&config.name, "")); // it was called
         show_limits(&metrics, &config);
+        if config.is_clustered {
+            opened.coordinate();
+        }
         let endpoint = opened.endpoint().clone();
         let families = Arc::new(Families::default());
         let reporter = Arc::new(Reporter::new(&endpoint, metrics.clone()));
@@ -102,6 +108,12 @@ impl Delivery {
     #[must_use]
     pub fn consumer(&self) -> Arc<dyn Consume<Samples>> {
         self.entrance.clone()
+    }
+
+    /// Returns the queue, for the ordering across a cluster.
+    #[must_use]
+    pub fn queue(&self) -> Arc<EndpointQueue> {
+        self.queue.endpoint().clone()
     }
 
     /// Sends on what was taken so far without waiting for requests to fill. Returns at once.

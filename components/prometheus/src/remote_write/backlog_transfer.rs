@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes};
 use cluster::{Cluster, NextOwner, RequestError, State};
 use parking_lot::Mutex;
-use remote_write::{BacklogReceiver, Delivery, Drained, NotTaken, Successors, Taken};
+use remote_write::{BacklogReceiver, Delivery, NotTaken, Shipped, Successors, Taken};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
@@ -94,11 +94,10 @@ pub(super) struct Leaving {
 
 impl Leaving {
     /// Sends what there is to send, and gives away the rest. What nobody takes stays on disk; that is said.
-    pub(super) async fn hand_over(self, delivery: Delivery) -> Drained {
+    pub(super) async fn hand_over(self, delivery: Delivery) -> Shipped {
         let until = Instant::now() + endpoints::EXIT_DEADLINE;
         let backlog = delivery.shutdown_for_others(SENDING_DEADLINE).await;
-        backlog.ship(&self.remaining.of_endpoint(&self.name), until).await;
-        Drained::default()
+        backlog.ship(&self.remaining.of_endpoint(&self.name), until).await
     }
 }
 

@@ -5,6 +5,7 @@
 mod arguments;
 mod backlog_transfer;
 mod distinct;
+mod ordering;
 mod post;
 mod series;
 
@@ -28,6 +29,8 @@ use tokio::runtime::Handle;
 pub use arguments::Arguments;
 use arguments::Endpoint;
 use backlog_transfer::{BacklogTransfer, Place};
+pub use ordering::BacklogWait;
+use ordering::{Ordering, Registration};
 use post::Poster;
 use series::ActiveSeries;
 
@@ -45,6 +48,8 @@ pub struct RemoteWrite {
     series: Arc<ActiveSeries>,
     /// In a cluster.
     backlog_transfer: Option<Arc<BacklogTransfer>>,
+    /// In a cluster.
+    ordering: Option<Ordering>,
 }
 
 /// What an endpoint is made of.
@@ -89,8 +94,13 @@ impl Writer for RemoteWrite {
         let metrics = Metrics::register(setup.registry()).map_err(BuildError::new)?;
         let series = Arc::new(ActiveSeries::register(setup.registry()).map_err(BuildError::new)?);
         let cluster = setup.services().get::<Cluster>();
+        let wait = setup.services().get::<BacklogWait>().map_or_else(BacklogWait::default, |wait| *wait);
+        let ordering = cluster.as_deref().map(|cluster| Ordering::new(cluster.clone(), setup.id(), wait));
         let backlog_transfer = cluster.map(|cluster| BacklogTransfer::new((*cluster).clone(), setup.id()));
-        Ok((Self { metrics, series: series.clone(), backlog_transfer }, Entrance { series, outputs }))
+        Ok((
+            Self { metrics, series: series.clone(), backlog_transfer, ordering },
+            Entrance { series, outputs },
+        ))
     }
 
     fn exports(receiver: MetricsReceiver) -> Exports {
@@ -118,14 +128,16 @@ impl Writer for RemoteWrite {
     ) -> Result<Started<Self>, BuildError> {
         let Target { endpoint, external_labels } = target;
         let post = Poster::new(endpoint, setup)?;
-        let config = config(name, endpoint, external_labels, folder).map_err(BuildError::new)?;
+        let mut config = config(name, endpoint, external_labels, folder).map_err(BuildError::new)?;
+        config.is_clustered = self.ordering.is_some();
         let (relabel, external) = (config.relabel.clone(), config.external_labels.clone());
         let delivery =
             Delivery::start(config, post, &self.metrics, &Handle::current()).map_err(BuildError::new)?;
         let consumer =
             distinct::before(delivery.consumer(), &endpoint.write_relabel_config, relabel, external);
         let place = self.backlog_transfer.as_ref().map(|all| all.place(name, delivery.backlog_receiver()));
-        Ok(Started { delivery: Running { delivery, place }, consumer })
+        let ordering = self.ordering.as_ref().map(|ordering| ordering.register(name, &delivery, folder));
+        Ok(Started { delivery: Running { delivery, place, ordering }, consumer })
     }
 
     fn tick(&self) {
@@ -142,6 +154,7 @@ pub struct Running {
     delivery: Delivery,
     /// Where it takes over what others have not sent, and gives away what it has not sent itself.
     place: Option<Place>,
+    ordering: Option<Registration>,
 }
 
 impl Sending for Running {
@@ -156,7 +169,13 @@ impl Sending for Running {
 
     async fn exit(self) -> Drained {
         match self.place.and_then(Place::leave) {
-            Some(leaving) => leaving.hand_over(self.delivery).await,
+            Some(leaving) => {
+                let shipped = leaving.hand_over(self.delivery).await;
+                if let Some(ordering) = self.ordering.filter(|_| shipped.left > 0) {
+                    ordering.announce_backlog().await;
+                }
+                Drained::default()
+            }
             None => self.delivery.shutdown(endpoints::EXIT_DEADLINE - remote_write::ANSWER_PATIENCE).await,
         }
     }
@@ -204,6 +223,7 @@ fn config(
             ..QueueConfig::default()
         },
         buffer: BufferConfig { disk: Some(endpoint.disk_queue.config(folder)), ..BufferConfig::default() },
+        is_clustered: false,
     })
 }
 

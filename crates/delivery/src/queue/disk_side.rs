@@ -22,7 +22,7 @@ impl<P: Payload> Queue<P> {
         let mut bytes = 0;
         let due = |item: &&Item<P>| all || self.spill_time(item) <= now;
         let lanes = self.lanes.iter().flat_map(|lane| lane.unwritten().take_while(due));
-        let front = lanes.chain(self.paused.unwritten().filter(due));
+        let front = lanes.chain(self.holds.unwritten().filter(due));
         let front = front.map(|item| (item, Some(item.order)));
         for (item, front) in front.chain(self.back.iter().map(|item| (item, None))) {
             if bytes > 0 && bytes + item.bytes > max_bytes {
@@ -44,14 +44,14 @@ impl<P: Payload> Queue<P> {
                     self.back_bytes -= item.bytes;
                     self.forget(&item);
                     self.behind = true;
-                    self.note_unread(&item, record);
+                    self.note_unread(&item.payload, record);
                 }
                 continue;
             };
             let source = one.payload.source();
-            let order = self.paused.current(order);
+            let order = self.holds.current(order);
             let lane = self.lane_of(source);
-            if !self.lanes[lane].set_record(order, record) && !self.paused.set_record(source, order, record) {
+            if !self.lanes[lane].set_record(order, record) && !self.holds.set_record(source, order, record) {
                 self.acknowledged.push(record); // acknowledged while it was being written
             }
         }
@@ -62,8 +62,7 @@ impl<P: Payload> Queue<P> {
     pub fn room(&self) -> usize {
         let limit = self.front_limit();
         // What is held back does not keep the rest from being read, unless it takes too much memory.
-        let wanted =
-            self.behind && self.front_bytes <= limit / 2 && self.paused.bytes() <= self.limits.total / 2;
+        let wanted = self.behind && self.front_bytes <= limit / 2 && !self.is_full_of_holds();
         if wanted { (limit - self.front_bytes).max(1) } else { 0 }
     }
 
@@ -74,7 +73,7 @@ impl<P: Payload> Queue<P> {
             let (bytes, tally) = (payload.bytes(), payload.tally());
             self.pending += tally;
             self.pending_rows += payload.rows();
-            let adopted = self.note_read(payload.source(), record);
+            self.index.note_read(payload.source(), record, payload.time());
             self.place(Item {
                 order: 0,
                 payload,
@@ -85,7 +84,6 @@ impl<P: Payload> Queue<P> {
                 bytes,
                 tally,
                 record: Some(record),
-                adopted,
             });
         }
         Wake { all_lanes, ..Wake::default() }
@@ -96,13 +94,14 @@ impl<P: Payload> Queue<P> {
     pub fn settle(&mut self, behind: bool, now: Instant) -> Wake {
         self.behind = behind;
         self.writing = false;
-        self.paused.forget_numbers();
+        self.holds.forget_numbers();
         if !behind {
             // What could not be read, or was dropped for want of room, is not waited for.
-            self.nothing_unread();
-            self.inherits = false;
+            self.index.clear();
+            self.is_indexed = true;
         }
-        Wake { all_lanes: self.pull_up(now), idle: self.is_empty(), ..Wake::default() }
+        let all_lanes = self.pull_up(now) || self.release_ready();
+        Wake { all_lanes, idle: self.is_empty(), ..Wake::default() }
     }
 
     /// Moves the back to the front as far as there is room and nothing on disk is older; true if anything
@@ -120,13 +119,16 @@ impl<P: Payload> Queue<P> {
             self.place(Item { due: now, ..item });
             moved = true;
         }
+        if moved {
+            self.release_ready();
+        }
         moved
     }
 
     /// Marks the batches in memory whose record `is_missing` as unwritten.
     pub fn forget_records(&mut self, is_missing: impl Fn(u64) -> bool) {
         let lanes = self.lanes.iter_mut().flat_map(Lane::items_mut);
-        for item in lanes.chain(self.paused.items_mut()) {
+        for item in lanes.chain(self.holds.items_mut()) {
             item.record = item.record.filter(|record| !is_missing(*record));
         }
     }
@@ -134,29 +136,6 @@ impl<P: Payload> Queue<P> {
     /// Records that were acknowledged since the last call.
     pub fn take_acknowledged(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.acknowledged)
-    }
-
-    fn note_unread(&mut self, item: &Item<P>, record: u64) {
-        let unread = self.unread.entry(item.payload.source()).or_default();
-        if item.adopted {
-            unread.adopted += 1;
-            self.unread_adopted.insert(record);
-        } else {
-            unread.own += 1;
-        }
-    }
-
-    /// Notes that a batch is not on disk alone any more; whether it was adopted.
-    fn note_read(&mut self, source: u64, record: u64) -> bool {
-        let adopted = self.unread_adopted.remove(&record);
-        if let Some(unread) = self.unread.get_mut(&source) {
-            let count = if adopted { &mut unread.adopted } else { &mut unread.own };
-            *count = count.saturating_sub(1);
-            if unread.own + unread.adopted == 0 {
-                self.unread.remove(&source);
-            }
-        }
-        adopted
     }
 
     /// When there is next something to write; if never, the caller is woken when that changes.
@@ -181,7 +160,7 @@ impl<P: Payload> Queue<P> {
 
     fn write_due(&self, now: Instant) -> Option<Instant> {
         let lanes = self.lanes.iter().filter_map(|lane| lane.unwritten().next());
-        let front = lanes.chain(self.paused.unwritten()).map(|item| self.spill_time(item)).min();
+        let front = lanes.chain(self.holds.unwritten()).map(|item| self.spill_time(item)).min();
         if self.back.is_empty() { front } else { Some(now) }
     }
 
@@ -190,7 +169,7 @@ impl<P: Payload> Queue<P> {
     pub fn missing_rows(&self, first: u64) -> usize {
         let front = self.lanes.iter().flat_map(|lane| lane.items());
         let is_missing = |item: &&Item<P>| item.record.is_none_or(|record| record < first);
-        let missing = front.chain(&self.back).chain(self.paused.items()).filter(is_missing);
+        let missing = front.chain(&self.back).chain(self.holds.items()).filter(is_missing);
         missing.map(|item| item.payload.rows()).sum()
     }
 

@@ -6,8 +6,7 @@ use crate::payload::Payload;
 impl<P: Payload> Queue<P> {
     /// Takes nothing more; everything is due, and nothing is held back.
     pub fn close(&mut self) -> Wake {
-        let paused = self.paused.sources();
-        paused.into_iter().for_each(|source| self.release_at_once(source));
+        self.end_holds();
         self.close_holding()
     }
 

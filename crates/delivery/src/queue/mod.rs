@@ -5,17 +5,18 @@
 //! enqueue ──▶ front: a lane per shard, in memory ──▶ sent, acknowledged
 //!        └──▶ back: in memory ──▶ disk ──▶ front         (when the front is full and there is a disk)
 //! ```
-//! What is held back (`paused`, `pausing`) stays out of its lane until it is let go, and counts as front.
+//! Held payloads (`holds`, `holding`) stay out of their lane until they are released, and count as front.
 //!
 //! A source's batches are always in this order: front, disk, back. What is in the front long enough
 //! unacknowledged is written to disk as well, but stays in memory until it is acknowledged; what is in the
 //! back lives on disk alone after it was written.
 
+mod disk_index;
 mod disk_side;
 mod ending;
+mod holding;
+mod holds;
 mod lane;
-mod paused;
-mod pausing;
 mod sending;
 #[cfg(test)]
 mod tests;
@@ -23,13 +24,13 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use hashbrown::{HashMap, HashSet};
 use tokio::time::Instant;
 
+pub(crate) use disk_index::DiskIndex;
 pub(crate) use disk_side::Write;
+pub(crate) use holding::{Coordination, MAX_PAUSE};
+use holds::Holds;
 use lane::Lane;
-pub(crate) use paused::MAX_PAUSE;
-use paused::Paused;
 use sending::Gaps;
 pub(crate) use sending::{Position, Resolution, Slice};
 
@@ -91,16 +92,6 @@ struct Item<P: Payload> {
     tally: P::Tally,
     /// Its record on disk, if it was written.
     record: Option<u64>,
-    /// Whether a node that has left gave it: it is older than what this node has of the source since it has
-    /// it.
-    adopted: bool,
-}
-
-/// How many batches of a source are on disk alone.
-#[derive(Clone, Copy, Default)]
-struct Unread {
-    own: u32,
-    adopted: u32,
 }
 
 /// What a shard is to do.
@@ -143,14 +134,14 @@ pub(crate) struct Queue<P: Payload> {
     limits: Limits,
     lanes: Vec<Lane<P>>,
     back: VecDeque<Item<P>>,
-    /// What is held back, see [`Queue::pause`].
-    paused: Paused<P>,
-    /// Batches on disk alone that were written by this process, by source.
-    unread: HashMap<u64, Unread>,
-    /// Records of those that were adopted.
-    unread_adopted: HashSet<u64>,
-    /// Whether what an earlier process left on disk is not read yet.
-    inherits: bool,
+    holds: Holds<P>,
+    coordination: Coordination,
+    /// Counts the holds that have begun or restarted.
+    epoch: u64,
+    /// The payloads that are only on disk.
+    index: DiskIndex,
+    /// False while the records of an earlier process are missing from the index.
+    is_indexed: bool,
     front_bytes: usize,
     back_bytes: usize,
     pending: P::Tally,
@@ -197,10 +188,11 @@ impl<P: Payload> Queue<P> {
             limits,
             lanes: (0..lanes).map(|_| Lane::default()).collect(),
             back: VecDeque::new(),
-            paused: Paused::default(),
-            unread: HashMap::new(),
-            unread_adopted: HashSet::new(),
-            inherits: limits.disk,
+            holds: Holds::default(),
+            coordination: Coordination::Local,
+            epoch: 0,
+            index: DiskIndex::default(),
+            is_indexed: true,
             front_bytes: 0,
             back_bytes: 0,
             pending: P::Tally::default(),
@@ -239,6 +231,7 @@ impl<P: Payload> Queue<P> {
         if used > 0 && used + bytes > self.limits.total {
             return Err(Refused::Full);
         }
+        self.note_produced(&payload);
         let item = self.item(payload, bytes, now);
         Ok(self.route(item))
     }
@@ -278,17 +271,15 @@ impl<P: Payload> Queue<P> {
             bytes,
             tally,
             record: None,
-            adopted: false,
         }
     }
 
     /// Puts an item to the front, or to the back if anything older than it is, or must be, outside the front.
     fn route(&mut self, item: Item<P>) -> Wake {
-        let in_front = self.front_bytes + self.paused.bytes();
+        let in_front = self.front_bytes + self.holds.bytes();
         let overflows = in_front > 0 && in_front + item.bytes > self.front_limit();
         if self.limits.disk && (self.behind || !self.back.is_empty() || overflows) {
             self.back_bytes += item.bytes;
-            self.paused.goes_round(&item);
             self.back.push_back(item);
             return self.wake_spool();
         }
@@ -316,21 +307,24 @@ impl<P: Payload> Queue<P> {
     /// look.
     fn place(&mut self, mut item: Item<P>) -> Option<usize> {
         self.has_tenants |= !item.payload.partition().is_empty();
+        self.number(&mut item);
+        self.holds.keep(item).and_then(|item| self.push_to_lane(item))
+    }
+
+    /// Gives an item the next place in the order of the front.
+    fn number(&mut self, item: &mut Item<P>) {
         item.order = self.next_order;
         self.next_order += 1;
         if !item.payload.is_kept_by_sources() {
             self.hurry_below = self.next_order;
         }
-        let source = item.payload.source();
-        let mut looks = None;
-        if let Some(item) = self.paused.keep(item) {
-            self.front_bytes += item.bytes;
-            let lane = self.lane_of(source);
-            looks = self.lanes[lane].push(item, self.ready_rows).then_some(lane);
-        }
-        // What had to come first has come with this item.
-        let follow = self.paused.ready(source);
-        self.let_go(follow).or(looks)
+    }
+
+    /// Appends an item to its lane. Returns the lane if its shard must be woken.
+    fn push_to_lane(&mut self, item: Item<P>) -> Option<usize> {
+        self.front_bytes += item.bytes;
+        let lane = self.lane_of(item.payload.source());
+        self.lanes[lane].push(item, self.ready_rows).then_some(lane)
     }
 
     fn lane_of(&self, source: u64) -> usize {
@@ -406,8 +400,8 @@ impl<P: Payload> Queue<P> {
 
     /// What is in it.
     pub fn usage(&self) -> Usage<P::Tally> {
-        let bytes = self.front_bytes + self.back_bytes + self.paused.bytes();
-        Usage { bytes, pending: self.pending, rows: self.pending_rows, held_rows: self.paused.rows() }
+        let bytes = self.front_bytes + self.back_bytes + self.holds.bytes();
+        Usage { bytes, pending: self.pending, rows: self.pending_rows, held_rows: self.holds.rows() }
     }
 
     /// Notes that a payload is on disk.

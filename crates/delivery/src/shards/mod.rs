@@ -215,6 +215,7 @@ impl<R: Protocol> Shard<R> {
         let Context { queue, main, role, .. } = &*self.context;
         queue.recovered();
         queue.note_accepted();
+        main.note_delivered();
         if *role == Role::Main {
             main.family.note_main_success(request.first());
         } else {

@@ -155,12 +155,17 @@ impl<P: Payload> Spool<P> {
     /// Recovers the log; false if that failed. Until it succeeds, new batches wait in memory, because they
     /// must not overtake those on disk.
     async fn recover(&mut self) -> bool {
-        let recover = |log: &mut Log<P>| {
+        let needs_index = self.endpoint.with(|queue| queue.is_coordinated());
+        let recover = move |log: &mut Log<P>| {
             let mut losses = Losses::default();
-            log.recover(&mut losses).map(|()| losses)
+            log.recover(&mut losses).map(|()| (losses, needs_index.then(|| log.index())))
         };
         match self.lend(recover).await {
-            Some(Ok(losses)) => {
+            Some(Ok((losses, index))) => {
+                if let Some(index) = index {
+                    self.endpoint.with(|queue| queue.inherit(index));
+                    self.endpoint.hold_begun.notify_one();
+                }
                 self.report_damage(&losses);
                 let Some(log) = &self.log else { return false };
                 let (behind, samples) = (log.is_behind(), log.unread_samples());

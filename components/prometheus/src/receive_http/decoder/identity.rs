@@ -8,13 +8,9 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_secret};
 /// most by default.
 pub(super) const SOURCES: usize = 64;
 
-/// The first routing key ("receive"): ours are apart from targets' hashes, so that nobody's handover waits
-/// for them.
-const FIRST_KEY: u64 = 0x7265_6365_6976_6500;
-
 /// The routing key of batches of a source.
 pub(super) fn routing_key(source: u8) -> u64 {
-    FIRST_KEY + u64::from(source)
+    remote_write::FIRST_PUSH_SOURCE + u64::from(source)
 }
 
 /// Hashes that nobody outside can foresee: whoever pushes must not be able to make two label sets that pass

@@ -1,183 +1,105 @@
-//! What the handover order is for: a target moves while its former owner can't get rid of its samples, and
-//! the receiver takes nothing that is older than what it has. Remote writes as they are in this respect: a
-//! queue each, and sources that are kept back.
+//! The start of the ordering when a node acquires a target, and the handshake with earlier releases. Mock
+//! request handlers play those releases.
 
-use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use model::flow::Room;
+use bytes::Bytes;
 
 use super::*;
+use crate::scrape::handover_order::HandoverOrder;
 
-/// Takes samples in time order; what comes later than a newer one of its series is refused and counted.
-#[derive(Clone, Default)]
-struct Receiver(Arc<Mutex<Received>>);
+const DOMAIN: &str = "prometheus.scrape.x";
+const KIND: &str = "scrape.acknowledged prometheus.scrape.x";
 
-#[derive(Default)]
-struct Received {
-    newest: BTreeMap<String, i64>,
-    samples: usize,
-    disorders: usize,
-}
-
-impl Receiver {
-    fn take(&self, batch: &Batch) {
-        let mut received = self.0.lock();
-        for (series, at, _) in batch.iter() {
-            let newest = received.newest.entry(series.to_labels().to_string()).or_insert(i64::MIN);
-            let fits = *newest < at;
-            *newest = at.max(*newest);
-            received.samples += usize::from(fits);
-            received.disorders += usize::from(!fits);
-        }
-    }
-}
-
-/// What a node has not delivered yet.
-#[derive(Clone)]
-struct Queue {
-    waiting: Arc<Mutex<VecDeque<Batch>>>,
-    held: Arc<Mutex<HashSet<u64>>>,
-    receiver: Receiver,
-    /// Whether the receiver can be reached from here.
-    reached: Arc<AtomicBool>,
-}
-
-impl Queue {
-    fn new(receiver: &Receiver, reached: bool) -> Self {
-        let reached = Arc::new(AtomicBool::new(reached));
-        Self { waiting: Arc::default(), held: Arc::default(), receiver: receiver.clone(), reached }
-    }
-
-    fn deliver(&self) {
-        if self.reached.load(Ordering::Relaxed) {
-            let held = self.held.lock();
-            self.waiting.lock().retain(|batch| {
-                let stays = held.contains(&batch.source);
-                if !stays {
-                    self.receiver.take(batch);
-                }
-                stays
-            });
-        }
-    }
-}
-
-impl Consume<Samples> for Queue {
-    fn consume(&self, batch: Batch) {
-        self.waiting.lock().push_back(batch);
-        self.deliver();
-    }
-
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(self);
-    }
-}
-
-impl QueueControl for Queue {
-    fn room(&self) -> Room {
-        Room::Free
-    }
-
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {}
-
-    fn pause(&self, source: u64) {
-        self.held.lock().insert(source);
-    }
-
-    fn resume(&self, source: u64) {
-        self.held.lock().remove(&source);
-        self.deliver();
-    }
-
-    fn is_acknowledged(&self, source: u64) -> bool {
-        self.held.lock().contains(&source) || !self.waiting.lock().iter().any(|batch| batch.source == source)
-    }
-}
-
-/// A target goes from a node that can't reach the receiver to one that can; the first can again once the
-/// second has scraped. How many samples were refused.
-async fn refused_after_a_move(handover_order: bool) -> usize {
-    for _ in 0..10 {
-        if let Some(refused) = refused_after_one_move(handover_order).await {
-            return refused;
-        }
-    }
-    panic!("this process stands still again and again");
-}
-
-/// `None` if the nodes stood still for so long that the target was not handed over but taken, as from one
-/// that died.
-async fn refused_after_one_move(handover_order: bool) -> Option<usize> {
-    let metrics = [prometheus::Registry::new(), prometheus::Registry::new()];
-    let network = Network::new();
-    let address = target("m 1\n").await;
-    let judge = Receiver::default();
-    let (before, after) = (Queue::new(&judge, false), Queue::new(&judge, true));
-    let a = cluster_node_in(&metrics[0], &network, "a", 1, &[]);
-    let by_a = follow(&a, arguments(&address, &receiver(before.clone())), |_| {});
-    until(|| before.waiting.lock().len() > 3).await;
-    let key = a.owners().await[0].key;
-    let takes_it =
-        |name: &String| cluster::ring::Ring::new(["a", name.as_str()]).owner(key) == Some(name.as_str());
-    let name = (0..).map(|number| format!("b{number}")).find(takes_it).unwrap();
-    let b = cluster_node_in(&metrics[1], &network, &name, 2, &["10.0.0.1:1"]);
-    let by_b = follow(&b, arguments(&address, &receiver(after.clone())), |scrape| {
-        if !handover_order {
-            scrape.replicas.iter_mut().for_each(Replica::drop_handover_order);
-        }
+/// Starts the nodes `a`, `b` and so on.
+async fn nodes<const N: usize>(network: &Network) -> [Cluster; N] {
+    let nodes = std::array::from_fn(|at| {
+        let peers: &[&str] = if at == 0 { &[] } else { &["10.0.0.1:1"] };
+        cluster_node(network, &char::from(b'a' + at as u8).to_string(), at as u8 + 1, peers)
     });
-    until(|| judge.0.lock().samples > 10 || after.waiting.lock().len() > 3).await;
-    before.reached.store(true, Ordering::Relaxed);
-    before.deliver();
-    until(|| {
-        before.waiting.lock().is_empty() && after.waiting.lock().len() < 2 && judge.0.lock().samples > 30
-    })
-    .await;
-    by_a.abort();
-    by_b.abort();
-    let families = metrics.iter().flat_map(prometheus::Registry::gather);
-    let fences = families.filter(|family| family.name() == "collector_cluster_fences_total");
-    let fences: f64 = fences
-        .flat_map(|family| family.get_metric().to_vec())
-        .map(|metric| metric.get_counter().get_value())
-        .sum();
-    let refused = judge.0.lock().disorders;
-    (fences == 0.0).then_some(refused)
+    until(|| nodes.iter().all(|node| node.peers().len() == N)).await;
+    nodes
+}
+
+fn order_on(node: &Cluster) -> (Arc<HandoverOrder>, Collected) {
+    let queue = Collected::default();
+    (HandoverOrder::new(node.clone(), DOMAIN, Arc::new(queue.clone())), queue)
 }
 
 #[tokio::test]
-async fn what_the_former_owner_still_has_arrives_before_what_the_next_one_scrapes() {
-    assert_eq!(refused_after_a_move(true).await, 0);
+async fn a_target_without_an_owner_is_paused_before_its_first_scrape() {
+    let network = Network::new();
+    let [a] = nodes(&network).await;
+    let (to, queue) = (MetricsReceiver::new("to"), Collected::default());
+    to.fill(queue.clone());
+    let scraping = follow(&a, arguments(&target("m 1\n").await, &to), |_| {});
+    until(|| queue.value("m").is_some()).await;
+    scraping.abort();
+    let calls = queue.asked();
+    let source = queue.batches()[0].source;
+    assert_eq!(calls[..2], [format!("pause {source}"), format!("resume {source}")]);
 }
 
 #[tokio::test]
-async fn without_the_handover_order_the_receiver_would_refuse_samples() {
-    assert!(refused_after_a_move(false).await > 0);
+async fn a_previous_owner_of_this_version_leaves_the_ordering_to_the_endpoints() {
+    let network = Network::new();
+    let [a, b] = nodes(&network).await;
+    let ((_of_a, queue_a), (of_b, queue_b)) = (order_on(&a), order_on(&b));
+    queue_a.pause(7);
+    of_b.acquired(7, Some("a"));
+    until(|| queue_b.asked() == ["pause 7", "resume 7"]).await;
 }
 
-/// More keys than fit into one question: a leaver calls none of them done, and has to hear about all of them
-/// before it goes.
 #[tokio::test]
-async fn a_former_owner_is_asked_about_every_key() {
+async fn a_new_owner_of_an_earlier_release_gets_the_state_of_each_key() {
+    let network = Network::new();
+    let [a] = nodes(&network).await;
+    let (order, queue) = order_on(&a);
+    queue.pause(7);
+    let request = || a.request("a", KIND, [7_u64, 8].iter().flat_map(|key| key.to_le_bytes()).collect());
+    assert_eq!(request().await.unwrap(), [0, 1][..]);
+    order.exits();
+    assert_eq!(request().await.unwrap(), [0, 0][..]);
+    assert!(a.request("a", KIND, Bytes::from_static(&[0; 7])).await.is_err());
+}
+
+#[tokio::test]
+async fn a_key_stays_paused_until_all_owners_of_an_earlier_release_have_delivered() {
+    let network = Network::new();
+    let [a, b, c] = nodes(&network).await;
+    // Node a has delivered both keys, and waits for node b for the second.
+    a.on_request(KIND, |_| async { Ok(Bytes::from_static(&[1, 1, 1, b'b', 1, 0, 1, 0])) });
+    let (polls, is_delivered) = (Arc::new(Mutex::new(0)), Arc::new(AtomicBool::new(false)));
+    let (counted, delivered) = (polls.clone(), is_delivered.clone());
+    b.on_request(KIND, move |_| {
+        *counted.lock() += 1;
+        let response = Bytes::from(vec![1, u8::from(delivered.load(Ordering::Relaxed))]);
+        async move { Ok(response) }
+    });
+    let (order, queue) = order_on(&c);
+    order.acquired(7, Some("a"));
+    until(|| *polls.lock() >= 2).await;
+    assert_eq!(queue.asked(), ["pause 7"]);
+    is_delivered.store(true, Ordering::Relaxed);
+    until(|| queue.asked() == ["pause 7", "resume 7"]).await;
+}
+
+/// There are more keys than fit into one request, and the previous owner confirms none, as one that leaves.
+#[tokio::test]
+async fn a_previous_owner_is_polled_for_every_key() {
     const KEYS: u64 = 5_000;
     let network = Network::new();
-    let (a, b) = (cluster_node(&network, "a", 1, &[]), cluster_node(&network, "b", 2, &["10.0.0.1:1"]));
-    until(|| [&a, &b].iter().all(|node| node.peers().len() == 2)).await;
-    let asked: Arc<Mutex<HashSet<u64>>> = Arc::default();
-    let noted = asked.clone();
-    a.on_request("scrape.acknowledged prometheus.scrape.x", move |keys: bytes::Bytes| {
+    let [a, b] = nodes(&network).await;
+    let polled: Arc<Mutex<HashSet<u64>>> = Arc::default();
+    let noted = polled.clone();
+    a.on_request(KIND, move |keys: Bytes| {
         let keys = keys.as_chunks::<8>().0;
-        noted.lock().extend(keys.iter().map(|key| u64::from_le_bytes(*key)));
-        let none_is_done = bytes::Bytes::from(vec![0; keys.len()]);
-        async move { Ok(none_is_done) }
+        noted.lock().extend(keys.iter().map(|key| u64::from_le_bytes(*key)).filter(|key| *key < KEYS));
+        let none_is_delivered = Bytes::from(vec![0; keys.len()]);
+        async move { Ok(none_is_delivered) }
     });
-    let sink: Arc<dyn Consume<Samples>> = Arc::new(Queue::new(&Receiver::default(), true));
-    let handover_order = handover_order::HandoverOrder::new(b.clone(), "prometheus.scrape.x", sink);
-    (0..KEYS).for_each(|key| handover_order.wait_for("a", key));
-    until(|| asked.lock().len() == KEYS as usize).await;
+    let (order, _) = order_on(&b);
+    (0..KEYS).for_each(|key| order.acquired(key, Some("a")));
+    until(|| polled.lock().len() == KEYS as usize).await;
 }

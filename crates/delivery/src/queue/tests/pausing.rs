@@ -2,6 +2,14 @@
 
 use super::*;
 
+/// A queue that indexes its log. Only explicit pauses hold its sources.
+fn indexed(front_batches: usize, now: Instant) -> Queue<Rows> {
+    let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
+    queue.coordinate(Coordination::Reports);
+    queue.settle(false, now);
+    queue
+}
+
 #[test]
 fn a_held_source_waits_while_others_pass() {
     let mut queue = memory(10);
@@ -82,7 +90,7 @@ fn what_is_let_go_while_it_is_being_written_keeps_its_record() {
 #[test]
 fn a_backlog_of_one_source_says_nothing_of_another() {
     let now = Instant::now();
-    let mut queue = with_disk(1, now);
+    let mut queue = indexed(1, now);
     let source = Source::new(10);
     for at in 1..=3 {
         queue.enqueue(source.batch(1, at), now).unwrap();
@@ -104,19 +112,19 @@ fn a_source_is_held_for_a_minute_in_which_the_receiver_works() {
     queue.pause(7);
     queue.enqueue(source.batch(7, 1), now).unwrap();
     queue.note_failing();
-    assert_eq!(queue.age_holds(10 * MAX_PAUSE).0, 0, "the other node can't send either");
+    assert_eq!(queue.age_pauses(10 * MAX_PAUSE).0, 0, "the other node can't send either");
     queue.enqueue(source.batch(8, 2), now).unwrap();
     queue.peek(0, 0);
     queue.complete(0, 1, 0, now);
-    assert_eq!(queue.age_holds(MAX_PAUSE).0, 0);
-    assert_eq!(queue.age_holds(Duration::from_secs(1)).0, 1);
+    assert_eq!(queue.age_pauses(MAX_PAUSE).0, 0);
+    assert_eq!(queue.age_pauses(Duration::from_secs(1)).0, 1);
     assert_eq!(lane(&mut queue, 0), [1]);
 }
 
 #[test]
 fn what_this_node_had_before_the_hold_is_not_held() {
     let now = Instant::now();
-    let mut queue = with_disk(1, now);
+    let mut queue = indexed(1, now);
     let source = Source::new(10);
     for at in 1..=3 {
         queue.enqueue(source.batch(7, at), now).unwrap();
@@ -176,6 +184,7 @@ fn what_is_held_waits_for_what_was_adopted_and_is_on_disk() {
     assert_eq!(lane(&mut queue, 0), [0], "the rest is behind what is on disk");
     assert!(!queue.is_acknowledged(7));
     queue.feed(vec![(3, source.batch(7, 1))], now);
+    queue.settle(true, now);
     assert_eq!(lane(&mut queue, 0), [0, 1]);
     queue.feed(vec![(4, source.batch(7, 2)), (5, source.batch(7, 11))], now);
     queue.settle(false, now);
@@ -232,4 +241,43 @@ fn a_queue_that_is_given_away_keeps_what_is_held_and_is_empty_without_it() {
     assert_eq!(stamps(&queue.begin_write(now, true, usize::MAX)), [1], "it is written for whoever gets it");
     queue.close();
     assert_eq!(lane(&mut queue, 0), [1]);
+}
+
+fn clustered(total_batches: usize, now: Instant) -> Queue<Rows> {
+    let mut queue = Queue::new(limits(1, total_batches, true), 1, 100);
+    queue.coordinate(Coordination::Holds);
+    queue.settle(false, now);
+    queue
+}
+
+#[test]
+fn a_report_that_predates_the_hold_releases_nothing() {
+    let now = Instant::now();
+    let mut queue = clustered(100, now);
+    queue.pause(7);
+    let (earlier, _) = queue.awaiting_peers(10);
+    queue.pause(7);
+    queue.resume(7);
+    queue.enqueue(Source::new(10).batch(7, 1), now).unwrap();
+    queue.permit(earlier, [(7, i64::MAX)]);
+    assert!(lane(&mut queue, 0).is_empty());
+    let (epoch, sources) = queue.awaiting_peers(10);
+    assert_eq!(sources, [7]);
+    queue.permit(epoch, [(7, 2)]);
+    assert_eq!(lane(&mut queue, 0), [1]);
+    assert!(queue.holds.is_empty(), "the peer has only newer data");
+}
+
+#[test]
+fn held_payloads_that_fill_the_memory_do_not_wait_for_their_own_log() {
+    let now = Instant::now();
+    let (mut queue, source) = (clustered(4, now), Source::new(10));
+    let mut index = DiskIndex::default();
+    (0..).zip([10, 11, 12, 1]).for_each(|(record, time)| index.push(7, record, time));
+    queue.inherit(index);
+    queue.feed((0..3).map(|record| (record, source.batch(7, 10 + record as i64))).collect(), now);
+    queue.settle(true, now);
+    assert_eq!((queue.room(), lane(&mut queue, 0)), (0, vec![]));
+    queue.permit(queue.epoch, [(7, i64::MAX)]);
+    assert_eq!(lane(&mut queue, 0), [10, 11, 12]);
 }

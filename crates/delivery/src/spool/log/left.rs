@@ -7,6 +7,7 @@ use tracing::{Span, warn};
 
 use super::{Log, Losses};
 use crate::payload::{Head, Payload};
+use crate::queue::DiskIndex;
 use crate::spool::segment::{Found, Reader};
 
 impl<P: Payload> Log<P> {
@@ -25,6 +26,26 @@ impl<P: Payload> Log<P> {
             }
         }
         Ok(all)
+    }
+
+    /// Indexes the unacknowledged records. It skips the rest of a segment that cannot be read; the spool reports
+    /// that segment when it gets there.
+    pub(crate) fn index(&self) -> DiskIndex {
+        let mut index = DiskIndex::default();
+        for (at, segment) in self.segments.iter().enumerate() {
+            let (Ok(mut reader), (end, _)) = (Reader::open(segment), self.end_of(at)) else { continue };
+            loop {
+                match reader.next(segment) {
+                    Ok(Found::Payload(head, _)) if head.record >= end => break,
+                    Ok(Found::Payload(head, _)) if !self.acknowledged.contains(head.record) => {
+                        index.push(head.source, head.record, head.time);
+                    }
+                    Ok(Found::Payload(..) | Found::Corrupt) => {}
+                    Ok(Found::End) | Err(_) => break,
+                }
+            }
+        }
+        index
     }
 
     /// Lets [`Log::read_left`] begin at the oldest record.

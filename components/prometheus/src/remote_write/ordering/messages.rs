@@ -1,0 +1,75 @@
+//! The peer requests of kind `remote_write.ordering <component>`, and their responses, as JSON. Unknown fields
+//! are ignored, so that later versions can add some.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use remote_write::{Activity, BacklogReport};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Request {
+    /// Requests a [`Response`] about these sources.
+    Oldest { endpoint: String, sources: Vec<u64> },
+    /// `node` leaves with undelivered samples on its disk. The response is empty.
+    KeepsBacklog { endpoint: String, node: String },
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub(super) struct Response {
+    delivering: bool,
+    failing: bool,
+    /// Sources with the time of their oldest undelivered sample, in milliseconds since the epoch.
+    oldest: Vec<(u64, i64)>,
+    /// Nodes that may return with a backlog, with the milliseconds since they disappeared. A node that has
+    /// joined since then cannot know them otherwise.
+    absent: Vec<(String, u64)>,
+}
+
+impl Response {
+    pub(super) fn new(report: BacklogReport, absent: Vec<(String, Duration)>) -> Self {
+        Self {
+            delivering: report.activity == Activity::Delivering,
+            failing: report.activity == Activity::Failing,
+            oldest: report.oldest,
+            absent: absent.into_iter().map(|(name, ago)| (name, ago.as_millis() as u64)).collect(),
+        }
+    }
+
+    /// Returns the peer's backlog, and the nodes that it knows to be absent.
+    pub(super) fn into_parts(self) -> (BacklogReport, Vec<(String, Duration)>) {
+        let activity = match (self.delivering, self.failing) {
+            (true, _) => Activity::Delivering,
+            (false, true) => Activity::Failing,
+            (false, false) => Activity::Idle,
+        };
+        let absent = self.absent.into_iter().map(|(name, ago)| (name, Duration::from_millis(ago)));
+        (BacklogReport { activity, oldest: self.oldest }, absent.collect())
+    }
+}
+
+pub(super) fn encode(message: &impl Serialize) -> Bytes {
+    // Serialization fails only for maps with keys that are not strings, and the messages have no maps.
+    serde_json::to_vec(message).unwrap_or_default().into()
+}
+
+pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(body).map_err(|error| format!("malformed ordering message: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wire_format_is_stable_and_extensible() {
+        let request = Request::Oldest { endpoint: "e".to_owned(), sources: vec![u64::MAX] };
+        assert_eq!(encode(&request), r#"{"oldest":{"endpoint":"e","sources":[18446744073709551615]}}"#);
+        let body = r#"{"delivering":false,"failing":true,"oldest":[[7,-1]],"absent":[["a",1500]],"later":1}"#;
+        let (report, absent) = decode::<Response>(body.as_bytes()).unwrap().into_parts();
+        assert_eq!(report, BacklogReport { activity: Activity::Failing, oldest: vec![(7, -1)] });
+        assert_eq!(absent, [("a".to_owned(), Duration::from_millis(1500))]);
+    }
+}

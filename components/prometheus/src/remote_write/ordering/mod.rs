@@ -1,0 +1,177 @@
+//! Keeps each target's samples in order across the cluster. `delivery` owns the rule; this module carries its
+//! reports between the endpoints that have the same component and name on each node.
+
+mod absent;
+mod messages;
+mod rounds;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cluster::Cluster;
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use remote_write::{BacklogReport, Delivery, EndpointQueue, MAX_ROUND_SOURCES};
+use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, timeout};
+use tracing::Instrument as _;
+
+use absent::Absent;
+use messages::{Request, Response};
+use rounds::Rounds;
+
+/// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
+/// transferred the backlog and left.
+const REPORTS_AFTER_STOP: Duration = Duration::from_secs(30);
+/// How long a node that leaves waits for its peers to note that it keeps a backlog.
+const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long newer samples wait for the older ones of an unavailable node: `--cluster.backlog-wait`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BacklogWait(pub Duration);
+
+impl Default for BacklogWait {
+    fn default() -> Self {
+        Self(Duration::from_secs(30))
+    }
+}
+
+/// The ordering of one component's endpoints.
+pub(super) struct Ordering {
+    peers: Peers,
+    wait: Duration,
+    endpoints: Arc<Endpoints>,
+}
+
+/// The same component on the other nodes.
+#[derive(Clone)]
+struct Peers {
+    cluster: Cluster,
+    kind: String,
+}
+
+/// The endpoints by name. The request handler owns them, so they outlive the component as the process exits.
+#[derive(Default)]
+struct Endpoints(Mutex<HashMap<String, Arc<Reporter>>>);
+
+/// What one endpoint reports to peers.
+struct Reporter {
+    backlog: Mutex<Backlog>,
+    absent: Mutex<Absent>,
+}
+
+#[derive(Clone)]
+enum Backlog {
+    Live(Arc<EndpointQueue>),
+    Stopped { report: Arc<BacklogReport>, at: Instant },
+}
+
+impl Ordering {
+    /// Starts responding to peers for the component `id`.
+    pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait) -> Self {
+        let kind = format!("remote_write.ordering {id}");
+        let endpoints = Arc::new(Endpoints::default());
+        let (served, data) = (endpoints.clone(), Handle::current());
+        cluster.on_request(&kind, move |body: Bytes| {
+            // A report scans the queue, which is too much work for the thread that sends heartbeats.
+            let endpoints = served.clone();
+            let response = data.spawn(async move { endpoints.respond(&body) });
+            async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
+        });
+        Self { peers: Peers { cluster, kind }, wait: wait.0, endpoints }
+    }
+
+    /// Orders the samples of the endpoint `name` until the registration is dropped.
+    pub(super) fn register(&self, name: &str, delivery: &Delivery, directory: &Path) -> Registration {
+        let (queue, absent) = (delivery.queue(), Absent::load(directory, Instant::now()));
+        let reporter = Arc::new(Reporter {
+            backlog: Mutex::new(Backlog::Live(queue.clone())),
+            absent: Mutex::new(absent),
+        });
+        let mut endpoints = self.endpoints.0.lock();
+        endpoints.retain(|_, reporter| !reporter.has_expired());
+        endpoints.insert(name.to_owned(), reporter.clone());
+        let rounds = Rounds::new(self.peers.clone(), name, queue, reporter.clone(), directory, self.wait);
+        let task = tokio::spawn(rounds.run().in_current_span()).abort_handle();
+        Registration { peers: self.peers.clone(), endpoint: name.to_owned(), reporter, task }
+    }
+}
+
+impl Endpoints {
+    fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
+        let request: Request = messages::decode(body)?;
+        let (Request::Oldest { endpoint, .. } | Request::KeepsBacklog { endpoint, .. }) = &request;
+        let reporter = self.0.lock().get(endpoint).filter(|reporter| !reporter.has_expired()).cloned();
+        let reporter = reporter.ok_or("the node has no such endpoint")?;
+        match request {
+            Request::Oldest { sources, .. } if sources.len() > MAX_ROUND_SOURCES => {
+                Err("the request has too many sources".to_owned())
+            }
+            Request::Oldest { sources, .. } => Ok(messages::encode(&reporter.report(sources))),
+            Request::KeepsBacklog { node, .. } => {
+                reporter.absent.lock().expect(node, Instant::now());
+                Ok(Bytes::new())
+            }
+        }
+    }
+}
+
+impl Reporter {
+    fn has_expired(&self) -> bool {
+        matches!(&*self.backlog.lock(), Backlog::Stopped { at, .. } if at.elapsed() > REPORTS_AFTER_STOP)
+    }
+
+    fn report(&self, mut sources: Vec<u64>) -> Response {
+        let backlog = self.backlog.lock().clone();
+        let report = match backlog {
+            Backlog::Live(queue) => queue.report(&sources),
+            Backlog::Stopped { report, .. } => {
+                sources.sort_unstable();
+                let oldest = report.oldest.iter().filter(|(source, _)| sources.binary_search(source).is_ok());
+                BacklogReport { activity: report.activity, oldest: oldest.copied().collect() }
+            }
+        };
+        Response::new(report, self.absent.lock().list(Instant::now()))
+    }
+}
+
+/// An endpoint's part in the ordering.
+pub(super) struct Registration {
+    peers: Peers,
+    endpoint: String,
+    reporter: Arc<Reporter>,
+    task: AbortHandle,
+}
+
+impl Registration {
+    /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
+    pub(super) async fn announce_backlog(&self) {
+        let Peers { cluster, kind } = &self.peers;
+        let members = cluster.peers();
+        let Some(node) = members.iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()) else {
+            return;
+        };
+        let body = messages::encode(&Request::KeepsBacklog { endpoint: self.endpoint.clone(), node });
+        let others = members.iter().filter(|peer| !peer.is_self);
+        let requests = join_all(others.map(|peer| cluster.request(&peer.name, kind, body.clone())));
+        if timeout(ANNOUNCE_TIMEOUT, requests).await.is_err() {
+            tracing::debug!("timed out notifying peers of the remaining backlog");
+        }
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        self.task.abort();
+        let mut backlog = self.reporter.backlog.lock();
+        if let Backlog::Live(queue) = &*backlog {
+            *backlog = Backlog::Stopped { report: Arc::new(queue.report_all()), at: Instant::now() };
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The task of one endpoint that queries the peers for as long as the queue holds samples.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cluster::{Peer, RequestError, State};
+use futures_util::future::join_all;
+use remote_write::{Activity, Coordinator, Decision, EndpointQueue, PeerState, Round};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info, warn};
+
+use super::messages::{self, Request, Response};
+use super::{Peers, Reporter, absent};
+
+/// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
+const MIN_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_INTERVAL: Duration = Duration::from_secs(1);
+/// The least interval per member. It limits each node of a large cluster to 100 requests per second.
+const INTERVAL_PER_MEMBER: Duration = Duration::from_millis(10);
+/// A shorter wait is part of every move, and is not logged.
+const LOG_AFTER: Duration = Duration::from_secs(10);
+
+/// See the module.
+pub(super) struct Rounds {
+    peers: Peers,
+    endpoint: String,
+    queue: Arc<EndpointQueue>,
+    reporter: Arc<Reporter>,
+    directory: PathBuf,
+    wait: Duration,
+    coordinator: Coordinator,
+    /// The content of the file of peers, once this process has written it.
+    saved: Option<BTreeSet<String>>,
+    /// When the current wait began, and whether it has been logged.
+    waiting: Option<(Instant, bool)>,
+}
+
+impl Rounds {
+    pub(super) fn new(
+        peers: Peers,
+        endpoint: &str,
+        queue: Arc<EndpointQueue>,
+        reporter: Arc<Reporter>,
+        directory: &Path,
+        wait: Duration,
+    ) -> Self {
+        Self {
+            peers,
+            endpoint: endpoint.to_owned(),
+            queue,
+            reporter,
+            directory: directory.to_owned(),
+            wait,
+            coordinator: Coordinator::new(wait),
+            saved: None,
+            waiting: None,
+        }
+    }
+
+    pub(super) async fn run(mut self) {
+        let mut interval = MIN_INTERVAL;
+        loop {
+            let round = self.queue.begin_round();
+            let (members, absent) = self.membership();
+            let decision = if round.sources.is_empty() {
+                self.coordinator.rest();
+                Decision::default()
+            } else {
+                let peers = self.query(&round, &members, &absent).await;
+                self.coordinator.decide(&round, &peers, Instant::now())
+            };
+            if !round.sources.is_empty() {
+                self.queue.end_round(&round, &decision);
+            }
+            self.log(&round, &decision);
+            self.save_peers(&round, &decision, &members, &absent).await;
+
+            interval = if decision.has_changed { MIN_INTERVAL } else { (interval * 2).min(MAX_INTERVAL) };
+            let pause = MIN_INTERVAL.max(INTERVAL_PER_MEMBER * members.len() as u32);
+            if !round.sources.is_empty() {
+                sleep(pause).await;
+            }
+            tokio::select! {
+                () = self.queue.hold_begun() => interval = MIN_INTERVAL,
+                () = sleep(interval.saturating_sub(pause)) => {}
+            }
+        }
+    }
+
+    /// Returns the members and the absent nodes. A node that is lost or returns meanwhile is in one of them.
+    fn membership(&self) -> (Arc<Vec<Peer>>, Vec<(String, Duration)>) {
+        let cluster = &self.peers.cluster;
+        let mut lost = cluster.lost_nodes();
+        let members = cluster.peers();
+        let before: BTreeSet<String> = lost.iter().map(|node| node.name.clone()).collect();
+        lost.extend(cluster.lost_nodes().into_iter().filter(|node| !before.contains(&node.name)));
+        let (mut absent, now) = (self.reporter.absent.lock(), Instant::now());
+        absent.update(&members, lost, now);
+        (members, absent.list(now))
+    }
+
+    /// Returns the state of every node that may have samples for this endpoint.
+    async fn query(
+        &self,
+        round: &Round,
+        members: &[Peer],
+        absent: &[(String, Duration)],
+    ) -> BTreeMap<String, PeerState> {
+        let Peers { cluster, kind } = &self.peers;
+        let request = Request::Oldest { endpoint: self.endpoint.clone(), sources: round.sources.clone() };
+        let body = messages::encode(&request);
+        let others = || members.iter().filter(|member| !member.is_self);
+        let responses = join_all(others().map(|peer| cluster.request(&peer.name, kind, body.clone()))).await;
+
+        let (mut states, mut absent) = (BTreeMap::new(), absent.to_vec());
+        for (peer, response) in others().zip(responses) {
+            let state = match response.map(|body| messages::decode::<Response>(&body)) {
+                Ok(Ok(response)) => {
+                    let (report, also_absent) = response.into_parts();
+                    absent.extend(also_absent);
+                    PeerState::Reported(report)
+                }
+                // The peer lacks the endpoint or runs an earlier release. A viewer may not have loaded it yet.
+                Err(RequestError::Failed(_)) if peer.state != State::Viewer => continue,
+                Ok(Err(_)) | Err(_) => PeerState::Unresponsive,
+            };
+            states.insert(peer.name.clone(), state);
+        }
+        // A node that has not joined yet does not know its peers.
+        if let Some(own) = members.iter().find(|member| member.is_self && member.state == State::Viewer) {
+            states.insert(own.name.clone(), PeerState::Unresponsive);
+        }
+        // A member that has restarted during the round may have responded as its previous process.
+        let is_known =
+            |now: &Peer| members.iter().any(|then| then.name == now.name && then.started == now.started);
+        for peer in cluster.peers().iter().filter(|peer| !peer.is_self && !is_known(peer)) {
+            states.insert(peer.name.clone(), PeerState::Unresponsive);
+        }
+        // The most recent disappearance of each node comes first, and counts.
+        absent.sort_unstable_by_key(|(_, ago)| *ago);
+        for (name, ago) in absent {
+            if members.iter().all(|member| member.name != name) {
+                states.entry(name).or_insert(PeerState::Missing(ago));
+            }
+        }
+        states
+    }
+
+    fn log(&mut self, round: &Round, decision: &Decision) {
+        let (remote_name, targets) = (self.endpoint.as_str(), round.sources.len());
+        let list = |names: &BTreeSet<String>| Vec::from_iter(names.iter().map(String::as_str)).join(",");
+        if !decision.abandoned.is_empty() {
+            warn!(
+                remote_name,
+                nodes = list(&decision.abandoned),
+                targets,
+                backlog_wait = ?self.wait,
+                "stopped waiting for the backlog of other nodes; the receiver may reject it as out of order"
+            );
+        }
+        if decision.awaited.is_empty() {
+            if self.waiting.take().is_some_and(|(_, is_logged)| is_logged) && decision.abandoned.is_empty() {
+                info!(remote_name, "other nodes have delivered their older samples");
+            }
+            return;
+        }
+        let (since, is_logged) = self.waiting.get_or_insert((Instant::now(), false));
+        if !*is_logged && since.elapsed() > LOG_AFTER {
+            *is_logged = true;
+            let nodes = list(&decision.awaited);
+            info!(remote_name, nodes, targets, "holding samples until other nodes deliver their older ones");
+        }
+    }
+
+    /// Records the nodes that the next process must wait for, if any node may have a backlog.
+    async fn save_peers(
+        &mut self,
+        round: &Round,
+        decision: &Decision,
+        members: &[Peer],
+        absent: &[(String, Duration)],
+    ) {
+        let recent = absent.iter().filter(|(_, ago)| *ago < self.wait).map(|(name, _)| name);
+        let mut names: BTreeSet<String> = recent.chain(&decision.awaited).cloned().collect();
+        if round.activity == Activity::Failing || !names.is_empty() {
+            names.extend(members.iter().map(|member| member.name.clone()));
+        }
+        if let Some(own) = members.iter().find(|member| member.is_self) {
+            names.remove(&own.name);
+        }
+        if self.saved.as_ref() == Some(&names) {
+            return;
+        }
+        let (directory, content) = (self.directory.clone(), names.clone());
+        match tokio::task::spawn_blocking(move || absent::save(&directory, &content)).await {
+            Ok(Ok(())) => self.saved = Some(names),
+            // The queue reports a failing disk. The next round retries.
+            Ok(Err(error)) => debug!(%error, "failed to save the peers of the queue"),
+            Err(_) => {}
+        }
+    }
+}

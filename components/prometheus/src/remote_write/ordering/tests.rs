@@ -1,0 +1,216 @@
+//! Real queues on an in-memory cluster, with a receiver that records the order of arrival.
+
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use cluster::{Clock, Config, memory::Network};
+use model::flow::Downstream as _;
+use prost::Message as _;
+use proto::prometheus::WriteRequest;
+use remote_write::{Activity, Metrics, Post, PostError};
+use syntax::Scope;
+use tempfile::TempDir;
+
+use super::*;
+use crate::remote_write::{Arguments, config};
+
+const TARGET: u64 = 7;
+const FOREVER: Duration = Duration::from_secs(3600);
+
+/// One node's connection to the receiver.
+#[derive(Clone)]
+struct Link {
+    is_up: Arc<AtomicBool>,
+    received: Arc<Mutex<Vec<i64>>>,
+}
+
+impl Post for Link {
+    async fn post(&self, _: http::HeaderMap, body: Bytes) -> Result<remote_write::Response, PostError> {
+        if !self.is_up.load(Relaxed) {
+            return Ok(remote_write::Response { status: 503, ..<_>::default() });
+        }
+        let request =
+            WriteRequest::decode(&*snap::raw::Decoder::new().decompress_vec(&body).unwrap()).unwrap();
+        let samples = request.timeseries.iter().flat_map(|series| &series.samples);
+        self.received.lock().extend(samples.map(|sample| sample.timestamp));
+        Ok(remote_write::Response { status: 204, ..<_>::default() })
+    }
+}
+
+struct Node {
+    cluster: Cluster,
+    delivery: Delivery,
+    registration: Registration,
+    link: Link,
+}
+
+struct Fleet {
+    network: Network,
+    storage: TempDir,
+    received: Arc<Mutex<Vec<i64>>>,
+    wait: Duration,
+}
+
+impl Fleet {
+    fn new(wait: Duration) -> Self {
+        Self {
+            network: Network::new(),
+            storage: tempfile::tempdir().unwrap(),
+            received: <_>::default(),
+            wait,
+        }
+    }
+
+    fn directory(&self, number: u8) -> std::path::PathBuf {
+        self.storage.path().join(number.to_string())
+    }
+
+    /// Starts a node that joins those with the numbers `peers`, and can reach the receiver if `is_up`.
+    async fn start(&self, number: u8, peers: &[u8], is_up: bool) -> Node {
+        let address = |number: &u8| format!("10.0.0.{number}:1");
+        let addresses: Vec<String> = peers.iter().map(address).collect();
+        let own = Config::new(format!("n{number}").as_str(), address(&number).parse().unwrap());
+        let own = own.joining(addresses.iter().map(String::as_str)).unwrap();
+        let (registry, handle) = (prometheus::Registry::new(), Handle::current());
+        let cluster =
+            Cluster::start_in_memory(own, &self.network, Clock::system(), &registry, &handle).unwrap();
+
+        let source = "endpoint {\nurl = \"http://localhost/write\"\nqueue_config {\n\
+                      batch_send_deadline = \"10ms\"\nmax_backoff = \"50ms\"\n}\n}";
+        let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
+        let directory = self.directory(number);
+        let mut config = config("e", &arguments.endpoint[0], &<_>::default(), &directory).unwrap();
+        config.is_clustered = true;
+        let link = Link { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
+        let delivery =
+            Delivery::start(config, link.clone(), &Metrics::register(&registry).unwrap(), &handle).unwrap();
+        let ordering = Ordering::new(cluster.clone(), "x", BacklogWait(self.wait));
+        let registration = ordering.register("e", &delivery, &directory);
+        cluster.participate();
+        until(|| cluster.peers().len() > peers.len()).await;
+        Node { cluster, delivery, registration, link }
+    }
+
+    async fn assert_received(&self, expected: &[i64]) {
+        until(|| self.received.lock().len() >= expected.len()).await;
+        assert_eq!(*self.received.lock(), expected);
+    }
+}
+
+impl Node {
+    /// Acquires the target and scrapes it.
+    fn scrape(&self, times: &[i64]) {
+        let consumer = self.delivery.consumer();
+        consumer.each((), |queue| queue.pause(TARGET));
+        consumer.each((), |queue| queue.resume(TARGET));
+        times.iter().for_each(|time| consumer.consume(testkit::samples(TARGET, *time, &[1.0])));
+    }
+
+    async fn until_failing(&self) {
+        until(|| self.delivery.queue().report(&[]).activity == Activity::Failing).await;
+    }
+
+    /// Stops without notifying the peers, with the backlog on disk.
+    async fn crash(self) {
+        self.cluster.shutdown();
+        drop(self.registration);
+        drop(self.delivery.shutdown_for_others(Duration::ZERO).await);
+    }
+}
+
+async fn until(mut condition: impl FnMut() -> bool) {
+    let poll = async {
+        while !condition() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    timeout(Duration::from_secs(120), poll).await.expect("the condition holds in time");
+}
+
+/// Returns when a round of node `number` has ended with a wait for `peer`.
+async fn until_awaited(fleet: &Fleet, number: u8, peer: &str) {
+    let file = fleet.directory(number).join("peers");
+    until(|| std::fs::read_to_string(&file).is_ok_and(|names| names.lines().any(|name| name == peer))).await;
+}
+
+#[tokio::test]
+async fn a_target_that_moves_back_and_forth_during_an_outage_arrives_in_order() {
+    // The timeout is short, and does not run during the outage.
+    let fleet = Fleet::new(Duration::from_secs(10));
+    let a = fleet.start(1, &[], false).await;
+    a.scrape(&[1, 2]);
+    a.until_failing().await;
+    let b = fleet.start(2, &[1], true).await;
+    b.scrape(&[3, 4]);
+    until(|| a.cluster.peers().len() == 2).await;
+    a.scrape(&[5]);
+    until_awaited(&fleet, 2, "n1").await;
+    a.link.is_up.store(true, Relaxed);
+    fleet.assert_received(&[1, 2, 3, 4, 5]).await;
+    until(|| !fleet.directory(2).join("peers").exists()).await;
+}
+
+#[tokio::test]
+async fn the_backlog_of_a_node_that_crashes_and_returns_arrives_first() {
+    let fleet = Fleet::new(FOREVER);
+    let a = fleet.start(1, &[], false).await;
+    let b = fleet.start(2, &[1], true).await;
+    a.scrape(&[1, 2]);
+    a.until_failing().await;
+    a.crash().await;
+    until(|| !b.cluster.lost_nodes().is_empty()).await;
+    // A node that joins afterwards learns of the loss from its peers.
+    until_awaited(&fleet, 2, "n1").await;
+    let c = fleet.start(3, &[2], true).await;
+    c.scrape(&[3, 4]);
+    until_awaited(&fleet, 3, "n1").await;
+    let _a = fleet.start(1, &[2], true).await;
+    fleet.assert_received(&[1, 2, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn fresh_samples_are_sent_if_a_lost_node_does_not_return() {
+    let fleet = Fleet::new(Duration::from_millis(300));
+    let a = fleet.start(1, &[], false).await;
+    let b = fleet.start(2, &[1], true).await;
+    a.scrape(&[1]);
+    a.crash().await;
+    b.scrape(&[2]);
+    fleet.assert_received(&[2]).await;
+}
+
+#[tokio::test]
+async fn a_node_that_leaves_with_a_backlog_on_its_disk_is_awaited() {
+    let fleet = Fleet::new(FOREVER);
+    let a = fleet.start(1, &[], false).await;
+    let b = fleet.start(2, &[1], true).await;
+    a.scrape(&[1]);
+    a.until_failing().await;
+    a.cluster.drain(Duration::from_secs(10)).await;
+    until(|| b.cluster.peers().iter().any(|peer| peer.state == cluster::State::Terminating)).await;
+    a.registration.announce_backlog().await;
+    a.cluster.farewell().await;
+    a.crash().await;
+    until(|| b.cluster.peers().len() == 1).await;
+    b.scrape(&[2]);
+    until_awaited(&fleet, 2, "n1").await;
+    let _a = fleet.start(1, &[2], true).await;
+    fleet.assert_received(&[1, 2]).await;
+}
+
+#[tokio::test]
+async fn after_a_restart_of_all_nodes_the_first_waits_for_its_previous_peers() {
+    let fleet = Fleet::new(FOREVER);
+    let a = fleet.start(1, &[], false).await;
+    let b = fleet.start(2, &[1], false).await;
+    a.scrape(&[1]);
+    b.scrape(&[2]);
+    until_awaited(&fleet, 2, "n1").await;
+    tokio::join!(a.crash(), b.crash());
+    let b = fleet.start(2, &[], true).await;
+    until(|| b.cluster.peers()[0].state == cluster::State::Participant).await;
+    // Another target shows that the node would have sent by now.
+    b.delivery.consumer().consume(testkit::samples(TARGET + 1, 100, &[1.0]));
+    fleet.assert_received(&[100]).await;
+    let _a = fleet.start(1, &[2], true).await;
+    fleet.assert_received(&[100, 1, 2]).await;
+}

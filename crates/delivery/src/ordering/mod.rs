@@ -1,0 +1,123 @@
+//! The order of a source's data across the nodes of a cluster.
+//!
+//! The rule: **a node sends a payload only if no other node has older undelivered data of the same source.**
+//! A node that may have to wait requests, from every peer, the time of the oldest undelivered data of each
+//! source, and sends its own data up to that time. The oldest payload in the cluster never waits, so no two
+//! nodes can wait for each other, and it does not matter how the data came to be where it is.
+//!
+//! A peer that is gone, does not respond, or cannot deliver while others can is waited for only for a limited
+//! time. The limit does not apply while no node can deliver, because waiting then costs nothing.
+//!
+//! This module has no I/O. The caller runs rounds: [`Endpoint::begin_round`], then [`Endpoint::report`] on every
+//! peer, then [`Coordinator::decide`] and [`Endpoint::end_round`].
+
+mod coordinator;
+#[cfg(test)]
+mod simulation;
+
+use std::time::Duration;
+
+use hashbrown::{HashMap, HashSet};
+use tokio::time::Instant;
+
+pub use coordinator::{Coordinator, Decision, PeerState};
+
+use crate::endpoint::Endpoint;
+use crate::payload::Payload;
+
+/// The most sources in one round. The others follow as the holds of these end.
+pub const MAX_ROUND_SOURCES: usize = 100_000;
+/// A node counts as delivering for this long after a successful request. It exceeds the default batch deadline.
+const DELIVERING_FOR: Duration = Duration::from_secs(6);
+
+/// What a node's requests to the receiver achieve.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Activity {
+    /// The node has sent nothing lately.
+    #[default]
+    Idle,
+    /// A request has succeeded lately.
+    Delivering,
+    /// Requests fail, and none has succeeded lately.
+    Failing,
+}
+
+/// The undelivered data of one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BacklogReport {
+    /// What the node's requests achieve.
+    pub activity: Activity,
+    /// The sources that have undelivered data, each with a lower bound of its time.
+    pub oldest: Vec<(u64, i64)>,
+}
+
+/// The state of a queue at the start of a round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Round {
+    /// The sources that wait for other nodes.
+    pub sources: Vec<u64>,
+    /// What this node's requests achieve.
+    pub activity: Activity,
+    /// Whether held data takes so much memory that the queue has stopped reading its log.
+    pub is_full: bool,
+    epoch: u64,
+}
+
+impl<P: Payload> Endpoint<P> {
+    /// Returns when a hold has begun since the last call.
+    pub async fn hold_begun(&self) {
+        self.hold_begun.notified().await;
+    }
+
+    /// Returns the sources for which peers must report.
+    pub fn begin_round(&self) -> Round {
+        let ((epoch, sources), is_full) =
+            self.with(|queue| (queue.awaiting_peers(MAX_ROUND_SOURCES), queue.is_full_of_holds()));
+        Round { sources, activity: self.activity(), is_full, epoch }
+    }
+
+    /// Releases what the decision allows.
+    pub fn end_round(&self, round: &Round, decision: &Decision) {
+        self.change(|queue| queue.permit(round.epoch, decision.limits.iter().copied()));
+        if !decision.abandoned.is_empty() {
+            self.counters.pauses_expired.inc_by(round.sources.len() as u64);
+        }
+    }
+
+    /// Reports the undelivered data of `sources`. Isolated data does not count: it may never be delivered.
+    pub fn report(&self, sources: &[u64]) -> BacklogReport {
+        let sources: HashSet<u64> = sources.iter().copied().collect();
+        let mut oldest = HashMap::new();
+        // Data moves from the main queue to a partition, so this order cannot miss any.
+        self.with(|queue| queue.find_oldest(&sources, &mut oldest));
+        for partition in self.family.tenants() {
+            partition.with(|queue| queue.find_oldest(&sources, &mut oldest));
+        }
+        BacklogReport { activity: self.activity(), oldest: oldest.into_iter().collect() }
+    }
+
+    /// Reports the undelivered data of all sources.
+    pub fn report_all(&self) -> BacklogReport {
+        let mut sources = self.with(|queue| queue.sources());
+        for partition in self.family.tenants() {
+            sources.extend(partition.with(|queue| queue.sources()));
+        }
+        self.report(&Vec::from_iter(sources))
+    }
+
+    /// Notes a successful request of this queue or one of its partitions.
+    pub(crate) fn note_delivered(&self) {
+        *self.delivered_at.lock() = Some(Instant::now());
+    }
+
+    fn activity(&self) -> Activity {
+        let is_failing = |endpoint: &Self| endpoint.with(|queue| queue.is_failing());
+        if self.delivered_at.lock().is_some_and(|at| at.elapsed() < DELIVERING_FOR) {
+            Activity::Delivering
+        } else if is_failing(self) || self.family.tenants().iter().any(|partition| is_failing(partition)) {
+            Activity::Failing
+        } else {
+            Activity::Idle
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! When a queue holds a source, and when it releases the source's payloads to their lane.
+//!
+//! A hold begins when the node acquires a source, adopts data of it, or finds data of it on disk at startup.
+//! Held payloads are released in time order, up to the oldest data that is still on another node or outside
+//! the front of this queue. The hold ends when neither can contain anything older.
+
+use std::time::Duration;
+
+use hashbrown::{HashMap, HashSet};
+use tokio::time::Instant;
+
+use super::holds::Pause;
+use super::{DiskIndex, Item, Queue, Refused, Wake};
+use crate::payload::Payload;
+
+/// The longest explicit pause, not counting the time in which requests fail. It prevents a deadlock between
+/// two nodes that pause for each other.
+pub(crate) const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// The part that a queue plays in the ordering between nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Coordination {
+    /// None: only explicit pauses hold data.
+    Local,
+    /// The queue reports its oldest data. A partition does, because its data has already been released.
+    Reports,
+    /// The queue also holds data until [`Queue::permit`] releases it.
+    Holds,
+}
+
+/// The oldest and the newest timestamp of some data.
+type Range = (i64, i64);
+
+fn union(a: Option<Range>, b: Option<Range>) -> Option<Range> {
+    a.into_iter().chain(b).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)))
+}
+
+impl<P: Payload> Queue<P> {
+    /// Sets the coordination. The queue must still be empty.
+    pub fn coordinate(&mut self, coordination: Coordination) {
+        self.coordination = coordination;
+        self.is_indexed = !self.limits.disk;
+    }
+
+    /// Returns whether the queue needs an index of the records that an earlier process has left.
+    pub fn is_coordinated(&self) -> bool {
+        self.coordination != Coordination::Local
+    }
+
+    /// Accepts the index of the records that an earlier process has left, and holds their sources.
+    pub fn inherit(&mut self, index: DiskIndex) {
+        if self.coordination == Coordination::Holds {
+            for source in index.sources().filter(|source| P::can_move(*source)) {
+                self.hold(source, index.range(source).map_or(i64::MIN, |(_, newest)| newest));
+            }
+        }
+        self.index = index;
+        self.is_indexed = true;
+    }
+
+    /// Begins or restarts a hold for data up to the time `newest`.
+    fn hold(&mut self, source: u64, newest: i64) {
+        self.epoch += 1;
+        let limit = if self.coordination == Coordination::Holds { i64::MIN } else { i64::MAX };
+        let hold = self.holds.begin(source, limit, self.epoch);
+        hold.newest = hold.newest.max(newest);
+    }
+
+    /// Notes a payload that this node has produced.
+    pub(super) fn note_produced(&mut self, payload: &P) {
+        if let Some(hold) = self.holds.get_mut(payload.source()) {
+            (hold.newest, hold.awaits_data) = (hold.newest.max(payload.time()), false);
+        }
+    }
+
+    /// Holds the data that `source` produces from now on, at least until [`Queue::resume`]. A repeated call
+    /// makes [`Queue::is_acknowledged`] cover the data produced so far.
+    pub fn pause(&mut self, source: u64) {
+        if self.closed {
+            return;
+        }
+        let held = self.holds.get(source).and_then(|hold| hold.range());
+        let until = union(held, self.outside_front(source)).map_or(i64::MIN, |(_, newest)| newest);
+        self.hold(source, until);
+        if let Some(hold) = self.holds.get_mut(source) {
+            let exempt_until = hold.pause.map_or(until, |pause| pause.exempt_until);
+            hold.pause = Some(Pause { age: Duration::ZERO, exempt_until, awaited_until: until });
+            hold.awaits_data = true;
+        }
+    }
+
+    /// Ends the explicit pause of `source`. In a cluster, its data still waits for [`Queue::permit`].
+    pub fn resume(&mut self, source: u64) -> Wake {
+        let Some(hold) = self.holds.get_mut(source) else { return Wake::default() };
+        hold.pause = None;
+        let released = self.release_source(source, self.outside_front(source).map(|(oldest, _)| oldest));
+        self.wake_after(released)
+    }
+
+    /// Accepts the backlog of a node that leaves: all payloads or none.
+    ///
+    /// # Errors
+    /// As [`Queue::enqueue`].
+    pub fn adopt(&mut self, payloads: Vec<P>, now: Instant) -> Result<Wake, Refused> {
+        if self.closed {
+            return Err(Refused::Closed);
+        }
+        let used = self.usage().bytes;
+        let bytes = payloads.iter().map(P::bytes).sum::<usize>();
+        if used > 0 && used + bytes > self.limits.total {
+            return Err(Refused::Full);
+        }
+        for payload in payloads {
+            if self.coordination == Coordination::Holds && P::can_move(payload.source()) {
+                self.hold(payload.source(), payload.time());
+            }
+            let bytes = payload.bytes();
+            let item = self.item(payload, bytes, now);
+            self.route(item);
+        }
+        self.release_ready();
+        Ok(self.wake_after(true))
+    }
+
+    /// Returns the current epoch, and up to `max` held sources that wait for other nodes.
+    pub fn awaiting_peers(&self, max: usize) -> (u64, Vec<u64>) {
+        let waiting = self.holds.iter().filter(|(_, hold)| hold.limit < i64::MAX);
+        (self.epoch, waiting.map(|(source, _)| source).take(max).collect())
+    }
+
+    /// Applies, for each source, the time of the oldest data that other nodes have reported since `epoch`.
+    pub fn permit(&mut self, epoch: u64, limits: impl IntoIterator<Item = (u64, i64)>) -> Wake {
+        for (source, limit) in limits {
+            let Some(hold) = self.holds.get_mut(source).filter(|hold| hold.epoch <= epoch) else { continue };
+            // What remains on other nodes is then newer than anything here, and they wait for this node.
+            let is_cleared = !hold.awaits_data && limit >= hold.newest;
+            hold.limit = if is_cleared { i64::MAX } else { limit };
+        }
+        let released = self.release_ready();
+        self.wake_after(released)
+    }
+
+    /// Lowers each entry of `oldest` to the time of that source's oldest undelivered data.
+    pub fn find_oldest(&self, sources: &HashSet<u64>, oldest: &mut HashMap<u64, i64>) {
+        let mut lower = |source, time: i64| {
+            oldest.entry(source).and_modify(|oldest| *oldest = time.min(*oldest)).or_insert(time);
+        };
+        let in_memory = self.lanes.iter().flat_map(|lane| lane.items()).chain(&self.back);
+        for payload in in_memory.map(|item| &item.payload).filter(|one| sources.contains(&one.source())) {
+            lower(payload.source(), payload.time());
+        }
+        for &source in sources {
+            let held = self.holds.get(source).and_then(|hold| hold.range());
+            if let Some((time, _)) = union(held, self.on_disk(source)) {
+                lower(source, time);
+            }
+        }
+    }
+
+    /// Returns every source with undelivered data, as far as the log has been indexed.
+    pub fn sources(&self) -> HashSet<u64> {
+        let in_memory = self.lanes.iter().flat_map(|lane| lane.items()).chain(&self.back);
+        let in_memory = in_memory.chain(self.holds.items()).map(|item| item.payload.source());
+        in_memory.chain(self.index.sources()).collect()
+    }
+
+    /// Returns whether held payloads take so much memory that the log is no longer read.
+    pub fn is_full_of_holds(&self) -> bool {
+        self.holds.bytes() > self.limits.total / 2
+    }
+
+    /// Returns whether the latest request failed or is slow.
+    pub const fn is_failing(&self) -> bool {
+        self.failing
+    }
+
+    /// Ages the explicit pauses, unless requests fail. Returns how many exceeded [`MAX_PAUSE`] and ended.
+    pub fn age_pauses(&mut self, elapsed: Duration) -> (usize, Wake) {
+        if self.failing {
+            return (0, Wake::default());
+        }
+        let mut expired = 0;
+        for hold in self.holds.iter_mut() {
+            let is_expired = |pause: &mut Pause| {
+                pause.age += elapsed;
+                pause.age > MAX_PAUSE
+            };
+            expired += usize::from(hold.pause.take_if(is_expired).is_some());
+        }
+        let released = self.release_ready();
+        (expired, self.wake_after(released))
+    }
+
+    /// Returns whether all data of `source` is delivered, except what it has produced during a pause.
+    pub fn is_acknowledged(&self, source: u64) -> bool {
+        let hold = self.holds.get(source);
+        let until = hold.and_then(|hold| hold.pause).map_or(i64::MAX, |pause| pause.awaited_until);
+        let waiting = union(hold.and_then(|hold| hold.range()), self.outside_front(source));
+        let in_lane = self.lanes[self.lane_of(source)].items().any(|item| item.payload.source() == source);
+        // A local queue indexes held sources only.
+        let is_unknown = !self.is_coordinated() && self.behind;
+        !in_lane && !is_unknown && waiting.is_none_or(|(oldest, _)| oldest > until)
+    }
+
+    /// Notes that a payload now exists only on disk.
+    pub(super) fn note_unread(&mut self, payload: &P, record: u64) {
+        if self.is_coordinated() || self.holds.get(payload.source()).is_some() {
+            self.index.push(payload.source(), record, payload.time());
+        }
+    }
+
+    /// Returns the times of the unread records of `source`. Any time is possible until the log is indexed.
+    fn on_disk(&self, source: u64) -> Option<Range> {
+        if self.is_indexed { self.index.range(source) } else { Some((i64::MIN, i64::MIN)) }
+    }
+
+    /// Returns the times of the payloads of `source` that are on disk or in the back.
+    fn outside_front(&self, source: u64) -> Option<Range> {
+        let in_back = self.back.iter().filter(|item| item.payload.source() == source);
+        in_back.map(|item| Some((item.payload.time(), item.payload.time()))).fold(self.on_disk(source), union)
+    }
+
+    /// Releases the payloads that nothing older precedes. Returns whether there were any.
+    pub(super) fn release_ready(&mut self) -> bool {
+        if self.holds.is_empty() {
+            return false;
+        }
+        let mut in_back: HashMap<u64, i64> = HashMap::new();
+        for Item { payload, .. } in &self.back {
+            let oldest = in_back.entry(payload.source()).or_insert(i64::MAX);
+            *oldest = payload.time().min(*oldest);
+        }
+        let sources: Vec<u64> = self.holds.iter().map(|(source, _)| source).collect();
+        let mut released = false;
+        for &source in &sources {
+            let on_disk = self.on_disk(source).map(|(oldest, _)| oldest);
+            released |=
+                self.release_source(source, on_disk.into_iter().chain(in_back.get(&source).copied()).min());
+        }
+        // The older records cannot be read until memory is freed, and no other node is going to free it.
+        if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed() == i64::MAX) {
+            for source in sources {
+                let items = self.holds.take(source, i64::MAX);
+                released |= self.push_released(items);
+            }
+        }
+        released
+    }
+
+    /// Releases what may be sent of `source`, whose oldest payload outside the front has the time `outside`.
+    fn release_source(&mut self, source: u64, outside: Option<i64>) -> bool {
+        let Some(allowed) = self.holds.get(source).map(|hold| hold.allowed()) else { return false };
+        let items = match outside {
+            None if allowed == i64::MAX => self.holds.end(source),
+            _ => self.holds.take(source, outside.map_or(allowed, |oldest| oldest.min(allowed))),
+        };
+        self.push_released(items)
+    }
+
+    /// Ends all holds, whatever they wait for.
+    pub(super) fn end_holds(&mut self) {
+        for source in self.holds.iter().map(|(source, _)| source).collect::<Vec<_>>() {
+            let items = self.holds.end(source);
+            self.push_released(items);
+        }
+    }
+
+    fn push_released(&mut self, items: Vec<Item<P>>) -> bool {
+        let any = !items.is_empty();
+        for mut item in items {
+            let before = item.order;
+            self.number(&mut item);
+            if self.writing {
+                self.holds.renumber(before, item.order);
+            }
+            self.push_to_lane(item);
+        }
+        any
+    }
+
+    fn wake_after(&mut self, released: bool) -> Wake {
+        let spool = released && self.limits.disk && self.wake_spool().spool;
+        Wake { all_lanes: released, spool, ..Wake::default() }
+    }
+}
