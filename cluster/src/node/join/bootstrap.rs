@@ -150,6 +150,11 @@ impl Bootstrap {
         })
     }
 
+    /// Whether every lookup failed, so that nothing is known about the peers.
+    pub(super) fn have_all_lookups_failed(&self) -> bool {
+        !self.addresses.is_empty() && self.addresses.iter().all(|(_, resolved)| *resolved == Resolved::Failed)
+    }
+
     fn is_stale(&self, now: Instant) -> bool {
         now.duration_since(self.started) < STALE_GRACE && self.is_unlisted()
     }

@@ -234,6 +234,11 @@ impl Join {
         if cx.record.has_name_conflict() && others.alive > 0 {
             return;
         }
+        // An API server that denies access hides both the peers and the targets. A cluster of this node alone
+        // would collect nothing, and its readiness would let a rollout replace the nodes that work.
+        if others.joined == 0 && self.readiness.is_discovering() && self.bootstrap.have_all_lookups_failed() {
+            return;
+        }
         let phase = self.bootstrap.phase(others, cx.now);
         if phase == cx.me().phase {
             return;

@@ -39,6 +39,10 @@ impl Readiness {
         self.is_discovering = is_discovering;
     }
 
+    pub(super) fn is_discovering(&self) -> bool {
+        self.is_discovering
+    }
+
     /// Whether the node leaves the work to its peers until it has discovered its keys. Before it has the list
     /// of members, it must assume that one of them works.
     fn defers(&self, cx: &Context, knows_members: bool) -> bool {

@@ -215,3 +215,15 @@ fn a_stale_response_that_leads_to_a_cluster_is_joined_at_once() {
     node.round(welcome());
     assert_eq!(node.cx.me().state, State::Participant);
 }
+
+#[test]
+fn a_node_that_finds_neither_peers_nor_targets_starts_no_cluster() {
+    let mut node = Fixture::new();
+    node.give(JoinInput::Discovering(true));
+    node.give(JoinInput::Participate);
+    resolve(&mut node, Err(ResolveError::dns(false, "SERVFAIL".into())));
+    node.after(3_600_000);
+    assert!(!node.cx.has_joined());
+    node.give(JoinInput::Discovering(false));
+    assert_eq!(node.cx.me().state, State::Participant);
+}
