@@ -306,7 +306,8 @@ impl App {
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {
             let wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
-            services = services.with(cluster).with(wait);
+            let claims = prometheus_components::scrape::ClaimDirectory::start(cluster.clone());
+            services = services.with(cluster).with(wait).with(claims);
         }
         // Whichever component stored data first would create the directory with the default mode. An error
         // is left to the components that need the directory.

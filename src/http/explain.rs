@@ -106,7 +106,10 @@ async fn answer(api: &Api, wanted: &str) -> Response {
         return failed(StatusCode::NOT_FOUND, "not_found", &error);
     }
     matches.truncate(MAX_MATCHES);
-    let asked: Asked = matches.iter().map(|found| (found.pool.clone(), found.target.key)).collect();
+    let asked: Asked = matches
+        .iter()
+        .map(|found| (targets::domain_of(&found.pool, &found.target), found.target.key))
+        .collect();
     let (views, warnings) = ask(api, &asked).await;
     let mut explained = Vec::with_capacity(matches.len());
     for (index, found) in matches.iter().enumerate() {
@@ -126,7 +129,7 @@ pub(super) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
     let pools = api.targets.pools();
     let targets = &pools.iter().find(|known| known.pool == pool)?.targets;
     let target = targets.iter().find(|target| target.key == key)?.clone();
-    let (views, _) = ask(api, &vec![(pool.to_owned(), key)]).await;
+    let (views, _) = ask(api, &vec![(targets::domain_of(pool, &target), key)]).await;
     let views = views.into_iter().flatten().filter(|view| !view.is_null()).collect();
     Some(one(api, &Match { pool: pool.to_owned(), target }, views).await)
 }
@@ -189,7 +192,7 @@ async fn one(api: &Api, found: &Match, views: Vec<Value>) -> Value {
         let peers = cluster.peers();
         let owner = peers.iter().find(|peer| explained["owner"] == *peer.name && !peer.zone.is_empty());
         explained["ownerZone"] = owner.map(|peer| peer.zone.clone()).into();
-        let candidates = cluster.candidates(pool, target.key).await;
+        let candidates = cluster.candidates(&targets::domain_of(pool, target), target.key).await;
         explained["candidates"] = candidates.iter().map(|candidacy| candidate(candidacy, &views)).collect();
     }
     explained["views"] = views.into();

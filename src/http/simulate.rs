@@ -91,14 +91,19 @@ fn next_names(nodes: &[String], count: usize) -> Vec<String> {
 }
 
 fn shown(api: &Api, forecast: &Forecast) -> Value {
-    let urls: BTreeMap<(String, u64), String> = api
+    let urls: BTreeMap<(String, u64), (String, String)> = api
         .targets
         .pools()
         .iter()
         .flat_map(|pool| {
             pool.targets
                 .iter()
-                .map(|target| ((pool.pool.clone(), target.key), target.url.to_string()))
+                .map(|target| {
+                    (
+                        (super::targets::domain_of(&pool.pool, target), target.key),
+                        (pool.pool.clone(), target.url.to_string()),
+                    )
+                })
                 .collect::<Vec<_>>()
         })
         .collect();
@@ -106,9 +111,10 @@ fn shown(api: &Api, forecast: &Forecast) -> Value {
         .moves
         .iter()
         .map(|step| {
-            let url = urls.get(&(step.domain.to_string(), step.key)).map(String::as_str).unwrap_or_default();
+            let known = urls.get(&(step.domain.to_string(), step.key));
+            let (pool, url) = known.map_or((&*step.domain, ""), |(pool, url)| (pool.as_str(), url.as_str()));
             json!({
-                "scrapePool": &*step.domain,
+                "scrapePool": pool,
                 "key": format!("{:016x}", step.key),
                 "scrapeUrl": url,
                 "from": &*step.from,

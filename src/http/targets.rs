@@ -2,7 +2,6 @@
 //! cluster scrapes, answered by any node, with the owner of each target.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use axum::Json;
 use axum::body::Bytes;
@@ -252,11 +251,13 @@ fn with_owner(mut target: Value, owner: &str) -> Value {
 fn own(board: &TargetBoard, owners: &Owners, me: &str) -> NodeTargets {
     let mut node = NodeTargets::default();
     for pool in board.pools() {
-        let domain = Name::from(pool.pool.as_str());
+        let own_domain = Name::from(pool.pool.as_str());
         for target in pool.targets.iter() {
             let status = target.status();
             let mut shown = shown(&pool.pool, target, &status, me);
-            holding::add_to(&mut shown, owners.0.get(&(domain.clone(), target.key)));
+            let inherited = target.domain.as_ref().map(|_| domain_of(&pool.pool, target).into());
+            let domain = inherited.unwrap_or_else(|| own_domain.clone());
+            holding::add_to(&mut shown, owners.0.get(&(domain, target.key)));
             if status.owned {
                 node.active.push(shown);
             } else {
@@ -285,13 +286,24 @@ pub(super) const STATUS: [&str; 8] = [
     "load",
 ];
 
+/// The claim domain of a target: its pool's, unless it has inherited that of another component.
+pub(super) fn domain_of(pool: &str, target: &Target) -> String {
+    let component = cluster::domain_without_rank(pool);
+    format!("{}{}", target.domain.as_deref().unwrap_or(component), &pool[component.len()..])
+}
+
 /// The targets of a key that this node scrapes.
-pub(super) fn scraped(board: &TargetBoard, pool: &str, key: u64) -> Vec<Value> {
-    let pools = board.pools().into_iter().filter(|known| known.pool == pool);
-    let targets = pools
-        .flat_map(|pool| pool.targets.iter().filter(|target| target.key == key).cloned().collect::<Vec<_>>());
-    let of = |target: Arc<Target>| Some((target.status(), target)).filter(|(status, _)| status.owned);
-    targets.filter_map(of).map(|(status, target)| shown(pool, &target, &status, "")).collect()
+pub(super) fn scraped(board: &TargetBoard, domain: &str, key: u64) -> Vec<Value> {
+    let mut found = Vec::new();
+    for pool in board.pools() {
+        for target in pool.targets.iter().filter(|target| target.key == key) {
+            let status = target.status();
+            if status.owned && domain_of(&pool.pool, target) == domain {
+                found.push(shown(&pool.pool, target, &status, ""));
+            }
+        }
+    }
+    found
 }
 
 /// A target as this node knows it, whoever scrapes it.

@@ -2,11 +2,13 @@
 //! the schedule, and one task lives as long as each scrape, so that a target that waits costs its state and
 //! an entry in a heap, and one that another node scrapes costs its labels.
 
+mod deferred;
 mod driver;
 mod entry;
 mod inbox;
 mod job;
 mod leaving;
+mod owned;
 mod release;
 mod schedule;
 mod set;
@@ -15,7 +17,7 @@ mod tests;
 mod work;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use model::Labels;
@@ -32,6 +34,7 @@ use crate::metrics::Metrics;
 use crate::pool::Pool;
 use crate::slots::{Clock, Slots};
 use crate::target::{Health, Target, TargetError};
+use deferred::Deferred;
 use driver::Driver;
 use inbox::{Command, Inbox, Released as ReleasedReply};
 use job::Job;
@@ -114,6 +117,8 @@ pub struct Released {
     pub last_slot: Option<u64>,
     /// For [`Engine::own`] on the other node.
     pub state: Option<Bytes>,
+    /// Whether the engine stopped during a scrape of the last slot, so that the other node should repeat it.
+    pub is_interrupted: bool,
 }
 
 /// How a job does altogether.
@@ -152,6 +157,7 @@ struct Shared {
     parts: Parts,
     pool: Pool,
     inbox: Inbox,
+    deferred: Deferred,
     /// Ends scrapes that are under way.
     cancel: CancellationToken,
     known: Mutex<Known>,
@@ -165,6 +171,8 @@ struct Known {
     targets: Arc<[Arc<Target>]>,
     dropped: Arc<[Dropped]>,
     dropped_count: usize,
+    /// The longest timeout of any target so far, including removed targets whose scrape may still run.
+    longest_timeout: Duration,
     invalid: Option<DroppedTargets>,
     clash: Option<Clash>,
 }
@@ -190,6 +198,7 @@ impl Engine {
             targets: Arc::default(),
             dropped: Arc::default(),
             dropped_count: 0,
+            longest_timeout: Duration::ZERO,
             invalid: None,
             clash: None,
         };
@@ -197,6 +206,7 @@ impl Engine {
             parts,
             pool: Pool::new(IDLE_WORKBENCHES),
             inbox: Inbox::default(),
+            deferred: Deferred::default(),
             cancel: CancellationToken::new(),
             known: Mutex::new(known),
         });
@@ -239,10 +249,17 @@ impl Engine {
         Ok(synced)
     }
 
+    /// Builds the targets again, because [`Slots::aliases`] has changed.
+    pub fn rebuild_targets(&self) -> Synced {
+        self.sync(&mut self.shared.known.lock())
+    }
+
     fn sync(&self, known: &mut Known) -> Synced {
         let began = Instant::now();
-        let set = build(&known.discovered, &known.job.config, &known.targets);
+        let set = build(&known.discovered, &known.job.config, &known.targets, &*self.shared.parts.slots);
         known.targets = set.targets;
+        let timeouts = known.targets.iter().map(|target| target.timeout);
+        known.longest_timeout = timeouts.fold(known.longest_timeout, Duration::max);
         known.dropped = set.dropped.into();
         known.dropped_count = set.synced.failures.len() + set.synced.duplicates;
         known.clash = set.clash;
@@ -291,6 +308,12 @@ impl Engine {
         let (reply, released) = oneshot::channel();
         self.shared.inbox.release(key, ReleasedReply { max_state, reply });
         async move { released.await.unwrap_or_default() }
+    }
+
+    /// Returns an upper bound for how long [`Engine::release`] waits for running scrapes.
+    #[must_use]
+    pub fn longest_timeout(&self) -> Duration {
+        self.shared.known.lock().longest_timeout
     }
 
     /// The targets in key order.

@@ -3,12 +3,15 @@
 //! target of it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::Labels;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::target::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME};
+use crate::config::Config;
+use crate::slots::Slots;
+use crate::target::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, Target};
 
 /// Ends each name and each value: a byte that UTF-8 never has.
 const END: u8 = 0xff;
@@ -22,6 +25,44 @@ pub struct KeyLabels {
     /// Of `__address__`, `__metrics_path__`, `__param_<name>`, `__scheme__` and `job` those that are not part
     /// of it. Others never are.
     pub excluded: Vec<String>,
+}
+
+/// Describes a target to [`Slots::aliases`], which recognizes it by this after its key has changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyHint {
+    /// The key that follows from the configuration.
+    pub key: u64,
+    /// Hash of the series labels, without the replica label.
+    pub series: u64,
+    /// Hash of the URL path.
+    pub path: u64,
+}
+
+/// The identity that a target has inherited from an earlier configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Alias {
+    /// Replaces [`Target::key`].
+    pub key: u64,
+    /// Becomes [`Target::domain`].
+    pub domain: Option<Arc<str>>,
+}
+
+/// Gives the targets the aliases that `slots` has for them.
+pub(crate) fn apply_aliases(targets: &mut [Target], config: &Config, slots: &dyn Slots) {
+    let hint = |target: &Target| KeyHint {
+        key: target.key,
+        series: match &config.replica {
+            Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
+            None => target.id,
+        },
+        path: xxh3_64(target.discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path).as_bytes()),
+    };
+    let aliases = slots.aliases(&|| targets.iter().map(hint).collect());
+    for target in targets {
+        if let Some(alias) = aliases.get(&target.key) {
+            (target.key, target.domain) = (alias.key, alias.domain.clone());
+        }
+    }
 }
 
 /// What a key is made of.

@@ -31,6 +31,7 @@ pub struct Metrics {
     pub(crate) sync_length_histogram: HistogramVec,
     pub(crate) sync_failed: CounterVec,
     pub(crate) targets: GaugeVec,
+    pub(crate) discovered: GaugeVec,
     pub(crate) target_limit: GaugeVec,
     pub(crate) exceeded_target_limit: IntCounter,
     pub(crate) exceeded_label_limits: IntCounter,
@@ -50,6 +51,7 @@ pub struct Metrics {
     pub(crate) refused_samples: IntCounter,
     pub(crate) exemplars_out_of_order: IntCounter,
     pub(crate) failures_lost: IntCounter,
+    pub(crate) failures_discarded: IntCounter,
     pub(crate) not_converted: IntCounter,
     pub(crate) exemplars_refused: IntCounter,
 }
@@ -81,8 +83,9 @@ impl Metrics {
                 "scrape_job",
             )?,
             sync_failed: add.counters("prometheus_target_sync_failed_total", "Discovered label sets that are no targets.")?,
-            targets: add.gauges("prometheus_target_scrape_pool_targets", "Targets of the job.")?,
-            target_limit: add.gauges("prometheus_target_scrape_pool_target_limit", "Most targets that the job may have.")?,
+            targets: add.gauges("prometheus_target_scrape_pool_targets", "Targets of the job that this node scrapes.")?,
+            discovered: add.gauges("collector_scrape_targets_discovered", "Targets of the job, including those that other nodes scrape.")?,
+            target_limit: add.gauges("prometheus_target_scrape_pool_target_limit", "Most targets of the job that this node may scrape.")?,
             exceeded_target_limit: add
                 .counter("prometheus_target_scrape_pool_exceeded_target_limit_total", "Times that there were more targets than allowed.")?,
             exceeded_label_limits: add
@@ -125,6 +128,10 @@ impl Metrics {
             not_converted: add.counter(
                 "collector_scrape_histograms_not_converted_total",
                 "Classic histograms that make no native one with custom buckets, and were dropped where only those are kept.",
+            )?,
+            failures_discarded: add.counter(
+                "collector_scrape_failures_discarded_total",
+                "Failed scrapes that were not written because this node was cut off from its cluster.",
             )?,
             failures_lost: add.counter(
                 "collector_scrape_failure_log_lines_lost_total",

@@ -1,12 +1,18 @@
 //! Time as the engine sees it: nominal instants φ + k·interval on the wall clock, and who may scrape at one.
 //! What φ is and who may is the caller's: the cluster's arithmetic and ownership, or [`Solo`].
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use tokio::time::Instant;
+
+use crate::key::{Alias, KeyHint};
+
 /// The wall clock that slots are cut from.
 pub trait Clock: Send + Sync {
-    /// Milliseconds since the epoch. Must never go back; should be slewed rather than stepped.
+    /// Milliseconds since the epoch. Small corrections should be slewed. If it goes back, the engine
+    /// reschedules all targets.
     fn now_ms(&self) -> i64;
 }
 
@@ -33,6 +39,34 @@ pub trait Slots: Send + Sync {
     /// Asked right before each scrape, by each target of the key for itself and by none of them twice for a
     /// slot. If not, the slot passes without one.
     fn begin(&self, key: u64, slot: u64) -> bool;
+
+    /// Returns the targets that use an inherited identity, by their own key. The engine calls it whenever
+    /// it builds its targets; `hints` describes all of them.
+    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, Alias> {
+        let _ = hints;
+        HashMap::new()
+    }
+
+    /// Returns whether this node's own network worked during a scrape that got no response. The engine calls
+    /// it repeatedly until the result is [`Network::Working`] or [`Network::Restored`].
+    fn network(&self, start: Instant, end: Instant) -> Network {
+        let _ = (start, end);
+        Network::Working
+    }
+}
+
+/// The state of this node's network during a scrape that got no response.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Network {
+    /// It worked, so the target is down.
+    #[default]
+    Working,
+    /// It probably worked, but that is not confirmed yet.
+    Unconfirmed,
+    /// The node may be cut off.
+    Isolated,
+    /// The node was cut off, and other nodes scraped its targets meanwhile.
+    Restored,
 }
 
 /// A node that shares with nobody: all targets, all slots, phases spread by the key.

@@ -118,12 +118,14 @@ pub struct Status {
     pub last_scrape: i64,
     /// How long it took.
     pub last_duration: Duration,
-    /// Samples in its body.
+    /// Samples in its body. After a handover, the previous owner's count until the first scrape here.
     pub samples: usize,
     /// Decoded bytes of its body, −1 if it was too large.
     pub body_size: i64,
     /// Whether this node scrapes the target.
     pub owned: bool,
+    /// Whether the target is moving to another node, which takes it when the running scrape has finished.
+    pub is_releasing: bool,
     /// Why the receivers refused a part of the last scrape, if they did.
     pub refused: Option<Room>,
 }
@@ -132,6 +134,13 @@ pub struct Status {
 const SCRAPE_IN_SAMPLES: u64 = 100;
 
 impl Status {
+    /// The samples per scrape that count towards this node's load. A moving target counts on one node at a
+    /// time.
+    #[must_use]
+    pub fn load_samples(&self) -> usize {
+        if self.owned || self.is_releasing { self.samples } else { 0 }
+    }
+
     /// What the target costs at this interval, in samples a minute; `None` before its first good scrape here.
     /// By this a cluster shares targets out.
     #[must_use]
@@ -148,6 +157,8 @@ pub struct Target {
     /// whatever its other labels are. It is the name in the cluster of all targets that have it, and the
     /// routing key of their batches.
     pub key: u64,
+    /// The ID of the component whose claim domain it has inherited, if that is not its own component.
+    pub domain: Option<Arc<str>>,
     /// Its name within the job: a stable hash of the labels of its series. Of several with the same labels,
     /// all but the first have numbers mixed in.
     pub(crate) id: u64,
@@ -221,6 +232,7 @@ impl Target {
         let status = Arc::default();
         Ok(Self {
             key,
+            domain: None,
             id,
             labels,
             left_out,
@@ -267,6 +279,7 @@ impl Target {
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let Self {
             key,
+            domain,
             id,
             labels,
             left_out,
@@ -278,8 +291,8 @@ impl Target {
             histograms,
             status: _,
         } = self;
-        (key, id, interval, timeout, histograms)
-            == (&other.key, &other.id, &other.interval, &other.timeout, &other.histograms)
+        (key, domain, id, interval, timeout, histograms)
+            == (&other.key, &other.domain, &other.id, &other.interval, &other.timeout, &other.histograms)
             && (labels, left_out, discovered, url, secret_url)
                 == (&other.labels, &other.left_out, &other.discovered, &other.url, &other.secret_url)
     }

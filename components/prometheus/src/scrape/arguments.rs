@@ -73,7 +73,8 @@ pub struct Arguments {
     pub body_size_limit: ByteSize,
     /// Most samples in a scrape; 0 for no limit.
     pub sample_limit: u64,
-    /// Most targets; 0 for no limit.
+    /// If this node has more targets to scrape than this, all of its scrapes fail. In a cluster, only the
+    /// node's own share counts. 0 for no limit.
     pub target_limit: u64,
     /// Most labels on a series; 0 for no limit.
     pub label_limit: u64,

@@ -6,7 +6,9 @@ mod arguments;
 mod checks;
 mod debug;
 mod handover_order;
+mod identity;
 mod job;
+mod local_exporters;
 mod operated;
 mod ownership;
 mod replica;
@@ -23,6 +25,9 @@ use scrape::{Ending, Metrics, Overview};
 use tokio::task::JoinSet;
 
 pub use arguments::{Arguments, Clustering};
+pub use identity::ClaimDirectory;
+use identity::Pool;
+use local_exporters::LocalExporters;
 pub use operated::Operated;
 use replica::Replica;
 
@@ -34,6 +39,9 @@ pub struct Scrape {
     arguments: Arguments,
     sink: Arc<Sink>,
     metrics: Metrics,
+    /// The component's registration in the claim directory; `None` outside a cluster.
+    pool: Option<Arc<Pool>>,
+    local_exporters: LocalExporters,
     /// One without clustering, else as many as `replication_factor` says.
     replicas: Vec<Replica>,
     /// Those that are taking their leave.
@@ -65,10 +73,18 @@ impl Component for Scrape {
             Some(shared) => (*shared).clone(),
             None => Metrics::register(setup.registry()).map_err(BuildError::new)?,
         };
-        let mut component =
-            Self { arguments, sink, metrics, replicas: Vec::new(), removed: JoinSet::new(), refused: None };
+        let mut component = Self {
+            arguments,
+            sink,
+            metrics,
+            pool: Pool::register(setup),
+            local_exporters: LocalExporters::default(),
+            replicas: Vec::new(),
+            removed: JoinSet::new(),
+            refused: None,
+        };
         component.start_missing(setup)?;
-        component.claim();
+        component.claim(setup);
         Ok((component, NoExports {}))
     }
 
@@ -97,14 +113,17 @@ impl Scrape {
     /// Starts the replicas that the arguments want and that are not there.
     fn start_missing(&mut self, setup: &Setup) -> Result<(), BuildError> {
         for rank in (self.replicas.len() as u32)..replica::wanted(&self.arguments, setup) {
-            let replica = Replica::start(rank, &self.arguments, setup, &self.sink, &self.metrics)?;
+            let replica =
+                Replica::start(rank, &self.arguments, setup, &self.sink, &self.metrics, self.pool.clone())?;
             self.replicas.push(replica);
         }
         Ok(())
     }
 
     /// Hands the targets to the engines and, in a cluster, their keys to the cluster.
-    fn claim(&mut self) {
+    fn claim(&mut self, setup: &Setup) {
+        let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
         let targets = &self.arguments.targets;
         self.replicas.iter_mut().for_each(|replica| replica.claim(targets));
     }
@@ -117,7 +136,7 @@ impl Scrape {
             self.refused = Some(setup.health().get().message);
             // Targets come and go all the same.
             self.arguments.targets = targets;
-            self.claim();
+            self.claim(setup);
         }
     }
 
@@ -144,7 +163,7 @@ impl Scrape {
         }
         while self.removed.try_join_next().is_some() {}
         self.start_missing(setup)?;
-        self.claim();
+        self.claim(setup);
         Ok(())
     }
 
@@ -161,9 +180,10 @@ impl Scrape {
         self.replicas.iter_mut().for_each(|replica| replica.log_news(setup.id()));
         let overviews: Vec<Overview> =
             self.replicas.iter().map(|replica| replica.engine.overview()).collect();
+        let local = || self.local_exporters.problem().map(|problem| format!("scraping, but {problem}"));
         match self.refused.clone().or_else(|| overviews.iter().find_map(trouble)) {
             Some(trouble) => setup.health().unhealthy(trouble),
-            None => match overviews.iter().find_map(flaws) {
+            None => match overviews.iter().find_map(flaws).or_else(local) {
                 Some(flaws) => setup.health().flawed(flaws),
                 None => setup.health().healthy("scraping"),
             },

@@ -4,16 +4,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster::{Claims, Clock, Cluster, Handover, Lease};
+use cluster::{Clock, Cluster, Handover, Lease};
 use model::flow::{Consume, Downstream as _, Samples};
 use parking_lot::{Mutex, RwLock};
-use scrape::{Engine, Slots};
+use scrape::{Alias, Engine, KeyHint, Slots};
 
 use super::Arguments;
+use super::identity::{ReplicaClaims, ReplicaKeys};
 
 /// This node's share of the targets.
 pub(super) struct Share {
     cluster: Option<Cluster>,
+    keys: Option<Arc<ReplicaKeys>>,
     clock: Clock,
     leases: RwLock<HashMap<u64, Lease>>,
     /// Whether a target without a lease is somebody else's; else all targets are this node's.
@@ -24,7 +26,12 @@ impl Share {
     /// No share yet.
     pub(super) fn new(cluster: Option<Cluster>) -> Self {
         let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
-        Self { cluster, clock, leases: RwLock::default(), assigned: AtomicBool::new(false) }
+        Self { cluster, keys: None, clock, leases: RwLock::default(), assigned: AtomicBool::new(false) }
+    }
+
+    /// Connects the share to the node's claim directory.
+    pub(super) fn with_keys(self, keys: Option<ReplicaKeys>) -> Self {
+        Self { keys: keys.map(Arc::new), ..self }
     }
 
     /// Whether the targets are shared with other nodes: the block wants it and the process is in a cluster.
@@ -32,14 +39,9 @@ impl Share {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled) && self.cluster.is_some()
     }
 
-    /// The claims of a component; `None` outside a cluster.
-    pub(super) fn claims(&self, id: &str) -> Option<Claims> {
-        self.cluster.as_ref().map(|cluster| cluster.claims(id))
-    }
-
-    /// The cluster, if there is one.
-    pub(super) fn cluster(&self) -> Option<&Cluster> {
-        self.cluster.as_ref()
+    /// The claims for the targets of `engine`; `None` outside a cluster.
+    pub(super) fn claims(self: &Arc<Self>, engine: &Arc<Engine>) -> Option<ReplicaClaims> {
+        Some(ReplicaClaims::new(self.keys.clone()?, engine.clone(), self.clone()))
     }
 
     /// Says whether only targets with a lease are this node's.
@@ -76,12 +78,27 @@ impl Slots for Share {
         cluster::slots::phase(name, key, interval_ms)
     }
 
+    fn aliases(&self, hints: &dyn Fn() -> Vec<KeyHint>) -> HashMap<u64, Alias> {
+        self.keys.as_ref().map(|keys| keys.assign(self.is_assigned().then_some(hints))).unwrap_or_default()
+    }
+
     fn begin(&self, key: u64, slot: u64) -> bool {
         match self.leases.read().get(&key) {
             // A key may stand for several targets.
             Some(lease) => lease.begin_shared(slot),
             // The engine may ask once more after a lease was lost, before it hears of it.
             None => !self.assigned.load(Ordering::Acquire),
+        }
+    }
+
+    fn network(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::Network {
+        // No other node takes over targets that are not shared, so their failures are always written.
+        let cluster = self.cluster.as_ref().filter(|_| self.is_assigned());
+        match cluster.map(|cluster| cluster.connectivity(start, end)) {
+            None | Some(cluster::Connectivity::Confirmed) => scrape::Network::Working,
+            Some(cluster::Connectivity::Unconfirmed) => scrape::Network::Unconfirmed,
+            Some(cluster::Connectivity::Isolated) => scrape::Network::Isolated,
+            Some(cluster::Connectivity::Rejoined) => scrape::Network::Restored,
         }
     }
 }
@@ -122,10 +139,14 @@ pub(super) fn hand_over(
     key: u64,
     handover: Handover,
 ) -> impl Future<Output = ()> + use<> {
+    handover.extend(engine.longest_timeout());
     let releasing = engine.release(key, cluster::ownership::MAX_STATE_BYTES);
     async move {
         let released = releasing.await;
         sink.each((), |queue| queue.flush());
+        if released.is_interrupted {
+            handover.repeat_last_slot();
+        }
         match released.state {
             Some(state) => handover.with_state(state),
             None => drop(handover),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::ownership::StartReason;
-use cluster::{ClaimEvent, Claims, Cluster, Stopping, domain_of_rank};
+use cluster::{ClaimEvent, Cluster, Stopping, domain_of_rank};
 use component::{BuildError, Setup, Target};
 use futures_util::future::select_all;
 use scrape::fetch::Transport;
@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::handover_order::HandoverOrder;
+use super::identity::{Pool, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, Share};
 use super::{Arguments, Sink, job};
 
@@ -32,7 +33,7 @@ pub(super) struct Replica {
     sink: Arc<Sink>,
     share: Arc<Share>,
     handover_order: Option<Arc<HandoverOrder>>,
-    claims: Option<Claims>,
+    claims: Option<ReplicaClaims>,
     /// Keys that are being handed over.
     leaving: JoinSet<()>,
     place: Option<Place>,
@@ -65,10 +66,12 @@ impl Replica {
         setup: &Setup,
         sink: &Arc<Sink>,
         metrics: &Metrics,
+        pool: Option<Arc<Pool>>,
     ) -> Result<Self, BuildError> {
         let cluster = setup.services().get::<Cluster>().as_deref().cloned();
         let domain = domain_of_rank(setup.id(), rank);
-        let share = Arc::new(Share::new(cluster.clone()));
+        let share =
+            Arc::new(Share::new(cluster.clone()).with_keys(pool.map(|pool| ReplicaKeys::new(pool, rank))));
         let parts = Parts {
             sink: sink.clone(),
             transport: job::transport(arguments, setup)?,
@@ -116,22 +119,14 @@ impl Replica {
     pub(super) fn claim(&mut self, targets: &[Target]) {
         let synced = self.engine.set_targets(targets.iter().map(|target| target.0.clone()).collect());
         match (self.share.is_assigned(), &self.claims) {
-            (true, None) => {
-                self.claims = self.share.claims(&self.domain);
-                if let Some(claims) = &self.claims {
-                    claims.weigh_with(ownership::weigher(self.engine.clone()));
-                    let engine = self.engine.clone();
-                    claims.locate_with(move || engine.zones());
-                }
-            }
+            (true, None) => self.claims = self.share.claims(&self.engine),
             (false, Some(_)) => {
                 self.lose_all();
             }
             _ => {}
         }
-        if let Some(claims) = &self.claims {
-            let spec = |(key, interval_ms)| cluster::ownership::KeySpec { key, interval_ms };
-            claims.set_keys(synced.keys.into_iter().map(spec).collect());
+        if let Some(claims) = &mut self.claims {
+            claims.set_keys(synced.keys);
         }
     }
 
@@ -146,15 +141,10 @@ impl Replica {
     pub(super) fn follow(&mut self, event: Option<ClaimEvent>) {
         match event {
             Some(ClaimEvent::Start(start)) => {
-                if let (Some(handover_order), StartReason::Handover { from }) =
-                    (&self.handover_order, &start.reason)
-                {
-                    handover_order.wait_for(from, start.key);
-                }
-                if let (Some(handover_order), StartReason::Returned { .. }) =
-                    (&self.handover_order, &start.reason)
-                {
-                    handover_order.came_back(start.key);
+                match (&self.handover_order, &start.reason) {
+                    (Some(order), StartReason::Handover { from }) => order.acquired(start.key, Some(from)),
+                    (Some(order), StartReason::Free { .. }) => order.acquired(start.key, None),
+                    _ => {}
                 }
                 self.share.lease(start.key, start.lease);
                 self.engine.own(start.key, start.first_slot, start.state);
@@ -203,9 +193,6 @@ impl Replica {
     /// end.
     pub(super) async fn remove(mut self) {
         self.take_leave().await;
-        if let Some(handover_order) = &self.handover_order {
-            handover_order.answer_until_delivered();
-        }
         self.end(Ending::Removed).await;
     }
 
@@ -233,8 +220,8 @@ impl Replica {
     /// all.
     async fn is_needed(&mut self) -> bool {
         while self.leaving.try_join_next().is_some() {}
-        let Some(cluster) = self.share.cluster() else { return false };
-        !self.leaving.is_empty() || self.share.holds_any() || cluster.holds_any(&self.domain).await
+        let Some(claims) = &self.claims else { return false };
+        !self.leaving.is_empty() || self.share.holds_any() || claims.holds_any().await
     }
 
     /// The process ends: nothing is told to be delivered any more.
@@ -247,9 +234,6 @@ impl Replica {
         self.engine.stop(ending).await;
         // No scrape is under way any more, so that nobody waits.
         while self.leaving.join_next().await.is_some() {}
-        if let (Some(handover_order), Ending::Continued) = (&self.handover_order, ending) {
-            handover_order.tell().await;
-        }
     }
 
     /// What the engine was given is void. If nothing is shared it scrapes all targets now.
@@ -257,14 +241,6 @@ impl Replica {
         self.claims = None;
         self.share.lose_all();
         self.engine.disown_all();
-    }
-}
-
-#[cfg(test)]
-impl Replica {
-    /// A deliberate fault: what is taken over is sent on at once.
-    pub(super) fn drop_handover_order(&mut self) {
-        self.handover_order = None;
     }
 }
 

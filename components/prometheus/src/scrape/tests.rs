@@ -1,7 +1,9 @@
 //! Tests of `prometheus.scrape` over a real target on loopback.
 
+mod network;
 mod order;
 mod removal;
+mod rollout;
 
 use std::path::Path;
 

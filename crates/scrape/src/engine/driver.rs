@@ -1,6 +1,7 @@
 //! The task that holds the schedule: takes commands, starts scrapes when their slots begin, and takes
 //! targets' states back.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use crate::engine::entry::{Active, Entry, Leave, adopt};
 use crate::engine::inbox::{Command, PendingCommands, Released};
 use crate::engine::job::Job;
 use crate::engine::leaving::Leaving;
+use crate::engine::owned::OwnedTargets;
 use crate::engine::release::{Release, Releases};
 use crate::engine::schedule::Schedule;
 use crate::engine::set::of_key;
@@ -34,6 +36,13 @@ const MAX_SLEEP_MS: i64 = 1000;
 /// once nobody has taken them.
 const MAX_LEAVING_MS: i64 = 60_000;
 
+/// A target whose last samples are at most this far in the future skips slots until the clock has caught up,
+/// which keeps its series in order. Timestamps further ahead came from a wrong clock and are disregarded.
+const MAX_AHEAD_MS: i64 = 60_000;
+
+/// How often deferred failures are reviewed.
+const REVIEW_INTERVAL: Duration = Duration::from_millis(200);
+
 pub(super) struct Driver {
     shared: Arc<Shared>,
     job: Arc<Job>,
@@ -44,6 +53,7 @@ pub(super) struct Driver {
     /// The keys that are this node's, whether their targets are in the set or not, with the first slot that
     /// none of these has begun.
     held: HashMap<u64, u64>,
+    owned: OwnedTargets,
     leaving: Leaving,
     releases: Releases,
     schedule: Schedule,
@@ -54,6 +64,11 @@ pub(super) struct Driver {
     /// The last generation that any entry got: none comes twice, though entries with the same name do.
     generations: u64,
     stopping: Option<Ending>,
+    /// The latest reading of the clock.
+    latest_ms: Cell<i64>,
+    /// Whether the clock has gone back since the targets were last rescheduled.
+    has_jumped_back: Cell<bool>,
+    next_review: Instant,
 }
 
 impl Driver {
@@ -64,6 +79,7 @@ impl Driver {
             targets: Arc::default(),
             entries: HashMap::new(),
             held: HashMap::new(),
+            owned: OwnedTargets::default(),
             leaving: Leaving::default(),
             releases: Releases::default(),
             schedule: Schedule::default(),
@@ -72,6 +88,9 @@ impl Driver {
             syncs: 0,
             generations: 0,
             stopping: None,
+            latest_ms: Cell::new(i64::MIN),
+            has_jumped_back: Cell::new(false),
+            next_review: Instant::now(),
         }
     }
 
@@ -85,23 +104,54 @@ impl Driver {
                 Some(finished) = self.running.join_next_with_id(), if !self.running.is_empty() => self.finished(finished),
                 () = tokio::time::sleep_until(wake) => {}
             }
+            self.review_deferred();
             self.start_due();
         }
         self.finish();
     }
 
     fn now(&self) -> i64 {
-        self.shared.parts.clock.now_ms()
+        let now = self.shared.parts.clock.now_ms();
+        if now < self.latest_ms.replace(now) {
+            self.has_jumped_back.set(true);
+        }
+        now
+    }
+
+    /// Reschedules everything after the clock has jumped back.
+    fn rewind(&mut self, now: i64) {
+        self.held.values_mut().for_each(|first_slot| *first_slot = 0);
+        self.schedule.clear();
+        for id in self.entries.keys().copied().collect::<Vec<_>>() {
+            let Some(entry) = self.entries.get_mut(&id) else { continue };
+            (entry.begun, entry.waiting) = (None, None);
+            if let Some(leave) = entry.leaving {
+                let due = leave.due.min(now + MAX_LEAVING_MS);
+                self.end_at(id, Leave { timestamp: leave.timestamp.min(now), due });
+            } else if entry.owned {
+                self.begin(id, None);
+            }
+        }
+    }
+
+    fn review_deferred(&mut self) {
+        let now = Instant::now();
+        if now >= self.next_review {
+            self.next_review = now + REVIEW_INTERVAL;
+            self.shared.deferred.review(&self.shared);
+        }
     }
 
     fn wake(&self) -> Instant {
         let wait = self.schedule.next().map_or(MAX_SLEEP_MS, |due| (due - self.now()).clamp(0, MAX_SLEEP_MS));
-        Instant::now() + Duration::from_millis(wait.unsigned_abs())
+        let wake = Instant::now() + Duration::from_millis(wait.unsigned_abs());
+        if self.shared.deferred.is_empty() { wake } else { wake.min(self.next_review) }
     }
 
     fn take_commands(&mut self) {
         let told = self.shared.inbox.take();
         let PendingCommands { set, disown_all, commands, releases_before, releases, stop, .. } = told;
+        let is_new_set = set.is_some();
         if let Some(set) = set {
             self.set(set.job, set.targets);
         }
@@ -122,6 +172,7 @@ impl Driver {
         for (key, release) in releases {
             self.release(key, release);
         }
+        self.owned.report(&self.job, &self.shared.parts.metrics, is_new_set);
         if let Some(ending) = stop.filter(|_| self.stopping.is_none()) {
             self.stopping = Some(ending);
             self.schedule.clear();
@@ -194,6 +245,7 @@ impl Driver {
             return;
         }
         self.shared.parts.metrics.owned.dec();
+        self.owned.count -= 1;
         entry.target.status.lock().owned = false;
         if entry.has_nothing_to_end() {
             self.entries.remove(&id);
@@ -225,6 +277,7 @@ impl Driver {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         if !std::mem::replace(&mut entry.owned, true) {
             self.shared.parts.metrics.owned.inc();
+            self.owned.count += 1;
         }
         entry.target.status.lock().owned = true;
         let next = match first {
@@ -256,6 +309,7 @@ impl Driver {
     }
 
     fn disown(&mut self, key: u64) {
+        self.shared.deferred.discard(&self.shared, key);
         self.held.remove(&key);
         self.leaving.take_entries(key, &mut self.entries);
         self.leaving.take_orphans(key);
@@ -266,6 +320,7 @@ impl Driver {
 
     /// Nobody has taken a key over that has left the set.
     fn retire(&mut self, key: u64) {
+        self.shared.deferred.settle(&self.shared, key);
         let leaving = self.leaving.take(key);
         self.end_orphans(key);
         self.disown(key);
@@ -295,6 +350,7 @@ impl Driver {
         entry.forget();
         entry.target.status.lock().owned = false;
         self.shared.parts.metrics.owned.dec();
+        self.owned.count -= 1;
         self.shared.parts.metrics.moved.inc();
         true
     }
@@ -308,6 +364,7 @@ impl Driver {
 
     fn release(&mut self, key: u64, asked: Released) {
         self.held.remove(&key);
+        self.shared.deferred.settle(&self.shared, key);
         let mut release = Release::new(asked);
         // Where all targets are this node's, none is given to another.
         let assigned = self.job.config.ownership == Ownership::Assigned;
@@ -331,6 +388,9 @@ impl Driver {
     fn start_due(&mut self) {
         loop {
             let now = self.now();
+            if self.has_jumped_back.take() && self.stopping.is_none() {
+                self.rewind(now);
+            }
             let Some((id, generation)) = self.schedule.take(now) else { return };
             let Some(entry) = self.entries.get(&id).filter(|entry| entry.generation == generation) else {
                 continue;
@@ -347,6 +407,7 @@ impl Driver {
     fn end(&mut self, id: u64) {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running.is_none()) else { return };
         let Some(leave) = entry.leaving else { return };
+        self.shared.deferred.settle(&self.shared, entry.target.key);
         consume(&self.shared, entry.end(leave.timestamp, &self.job));
         self.leaving.remove(entry.target.key, id);
         self.entries.remove(&id);
@@ -381,14 +442,17 @@ impl Driver {
         let nominal = entry.table.instant(slot);
         let tolerance = TOLERANCE_MS.min(entry.table.interval_ms() / TOLERANCE_DIVISOR);
         let timestamp = if now - nominal <= tolerance { nominal } else { now };
-        if timestamp <= active.last_timestamp {
-            // Only after the other node's clock was ahead of ours: times of a series never go back.
+        if active.last_timestamp > timestamp.saturating_add(MAX_AHEAD_MS) {
+            active.rewind(nominal);
+        }
+        if nominal <= active.last_timestamp {
+            // The previous owner has scraped this slot, or its clock was ahead.
             entry.active = Some(active);
             self.shared.parts.metrics.skipped.inc();
             return;
         }
         active.refit(&entry.target, &self.job);
-        let forced = self.job.target_limit(self.targets.len());
+        let forced = self.job.target_limit(self.owned.count);
         let work = Work { shared: self.shared.clone(), active, timestamp, forced };
         let task = self.running.spawn(work.run()).id();
         (entry.begun, entry.running) = (Some(slot), Some(task));
@@ -408,6 +472,14 @@ impl Driver {
         };
         let Some((id, key)) = self.tasks.remove(&task) else { return };
         let now = self.now();
+        if self.releases.contains(key) {
+            self.shared.deferred.settle(&self.shared, key);
+        } else if self.entries.get(&id).is_none_or(|entry| !entry.owned && entry.leaving.is_none()) {
+            self.shared.deferred.discard(&self.shared, key);
+        }
+        if let Some(entry) = self.entries.get(&id).filter(|_| self.releases.contains(key)) {
+            entry.target.status.lock().is_releasing = false;
+        }
         self.releases.finished(key, task, active.as_deref());
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.running == Some(task)) else {
             return self.flush_after(1);
@@ -440,6 +512,7 @@ impl Driver {
     /// The end of the engine.
     fn finish(mut self) {
         self.shared.inbox.close();
+        self.shared.deferred.settle_all(&self.shared);
         if self.stopping == Some(Ending::Removed) {
             let now = self.now();
             for entry in self.entries.values_mut() {

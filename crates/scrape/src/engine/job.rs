@@ -53,7 +53,7 @@ impl Job {
         }
     }
 
-    /// The error of all scrapes if there are too many targets.
+    /// The error of all scrapes if this node scrapes too many targets.
     pub(super) fn target_limit(&self, targets: usize) -> Option<ScrapeError> {
         let limit = self.config.target_limit;
         (limit > 0 && targets > limit).then_some(ScrapeError::TargetLimit { targets, limit })
@@ -67,11 +67,8 @@ impl Job {
         let job: &[&str] = &[&self.config.job_name];
         metrics.syncs.with_label_values(job).inc();
         metrics.sync_failed.with_label_values(job).inc_by(synced.failures.len() as f64);
-        metrics.targets.with_label_values(job).set(synced.targets as f64);
+        metrics.discovered.with_label_values(job).set(synced.targets as f64);
         metrics.sync_length.observe(&self.config.job_name, took.as_secs_f64());
         metrics.sync_length_histogram.with_label_values(job).observe(took.as_secs_f64());
-        if self.target_limit(synced.targets).is_some() {
-            metrics.exceeded_target_limit.inc();
-        }
     }
 }

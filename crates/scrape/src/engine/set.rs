@@ -9,6 +9,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::config::Config;
 use crate::engine::{DropReason, Dropped, Synced};
 use crate::journal::Clash;
+use crate::key::apply_aliases;
+use crate::slots::Slots;
 use crate::target::Target;
 
 /// Label sets that are not scraped are counted, and so many of them shown.
@@ -24,7 +26,12 @@ pub(super) struct TargetSet {
 }
 
 /// Builds the targets. What is known of the scrapes of those that were there before stays with them.
-pub(super) fn build(discovered: &[Labels], config: &Config, before: &[Arc<Target>]) -> TargetSet {
+pub(super) fn build(
+    discovered: &[Labels],
+    config: &Config,
+    before: &[Arc<Target>],
+    slots: &dyn Slots,
+) -> TargetSet {
     let mut built = Vec::with_capacity(discovered.len());
     let mut synced = Synced::default();
     let mut dropped = Vec::new();
@@ -42,6 +49,7 @@ pub(super) fn build(discovered: &[Labels], config: &Config, before: &[Arc<Target
             }
         }
     }
+    apply_aliases(&mut built, config, slots);
     // Of targets that are the same, the one with the smallest key stays: so all nodes choose the same,
     // whatever the order.
     built.sort_by(|one, other| {
@@ -143,7 +151,11 @@ impl Names {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::KeyLabels;
+    use crate::{KeyLabels, Solo};
+
+    fn build(discovered: &[Labels], config: &Config, before: &[Arc<Target>]) -> TargetSet {
+        super::build(discovered, config, before, &Solo)
+    }
 
     fn config() -> Config {
         Config { job_name: "j".to_owned(), ..Config::default() }

@@ -133,6 +133,31 @@ async fn too_many_targets_fail_all_scrapes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_target_limit_and_the_pool_size_count_only_owned_targets() {
+    let config = Config { target_limit: 1, ownership: Ownership::Assigned, ..config() };
+    let bench = Bench::new(config, |_| answer("a 1\n"));
+    let metrics = &bench.parts.metrics;
+    let counts = || {
+        let [owned, discovered] =
+            [&metrics.targets, &metrics.discovered].map(|gauge| gauge.with_label_values(&["j"]).get() as u64);
+        (owned, discovered, metrics.exceeded_target_limit.get())
+    };
+    bench.engine.set_targets(["t", "u", "v"].map(target).into());
+    bench.engine.own(key("t"), (EPOCH / 10_000) as u64, None);
+    bench.until(3.0).await;
+    assert_eq!(bench.take(), ["a @2.5 1", "up @2.5 1"]);
+    assert_eq!(counts(), (1, 3, 0));
+    bench.engine.own(key("u"), (EPOCH / 10_000) as u64 + 1, None);
+    bench.until(13.0).await;
+    assert_eq!((bench.engine.overview().down, counts()), (2, (2, 3, 1)));
+    bench.engine.disown(key("t"));
+    bench.until(23.0).await;
+    assert_eq!((bench.engine.overview().up, counts()), (1, (1, 3, 1)));
+    bench.engine.stop(Ending::Continued).await;
+    assert_eq!(counts().0, 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn label_sets_that_are_no_targets_are_reported() {
     let bench = Bench::new(config(), |_| answer("a 1\n"));
     let synced = bench.engine.set_targets(vec![Labels::empty(), target("t"), target("t")]);

@@ -1,0 +1,139 @@
+//! The claims of one replica, in all domains that its targets use.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use cluster::ownership::{MAX_STATE_BYTES, Name};
+use cluster::{ClaimEvent, domain_of_rank};
+use scrape::Engine;
+use tokio::sync::{mpsc, watch};
+
+use super::super::ownership::{self, Share};
+use super::ReplicaKeys;
+use super::domain::{Domain, Member, Message};
+
+/// Messages that can wait for a replica. When the channel is full, events wait in the cluster's inbox.
+const CAPACITY: usize = 256;
+
+/// See the module. Dropping it releases the keys.
+pub(in crate::scrape) struct ReplicaClaims {
+    keys: Arc<ReplicaKeys>,
+    engine: Arc<Engine>,
+    share: Arc<Share>,
+    member: Member,
+    messages: mpsc::Receiver<Message>,
+    changes: watch::Receiver<()>,
+    /// The engine's keys with their intervals.
+    wanted: Vec<(u64, u64)>,
+    /// Every domain that the replica has used, by its name without the rank.
+    domains: HashMap<Name, Arc<Domain>>,
+    /// The domain that started each key that the engine holds.
+    sources: HashMap<u64, Name>,
+}
+
+impl Drop for ReplicaClaims {
+    fn drop(&mut self) {
+        self.domains.values().for_each(|domain| domain.leave(self.member.id));
+    }
+}
+
+impl ReplicaClaims {
+    pub(in crate::scrape) fn new(keys: Arc<ReplicaKeys>, engine: Arc<Engine>, share: Arc<Share>) -> Self {
+        let (sender, messages) = mpsc::channel(CAPACITY);
+        let located = engine.clone();
+        let member = Member {
+            id: keys.pool.directory.next_member(),
+            messages: sender,
+            weigher: Arc::new(ownership::weigher(engine.clone())),
+            locator: Arc::new(move || located.zones()),
+        };
+        let changes = keys.pool.changes.clone();
+        let (wanted, domains, sources) = Default::default();
+        Self { keys, engine, share, member, messages, changes, wanted, domains, sources }
+    }
+
+    /// Claims the engine's keys, given with their intervals in milliseconds.
+    pub(in crate::scrape) fn set_keys(&mut self, keys: Vec<(u64, u64)>) {
+        self.wanted = keys;
+        self.publish();
+    }
+
+    fn publish(&mut self) {
+        let pool = &self.keys.pool;
+        let mut by_domain: HashMap<Name, HashMap<u64, u64>> =
+            self.domains.keys().chain([&pool.name]).map(|name| (name.clone(), HashMap::new())).collect();
+        let assignment = self.keys.assignment.lock();
+        let foreign: HashMap<u64, &Name> = assignment
+            .aliases
+            .values()
+            .filter_map(|alias| Some((alias.key, alias.domain.as_ref()?)))
+            .collect();
+        for (key, interval_ms) in self.wanted.iter().filter(|(key, _)| !assignment.pending.contains(key)) {
+            let domain = foreign.get(key).copied().unwrap_or(&pool.name);
+            by_domain.entry(domain.clone()).or_default().insert(*key, *interval_ms);
+        }
+        for (name, keys) in by_domain {
+            let claim = |name: &Name| pool.directory.domain(domain_of_rank(name, self.keys.rank).into());
+            self.domains.entry(name).or_insert_with_key(claim).set_keys(&self.member, keys);
+        }
+    }
+
+    /// The next event for the replica; `None` once the node has shut down. Cancel-safe.
+    pub(in crate::scrape) async fn next_event(&mut self) -> Option<ClaimEvent> {
+        loop {
+            tokio::select! {
+                Ok(()) = self.changes.changed() => self.refresh(),
+                message = self.messages.recv() => match message? {
+                    Message::Event(domain, ClaimEvent::Start(start)) => {
+                        self.sources.insert(start.key, domain);
+                        return Some(ClaimEvent::Start(start));
+                    }
+                    Message::Event(domain, ClaimEvent::Stop(stop)) => {
+                        if self.stops(&domain, stop.key) {
+                            return Some(ClaimEvent::Stop(stop));
+                        }
+                    }
+                    Message::Release(domain, key, reply) => {
+                        if self.stops(&domain, key) {
+                            self.share.lose(key);
+                            let released = self.engine.release(key, MAX_STATE_BYTES);
+                            component::spawn(async move { drop(reply.send(released.await)) });
+                        }
+                    }
+                    Message::Closed => return None,
+                },
+            }
+        }
+    }
+
+    /// Whether a stop applies. It does not if another domain has started the same key since.
+    fn stops(&mut self, domain: &Name, key: u64) -> bool {
+        let applies = self.sources.get(&key).is_none_or(|source| source == domain);
+        if applies {
+            self.sources.remove(&key);
+        }
+        applies
+    }
+
+    /// Applies claims that were resolved after the targets were set.
+    fn refresh(&mut self) {
+        if !self.keys.refresh() {
+            self.wanted = self.engine.rebuild_targets().keys;
+        }
+        self.publish();
+    }
+
+    /// Whether the node still holds or is handing over a key of this replica.
+    pub(in crate::scrape) fn holds_any(&self) -> impl Future<Output = bool> + use<> {
+        let (cluster, member) = (self.keys.pool.directory.0.cluster.clone(), self.member.id);
+        let domains: Vec<Arc<Domain>> = self.domains.values().cloned().collect();
+        async move {
+            for domain in domains {
+                if domain.holds_any(&cluster, member).await {
+                    return true;
+                }
+            }
+            false
+        }
+    }
+}

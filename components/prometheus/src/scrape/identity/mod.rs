@@ -1,0 +1,146 @@
+//! Keeps the cluster identity of a target stable while its configuration changes node by node (ADR 34).
+//!
+//! Nodes own targets by *claim*: a domain and a key. A target's *natural claim* is its component's ID and the
+//! hash of its URL and job. A change that keeps the target's series but not its natural claim would give the
+//! series two owners, so the changed target inherits the claim of the target that it replaces. The oldest
+//! participant, the *coordinator*, decides which claim a target uses.
+
+mod claims;
+mod domain;
+mod registry;
+mod sync;
+mod table;
+mod wire;
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use cluster::Cluster;
+use cluster::ownership::Name;
+use component::Setup;
+use parking_lot::Mutex;
+use scrape::{Alias, KeyHint};
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+
+pub(super) use claims::ReplicaClaims;
+use domain::Domain;
+use table::{Assignment, Table};
+
+/// The claims of all clustered scrapes of a node. A node has one, which its components get as a service.
+#[derive(Clone)]
+pub struct ClaimDirectory(Arc<Inner>);
+
+struct Inner {
+    cluster: Cluster,
+    table: Arc<Mutex<Table>>,
+    /// By name, including the rank.
+    domains: Mutex<HashMap<Name, Weak<Domain>>>,
+    members: AtomicU64,
+    tasks: [AbortHandle; 2],
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        self.tasks.iter().for_each(AbortHandle::abort);
+    }
+}
+
+impl ClaimDirectory {
+    /// Starts the directory on the current runtime. Call it before the node participates: peers treat a
+    /// participant without a directory as an older release.
+    #[must_use]
+    pub fn start(cluster: Cluster) -> Self {
+        let table = Arc::new(Mutex::new(Table::default()));
+        sync::serve(&cluster, &table);
+        let tasks = [
+            tokio::spawn(sync::follow_coordinator(cluster.clone(), table.clone())).abort_handle(),
+            tokio::spawn(sync::detect_older_peers(cluster.clone(), table.clone())).abort_handle(),
+        ];
+        Self(Arc::new(Inner { cluster, table, domains: Mutex::default(), members: AtomicU64::new(0), tasks }))
+    }
+
+    fn next_member(&self) -> u64 {
+        self.0.members.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// The domain of this name, which is claimed if no component uses it yet.
+    fn domain(&self, name: Name) -> Arc<Domain> {
+        let mut domains = self.0.domains.lock();
+        domains.get(&name).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let domain = Arc::new(Domain::claim(&self.0.cluster, name.clone()));
+            domains.retain(|_, domain| domain.strong_count() > 0);
+            domains.insert(name, Arc::downgrade(&domain));
+            domain
+        })
+    }
+}
+
+/// A component's registration in the directory.
+pub(super) struct Pool {
+    directory: ClaimDirectory,
+    id: u64,
+    name: Name,
+    changes: watch::Receiver<()>,
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        self.directory.0.table.lock().remove_pool(self.id, Instant::now());
+    }
+}
+
+impl Pool {
+    /// Registers a component; `None` outside a cluster. Without the service, the component gets a directory
+    /// of its own.
+    pub(super) fn register(setup: &Setup) -> Option<Arc<Self>> {
+        let directory = match setup.services().get::<ClaimDirectory>() {
+            Some(directory) => (*directory).clone(),
+            None => ClaimDirectory::start((*setup.services().get::<Cluster>()?).clone()),
+        };
+        let name = Name::from(setup.id());
+        let (id, changes) = directory.0.table.lock().add_pool(name.clone());
+        Some(Arc::new(Self { directory, id, name, changes }))
+    }
+}
+
+/// The keys that the engine of one replica uses.
+pub(super) struct ReplicaKeys {
+    pool: Arc<Pool>,
+    rank: u32,
+    /// The assignment that the engine's targets were built with.
+    assignment: Mutex<Assignment>,
+}
+
+impl ReplicaKeys {
+    pub(super) fn new(pool: Arc<Pool>, rank: u32) -> Self {
+        Self { pool, rank, assignment: Mutex::default() }
+    }
+
+    /// The aliases for the engine's new targets; `hints` is `None` if they are not shared. The first replica
+    /// registers the targets, and the others use its claims so that the copies stay on different nodes.
+    pub(super) fn assign(&self, hints: Option<&dyn Fn() -> Vec<KeyHint>>) -> HashMap<u64, Alias> {
+        let registered = (self.rank == 0).then(|| hints.map(|hints| hints()).unwrap_or_default());
+        let assignment = {
+            let mut table = self.pool.directory.0.table.lock();
+            if let Some(hints) = registered {
+                table.assign(self.pool.id, &hints, Instant::now());
+            }
+            table.assignment(self.pool.id)
+        };
+        let aliases = assignment.aliases.clone();
+        *self.assignment.lock() = assignment;
+        aliases
+    }
+
+    /// Takes the directory's current assignment. Returns false if the engine must rebuild its targets.
+    fn refresh(&self) -> bool {
+        let current = self.pool.directory.0.table.lock().assignment(self.pool.id);
+        let mut assignment = self.assignment.lock();
+        let has_same_keys = current.aliases == assignment.aliases;
+        *assignment = current;
+        has_same_keys
+    }
+}

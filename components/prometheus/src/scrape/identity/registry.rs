@@ -1,0 +1,257 @@
+//! Binds natural claims to the claims that the cluster uses. Every node has a registry, and the answers of
+//! the coordinator's registry are authoritative.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// How long a binding is kept after its last use. Peers refresh their bindings much more often.
+pub(super) const RETENTION: Duration = Duration::from_secs(120);
+
+/// The registry stores no further bindings for peers once it has this many.
+const MAX_BINDINGS: usize = 1_000_000;
+
+/// At most this many bindings with the same series labels are compared.
+const MAX_CANDIDATES: usize = 64;
+
+/// The name under which a node owns targets.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(super) struct Claim {
+    pub(super) key: u64,
+    /// A component ID, without a replica rank.
+    pub(super) domain: Arc<str>,
+}
+
+/// A natural claim together with the claim that is used for it.
+pub(super) type Bound<'a> = (&'a Claim, &'a Claim);
+
+/// Whether one node cannot use both. A claim has one user, and an engine tells its targets apart by key.
+pub(super) fn conflict((natural, claim): Bound<'_>, (other_natural, other): Bound<'_>) -> bool {
+    natural != other_natural
+        && claim.key == other.key
+        && (claim.domain == other.domain || natural.domain == other_natural.domain)
+}
+
+/// A request for the claim of the targets with one natural claim.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Query {
+    /// The claim that follows from the requester's configuration.
+    pub(super) natural: Claim,
+    /// Hash of the series labels; 0 disables inheritance.
+    pub(super) series: u64,
+    /// Hash of the URL path.
+    pub(super) path: u64,
+    /// The claim that the requester uses now, or else the natural claim.
+    pub(super) current: Claim,
+    /// Natural claims of the requester's other targets, whose claims this one must not get.
+    pub(super) rivals: Vec<Claim>,
+}
+
+struct Binding {
+    claim: Claim,
+    series: u64,
+    path: u64,
+    /// The older binding wins a conflict.
+    sequence: u64,
+    /// `None` while a component of this node uses the binding.
+    expires: Option<Instant>,
+}
+
+/// See the module.
+#[derive(Default)]
+pub(super) struct Registry {
+    bindings: HashMap<Claim, Binding>,
+    /// Natural claims by series hash.
+    by_series: BTreeSet<(u64, Claim)>,
+    sequence: u64,
+}
+
+impl Registry {
+    /// The claim that is bound to a natural claim.
+    pub(super) fn get(&self, natural: &Claim) -> Option<&Claim> {
+        self.bindings.get(natural).map(|binding| &binding.claim)
+    }
+
+    /// The existing binding, or else the claim of the target that the queried one replaces.
+    pub(super) fn lookup(&self, query: &Query) -> Option<Claim> {
+        let valid = self.bindings.get(&query.natural).filter(|bound| {
+            // With other series it is a new target at an old URL, which has no priority.
+            let sequence = if bound.series == query.series { bound.sequence } else { u64::MAX };
+            !self.is_taken(query, &bound.claim, sequence)
+        });
+        valid.map(|bound| bound.claim.clone()).or_else(|| self.inherit(query))
+    }
+
+    /// Answers a query, and binds the answer so that later queries get the same one.
+    pub(super) fn resolve(&mut self, query: &Query, now: Instant) -> Claim {
+        let claim = self.lookup(query).unwrap_or_else(|| self.unused(query));
+        let known = self.bindings.get(&query.natural);
+        if known.is_some() || self.bindings.len() < MAX_BINDINGS {
+            let is_local = known.is_some_and(|binding| binding.expires.is_none());
+            let expires = (!is_local).then_some(now + RETENTION);
+            self.bind(&query.natural, claim.clone(), (query.series, query.path), expires);
+        }
+        claim
+    }
+
+    /// Records a claim that a component of this node uses.
+    pub(super) fn pin(&mut self, natural: &Claim, claim: Claim, series: u64, path: u64) {
+        self.bind(natural, claim, (series, path), None);
+    }
+
+    /// Starts the retention of a binding that this node no longer uses.
+    pub(super) fn unpin(&mut self, natural: &Claim, now: Instant) {
+        if let Some(binding) = self.bindings.get_mut(natural) {
+            binding.expires = Some(now + RETENTION);
+        }
+    }
+
+    /// Removes expired bindings.
+    pub(super) fn prune(&mut self, now: Instant) {
+        let expired = self.bindings.extract_if(|_, binding| binding.expires.is_some_and(|at| at <= now));
+        for (natural, binding) in expired {
+            self.by_series.remove(&(binding.series, natural));
+        }
+    }
+
+    fn bind(&mut self, natural: &Claim, claim: Claim, (series, path): (u64, u64), expires: Option<Instant>) {
+        self.sequence += 1;
+        let before = self.bindings.get(natural);
+        let unchanged = before.filter(|old| old.claim == claim && old.series == series);
+        let sequence = unchanged.map_or(self.sequence, |old| old.sequence);
+        if before.is_none_or(|old| old.series != series) {
+            if let Some(old) = before {
+                self.by_series.remove(&(old.series, natural.clone()));
+            }
+            self.by_series.insert((series, natural.clone()));
+        }
+        self.bindings.insert(natural.clone(), Binding { claim, series, path, sequence, expires });
+    }
+
+    /// Whether a rival's binding that is older than `sequence` conflicts with `claim`.
+    fn is_taken(&self, query: &Query, claim: &Claim, sequence: u64) -> bool {
+        query.rivals.iter().any(|rival| {
+            self.bindings.get(rival).is_some_and(|binding| {
+                binding.sequence < sequence && conflict((&query.natural, claim), (rival, &binding.claim))
+            })
+        })
+    }
+
+    /// The claim of the most similar target with the same series labels, if there is exactly one. Targets
+    /// that differ in both component and path are unrelated, such as a kubelet's `/metrics` and
+    /// `/metrics/cadvisor`.
+    fn inherit(&self, query: &Query) -> Option<Claim> {
+        if query.series == 0 {
+            return None;
+        }
+        let first = (query.series, Claim { key: 0, domain: Arc::default() });
+        let same_series = self.by_series.range(first..).take_while(|(series, _)| *series == query.series);
+        let candidates: Vec<([bool; 3], &Claim)> = same_series
+            .take(MAX_CANDIDATES)
+            .filter_map(|(_, natural)| {
+                let binding = self.bindings.get(natural)?;
+                let similarity = [
+                    natural.key == query.natural.key,
+                    binding.path == query.path,
+                    natural.domain == query.natural.domain,
+                ];
+                let is_eligible =
+                    similarity.contains(&true) && !self.is_taken(query, &binding.claim, u64::MAX);
+                is_eligible.then_some((similarity, &binding.claim))
+            })
+            .collect();
+        let (best, claim) = candidates.iter().max()?;
+        let is_unique = candidates.iter().all(|(similarity, other)| similarity != best || other == claim);
+        is_unique.then(|| (*claim).clone())
+    }
+
+    /// A claim that no rival has: preferably the one in use, then the natural one.
+    fn unused(&self, query: &Query) -> Claim {
+        let mut claim = query.current.clone();
+        if self.is_taken(query, &claim, u64::MAX) {
+            claim = query.natural.clone();
+        }
+        let mut seed = 0;
+        while self.is_taken(query, &claim, u64::MAX) {
+            seed += 1;
+            claim.key = xxh3_64_with_seed(&query.natural.key.to_le_bytes(), seed);
+        }
+        claim
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(in super::super) fn claim(domain: &str, key: u64) -> Claim {
+        Claim { key, domain: domain.into() }
+    }
+
+    fn query(domain: &str, key: u64, path: u64) -> Query {
+        let natural = claim(domain, key);
+        Query { current: natural.clone(), natural, series: 7, path, rivals: Vec::new() }
+    }
+
+    /// A registry with targets of one node.
+    fn with(queries: &[Query]) -> Registry {
+        let mut registry = Registry::default();
+        for query in queries {
+            registry.pin(&query.natural, query.current.clone(), query.series, query.path);
+        }
+        registry
+    }
+
+    #[test]
+    fn a_changed_target_inherits_the_claim_of_its_series() {
+        let changes = [("label", query("b", 1, 1)), ("params", query("a", 2, 1)), ("path", query("a", 2, 2))];
+        for (change, changed) in changes.into_iter().chain([("label and params", query("b", 2, 1))]) {
+            let claim = with(&[query("a", 1, 1)]).resolve(&changed, Instant::now());
+            assert_eq!(claim, self::claim("a", 1), "{change}");
+        }
+    }
+
+    #[test]
+    fn other_targets_keep_their_natural_claim() {
+        let additional = Query { rivals: vec![claim("a", 1)], ..query("b", 1, 1) };
+        for other in [Query { series: 8, ..query("a", 2, 1) }, query("b", 2, 2), additional] {
+            assert_eq!(with(&[query("a", 1, 1)]).resolve(&other, Instant::now()), other.natural);
+        }
+    }
+
+    #[test]
+    fn the_path_decides_between_targets_with_the_same_labels() {
+        let registry = with(&[query("a", 1, 1), query("a", 2, 2)]);
+        assert_eq!(registry.lookup(&query("a", 3, 2)), Some(claim("a", 2)));
+        assert_eq!(registry.lookup(&query("a", 3, 3)), None, "the match is ambiguous");
+    }
+
+    #[test]
+    fn the_newer_binding_loses_a_conflict() {
+        let now = Instant::now();
+        let mut registry = with(&[Query { current: claim("a", 1), ..query("a", 2, 1) }]);
+        // Another target now has the URL that the first one had before.
+        let newer = Query { series: 8, ..query("a", 1, 1) };
+        assert_eq!(registry.resolve(&newer, now), claim("a", 1));
+        let older = Query { rivals: vec![claim("a", 1)], ..query("a", 2, 1) };
+        assert_eq!(registry.resolve(&older, now), claim("a", 1));
+        let replaced = registry.resolve(&Query { rivals: vec![claim("a", 2)], ..newer.clone() }, now);
+        assert_ne!(replaced, claim("a", 1));
+        assert_eq!(registry.resolve(&newer, now), replaced, "every node gets the same answer");
+    }
+
+    #[test]
+    fn only_unused_bindings_expire() {
+        let now = Instant::now();
+        let mut registry = with(&[query("a", 1, 1), Query { series: 8, ..query("a", 2, 1) }]);
+        registry.resolve(&query("a", 1, 1), now);
+        registry.resolve(&query("b", 3, 3), now);
+        registry.unpin(&claim("a", 2), now);
+        registry.prune(now + RETENTION);
+        assert_eq!(registry.bindings.keys().collect::<Vec<_>>(), [&claim("a", 1)]);
+        assert_eq!(registry.by_series.len(), 1);
+    }
+}

@@ -1,0 +1,195 @@
+//! Keeps this node's claims equal to the coordinator's, and answers peers when this node is the coordinator.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use cluster::{Cluster, Peer, RequestError, State};
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::registry::{Claim, Query};
+use super::table::Table;
+use super::wire;
+
+/// How often the node checks for new targets and peers. New targets of one interval share a request.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often the node compares its claims with the coordinator's.
+const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
+/// After this time without a response, new targets get provisional claims so that scraping can start.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The delay after a failed request.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Identifies a process: a restarted node has the same name.
+type Process = (String, SystemTime);
+
+fn process(peer: &Peer) -> Process {
+    (peer.name.clone(), peer.started)
+}
+
+/// Registers the request handlers.
+pub(super) fn serve(cluster: &Cluster, table: &Arc<Mutex<Table>>) {
+    handle(cluster, wire::DIGEST, table, |table, _| Some(wire::encode_digest(&table.digest())));
+    handle(cluster, wire::RESOLVE, table, |table, body| {
+        let queries = wire::decode_queries(body)?;
+        Some(wire::encode_claims(&table.resolve(&queries, Instant::now())))
+    });
+}
+
+fn handle(
+    cluster: &Cluster,
+    kind: &str,
+    table: &Arc<Mutex<Table>>,
+    respond: fn(&mut Table, &[u8]) -> Option<Bytes>,
+) {
+    let table = table.clone();
+    cluster.on_request(kind, move |body: Bytes| {
+        let table = table.clone();
+        // Handlers share a thread with gossip, which must not wait for the lock.
+        async move {
+            let response = tokio::task::spawn_blocking(move || respond(&mut table.lock(), &body)).await;
+            response.ok().flatten().ok_or_else(|| "malformed claim request".to_owned())
+        }
+    });
+}
+
+/// Resolves new targets and periodically compares all claims. Runs until it is aborted.
+pub(super) async fn follow_coordinator(cluster: Cluster, table: Arc<Mutex<Table>>) {
+    let mut compared: Option<(Process, Instant)> = None;
+    let mut failing_since: Option<Instant> = None;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let peers = cluster.peers();
+        // The oldest participant has seen the most configurations, and a new node never displaces it.
+        let participants = peers.iter().filter(|peer| peer.state == State::Participant);
+        let Some(coordinator) = participants.min_by_key(|peer| (peer.started, &peer.name)) else { continue };
+        let began = Instant::now();
+        let mut outcome = Ok(());
+        let is_current = |(known, at): &(Process, Instant)| {
+            known.0 == coordinator.name && known.1 == coordinator.started && began < *at + COMPARE_INTERVAL
+        };
+        if !compared.as_ref().is_some_and(is_current) {
+            table.lock().registry.prune(began);
+            outcome = compare(&cluster, coordinator, &table).await;
+            compared = outcome.is_ok().then(|| (process(coordinator), began));
+        }
+        if outcome.is_ok() {
+            outcome = resolve(&cluster, coordinator, &table).await;
+        }
+        let Err(error) = outcome else {
+            failing_since = None;
+            continue;
+        };
+        tracing::debug!(coordinator = coordinator.name, %error, "claim request failed");
+        if failing_since.get_or_insert(began).elapsed() >= TIMEOUT {
+            resolve_provisionally(&mut table.lock());
+        }
+    }
+}
+
+async fn request(cluster: &Cluster, peer: &Peer, kind: &str, body: Bytes) -> Result<Bytes, RequestError> {
+    timeout(TIMEOUT, cluster.request(&peer.name, kind, body)).await.unwrap_or(Err(RequestError::TimedOut))
+}
+
+fn malformed() -> RequestError {
+    RequestError::Failed("malformed claim response".to_owned())
+}
+
+async fn compare(cluster: &Cluster, coordinator: &Peer, table: &Mutex<Table>) -> Result<(), RequestError> {
+    if !coordinator.is_self && !table.lock().is_natural_only() {
+        let response = request(cluster, coordinator, wire::DIGEST, Bytes::new()).await?;
+        table.lock().compare(&wire::decode_digest(&response).ok_or_else(malformed)?);
+    }
+    Ok(())
+}
+
+/// Sends the queries that are due, in as many requests as necessary.
+async fn resolve(cluster: &Cluster, coordinator: &Peer, table: &Mutex<Table>) -> Result<(), RequestError> {
+    loop {
+        let (ids, queries): (Vec<_>, Vec<Query>) = {
+            let table = table.lock();
+            if table.is_natural_only() {
+                return Ok(());
+            }
+            table.due(Instant::now(), false, wire::MAX_QUERIES).into_iter().unzip()
+        };
+        if queries.is_empty() {
+            return Ok(());
+        }
+        let claims: Vec<Claim> = if coordinator.is_self {
+            tokio::task::yield_now().await;
+            table.lock().resolve(&queries, Instant::now())
+        } else {
+            let response =
+                request(cluster, coordinator, wire::RESOLVE, wire::encode_queries(&queries)).await?;
+            wire::decode_claims(&response).filter(|claims| claims.len() == ids.len()).ok_or_else(malformed)?
+        };
+        let targets = table.lock().apply(ids.into_iter().zip(claims).collect(), true);
+        if targets > 0 {
+            tracing::info!(
+                targets,
+                coordinator = coordinator.name,
+                "adopted the coordinator's target claims"
+            );
+        }
+        if queries.len() < wire::MAX_QUERIES {
+            return Ok(());
+        }
+    }
+}
+
+/// Resolves pending targets with this node's own registry. The coordinator confirms or corrects them later.
+fn resolve_provisionally(table: &mut Table) {
+    let now = Instant::now();
+    let (ids, queries): (Vec<_>, Vec<Query>) = table.due(now, true, usize::MAX).into_iter().unzip();
+    let claims = table.resolve(&queries, now);
+    table.apply(ids.into_iter().zip(claims).collect(), false);
+}
+
+/// Restricts the table to natural claims while a peer runs a release that has no claim directory: such a
+/// peer would scrape a target under its natural claim as well. Runs until it is aborted.
+pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<Table>>) {
+    let mut supported: HashMap<Process, bool> = HashMap::new();
+    let mut checked: Option<Arc<Vec<Peer>>> = None;
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let peers = cluster.peers();
+        if checked.as_ref().is_some_and(|checked| Arc::ptr_eq(checked, &peers)) {
+            continue;
+        }
+        // A viewer owns nothing, and may not have registered its handlers yet.
+        let owners: Vec<&Peer> =
+            peers.iter().filter(|peer| !peer.is_self && peer.state != State::Viewer).collect();
+        let unknown = owners.iter().filter(|peer| !supported.contains_key(&process(peer)));
+        let probes = unknown.map(|peer| probe(&cluster, peer));
+        let results = join_all(probes).await;
+        supported.extend(results.into_iter().flatten());
+        let known = |peer: &&Peer| supported.get_key_value(&process(peer)).map(|(id, is)| (id.clone(), *is));
+        supported = owners.iter().filter_map(known).collect();
+        let natural_only = supported.values().any(|supported| !supported);
+        if table.lock().is_natural_only() != natural_only {
+            table.lock().set_natural_only(natural_only);
+            tracing::info!(
+                enabled = !natural_only,
+                "claim inheritance changed with the releases of the peers"
+            );
+        }
+        if supported.len() == owners.len() {
+            checked = Some(peers.clone());
+        } else {
+            sleep(RETRY_DELAY).await;
+        }
+    }
+}
+
+/// Whether a peer has a claim directory; `None` if it did not respond.
+async fn probe(cluster: &Cluster, peer: &Peer) -> Option<(Process, bool)> {
+    match request(cluster, peer, wire::DIGEST, Bytes::new()).await {
+        Ok(_) => Some((process(peer), true)),
+        Err(RequestError::Failed(_)) => Some((process(peer), false)),
+        Err(_) => None,
+    }
+}

@@ -1,0 +1,418 @@
+//! The targets of this node's clustered scrapes and the claim that each one uses. Performs no I/O.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use scrape::{Alias, KeyHint};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::registry::{Claim, Query, Registry, conflict};
+
+/// Nodes compare their claims in this many buckets.
+pub(super) const BUCKETS: usize = 256;
+
+/// A target inherits no claim if more targets than this have the same series labels.
+pub(super) const MAX_RIVALS: usize = 8;
+
+/// How long a new target waits for another component to drop a target with the same series labels. A reload
+/// updates components in any order, so a moved target can briefly be in both.
+const MOVE_WINDOW: Duration = Duration::from_secs(1);
+
+/// A checksum of the claims in each bucket.
+pub(super) type Digest = Vec<u64>;
+
+/// A pool number and a natural key.
+pub(super) type EntryId = (u64, u64);
+
+/// The claims of one component's targets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Assignment {
+    /// By natural key: targets that use another claim.
+    pub(super) aliases: HashMap<u64, Alias>,
+    /// Engine keys that must not be claimed yet.
+    pub(super) pending: HashSet<u64>,
+}
+
+struct Entry {
+    series: u64,
+    path: u64,
+    /// `None` until the claim is known.
+    claim: Option<Claim>,
+    /// The natural claim of a local target that got the same claim.
+    rival: Option<Claim>,
+    added: Instant,
+}
+
+/// The targets of one component.
+struct Pool {
+    name: Arc<str>,
+    entries: HashMap<u64, Entry>,
+    changed: watch::Sender<()>,
+}
+
+/// See the module.
+pub(super) struct Table {
+    pub(super) registry: Registry,
+    pools: HashMap<u64, Pool>,
+    next_pool: u64,
+    by_series: BTreeSet<(u64, EntryId)>,
+    by_claim_key: BTreeSet<(u64, EntryId)>,
+    /// Entries that the coordinator has not confirmed.
+    unconfirmed: BTreeSet<EntryId>,
+    digest: Digest,
+    /// A peer supports only natural claims.
+    natural_only: bool,
+}
+
+impl Default for Table {
+    fn default() -> Self {
+        Self {
+            registry: Registry::default(),
+            pools: HashMap::new(),
+            next_pool: 0,
+            by_series: BTreeSet::new(),
+            by_claim_key: BTreeSet::new(),
+            unconfirmed: BTreeSet::new(),
+            digest: vec![0; BUCKETS],
+            natural_only: false,
+        }
+    }
+}
+
+impl Table {
+    /// Adds a component. The receiver signals changes of its [`Assignment`] that [`Self::assign`] did not
+    /// return.
+    pub(super) fn add_pool(&mut self, name: Arc<str>) -> (u64, watch::Receiver<()>) {
+        let (changed, changes) = watch::channel(());
+        self.next_pool += 1;
+        self.pools.insert(self.next_pool, Pool { name, entries: HashMap::new(), changed });
+        (self.next_pool, changes)
+    }
+
+    pub(super) fn remove_pool(&mut self, pool: u64, now: Instant) {
+        self.assign(pool, &[], now);
+        self.pools.remove(&pool);
+    }
+
+    /// Replaces a component's targets. A new target gets its claim at once if this node knows its series.
+    pub(super) fn assign(&mut self, pool: u64, hints: &[KeyHint], now: Instant) {
+        let mut wanted: HashMap<u64, (u64, u64)> = HashMap::with_capacity(hints.len());
+        for hint in hints {
+            // The smallest hash represents several targets with one key, regardless of their order.
+            let identity = (hint.series, hint.path);
+            wanted.entry(hint.key).and_modify(|known| *known = identity.min(*known)).or_insert(identity);
+        }
+        let Some(Pool { entries, .. }) = self.pools.get(&pool) else { return };
+        let outdated = entries.iter().filter(|(key, old)| wanted.get(key) != Some(&(old.series, old.path)));
+        let outdated: Vec<u64> = outdated.map(|(key, _)| *key).collect();
+        let mut added: Vec<_> = wanted
+            .into_iter()
+            .filter(|(key, identity)| entries.get(key).is_none_or(|old| (old.series, old.path) != *identity))
+            .collect();
+        added.sort_unstable();
+        outdated.into_iter().for_each(|key| self.remove((pool, key), now));
+        for (key, (series, path)) in added.iter().copied() {
+            let entry = Entry { series, path, claim: None, rival: None, added: now };
+            self.pools.get_mut(&pool).map(|pool| pool.entries.insert(key, entry));
+            self.by_series.insert((series, (pool, key)));
+            self.unconfirmed.insert((pool, key));
+        }
+        for (key, _) in added {
+            let Some(query) = self.query((pool, key)) else { continue };
+            let known = if self.natural_only { Some(query.natural) } else { self.registry.lookup(&query) };
+            if let Some(claim) = known {
+                self.set_claim((pool, key), claim);
+            }
+        }
+    }
+
+    pub(super) fn assignment(&self, pool: u64) -> Assignment {
+        let mut assignment = Assignment::default();
+        let Some(Pool { name, entries, .. }) = self.pools.get(&pool) else { return assignment };
+        for (key, entry) in entries {
+            match &entry.claim {
+                Some(claim) if claim.key == *key && claim.domain == *name => {}
+                Some(claim) => {
+                    let domain = (claim.domain != *name).then(|| claim.domain.clone());
+                    assignment.aliases.insert(*key, Alias { key: claim.key, domain });
+                }
+                // A placeholder keeps the target from being scraped under another target's lease.
+                None if with_hash(&self.by_claim_key, *key).any(|(user, _)| user == pool) => {
+                    assignment.aliases.insert(*key, Alias { key: !key, domain: None });
+                    assignment.pending.insert(!key);
+                }
+                None => {
+                    assignment.pending.insert(*key);
+                }
+            }
+        }
+        assignment
+    }
+
+    /// At most `limit` queries for the coordinator. With `only_pending`, omits targets that have a claim.
+    pub(super) fn due(&self, now: Instant, only_pending: bool, limit: usize) -> Vec<(EntryId, Query)> {
+        let is_due = |id: &&EntryId| {
+            self.entry(**id).is_some_and(|entry| match entry.claim {
+                Some(_) => !only_pending,
+                None => now >= entry.added + MOVE_WINDOW || !self.may_be_moving(**id, entry),
+            })
+        };
+        let due = self.unconfirmed.iter().filter(is_due);
+        due.filter_map(|id| Some((*id, self.query(*id)?))).take(limit).collect()
+    }
+
+    /// Applies the answers to queries. Returns how many targets changed a claim that they were using.
+    pub(super) fn apply(&mut self, answers: Vec<(EntryId, Claim)>, confirmed: bool) -> usize {
+        if self.natural_only {
+            return 0;
+        }
+        let (mut changed, mut replaced) = (Vec::new(), 0);
+        // All outdated claims are released first, because two targets may swap theirs.
+        for (id, claim) in answers {
+            if confirmed {
+                self.unconfirmed.remove(&id);
+            }
+            if self.entry(id).is_some_and(|entry| entry.claim.as_ref() != Some(&claim)) {
+                replaced += usize::from(self.clear_claim(id));
+                changed.push((id, claim));
+            }
+        }
+        let pools: BTreeSet<u64> = changed.iter().map(|((pool, _), _)| *pool).collect();
+        changed.into_iter().for_each(|(id, claim)| self.set_claim(id, claim));
+        pools.iter().filter_map(|pool| self.pools.get(pool)).for_each(|pool| pool.changed.send_replace(()));
+        replaced
+    }
+
+    /// Answers queries as the coordinator.
+    pub(super) fn resolve(&mut self, queries: &[Query], now: Instant) -> Vec<Claim> {
+        if self.natural_only {
+            return queries.iter().map(|query| query.natural.clone()).collect();
+        }
+        let resolve = |query: &Query| {
+            let before = self.registry.get(&query.natural).cloned();
+            let claim = self.registry.resolve(query, now);
+            if let Some(before) = before.filter(|before| *before != claim) {
+                self.unconfirmed.extend(with_hash(&self.by_claim_key, before.key));
+            }
+            claim
+        };
+        queries.iter().map(resolve).collect()
+    }
+
+    pub(super) fn digest(&self) -> Digest {
+        self.digest.clone()
+    }
+
+    /// Schedules queries for the claims in each bucket that differs from the coordinator's.
+    pub(super) fn compare(&mut self, coordinator: &[u64]) {
+        let differs = |key: u64| coordinator.get(bucket(key)) != Some(&self.digest[bucket(key)]);
+        let doubtful = self.by_claim_key.iter().filter(|(key, _)| differs(*key));
+        self.unconfirmed.extend(doubtful.map(|(_, id)| *id));
+    }
+
+    pub(super) fn is_natural_only(&self) -> bool {
+        self.natural_only
+    }
+
+    /// Switches to natural claims, or allows other claims again.
+    pub(super) fn set_natural_only(&mut self, natural_only: bool) {
+        if natural_only && !self.natural_only {
+            let all = self.by_series.iter().filter_map(|(_, id)| Some((*id, self.natural(*id)?))).collect();
+            self.apply(all, false);
+        }
+        self.natural_only = natural_only;
+    }
+
+    fn entry(&self, (pool, key): EntryId) -> Option<&Entry> {
+        self.pools.get(&pool)?.entries.get(&key)
+    }
+
+    fn entry_mut(&mut self, (pool, key): EntryId) -> Option<&mut Entry> {
+        self.pools.get_mut(&pool)?.entries.get_mut(&key)
+    }
+
+    fn natural(&self, (pool, key): EntryId) -> Option<Claim> {
+        Some(Claim { key, domain: self.pools.get(&pool)?.name.clone() })
+    }
+
+    fn may_be_moving(&self, (pool, _): EntryId, entry: &Entry) -> bool {
+        let mut others = with_hash(&self.by_series, entry.series).take(MAX_RIVALS + 1);
+        others.any(|other| other.0 != pool && self.entry(other).is_some_and(|other| other.claim.is_some()))
+    }
+
+    fn query(&self, id: EntryId) -> Option<Query> {
+        let (entry, natural) = (self.entry(id)?, self.natural(id)?);
+        let others = with_hash(&self.by_series, entry.series).filter(|other| *other != id);
+        let mut rivals: Vec<Claim> =
+            others.take(MAX_RIVALS + 1).filter_map(|other| self.natural(other)).collect();
+        let series = if rivals.len() > MAX_RIVALS { 0 } else { entry.series };
+        if series == 0 {
+            rivals.clear();
+        }
+        rivals.extend(entry.rival.clone());
+        let current = entry.claim.clone().unwrap_or_else(|| natural.clone());
+        Some(Query { natural, series, path: entry.path, current, rivals })
+    }
+
+    fn remove(&mut self, id: EntryId, now: Instant) {
+        let Some(natural) = self.natural(id) else { return };
+        self.clear_claim(id);
+        self.unconfirmed.remove(&id);
+        let Some(entry) = self.pools.get_mut(&id.0).and_then(|pool| pool.entries.remove(&id.1)) else {
+            return;
+        };
+        self.by_series.remove(&(entry.series, id));
+        self.registry.unpin(&natural, now);
+    }
+
+    /// Returns whether the entry had a claim.
+    fn clear_claim(&mut self, id: EntryId) -> bool {
+        let Some(claim) = self.entry_mut(id).and_then(|entry| entry.claim.take()) else { return false };
+        self.by_claim_key.remove(&(claim.key, id));
+        self.toggle_in_digest(&claim);
+        true
+    }
+
+    /// Gives a claim to an entry that has none. After a conflict the entry stays pending, and both entries
+    /// go to the coordinator again.
+    fn set_claim(&mut self, id: EntryId, claim: Claim) {
+        let Some(natural) = self.natural(id) else { return };
+        let user = with_hash(&self.by_claim_key, claim.key).find_map(|other| {
+            let (other_natural, used) = (self.natural(other)?, self.entry(other)?.claim.as_ref()?);
+            conflict((&natural, &claim), (&other_natural, used)).then_some((other, other_natural))
+        });
+        if let Some((other, other_natural)) = user {
+            for (id, rival) in [(id, other_natural), (other, natural)] {
+                self.entry_mut(id).map(|entry| entry.rival.replace(rival));
+                self.unconfirmed.insert(id);
+            }
+            return;
+        }
+        let Some(entry) = self.entry_mut(id) else { return };
+        entry.claim = Some(claim.clone());
+        let (series, path) = (entry.series, entry.path);
+        self.by_claim_key.insert((claim.key, id));
+        self.toggle_in_digest(&claim);
+        self.registry.pin(&natural, claim, series, path);
+    }
+
+    fn toggle_in_digest(&mut self, claim: &Claim) {
+        self.digest[bucket(claim.key)] ^= xxh3_64_with_seed(claim.domain.as_bytes(), claim.key);
+    }
+}
+
+fn bucket(key: u64) -> usize {
+    (key % BUCKETS as u64) as usize
+}
+
+fn with_hash(index: &BTreeSet<(u64, EntryId)>, hash: u64) -> impl Iterator<Item = EntryId> {
+    index.range((hash, (0, 0))..=(hash, (u64::MAX, u64::MAX))).map(|(_, id)| *id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::registry::tests::claim;
+    use super::*;
+
+    fn hint(key: u64, series: u64) -> KeyHint {
+        KeyHint { key, series, path: 1 }
+    }
+
+    /// A node with one component.
+    fn node(name: &str, hints: &[KeyHint]) -> Table {
+        let mut table = Table::default();
+        let (pool, _) = table.add_pool(name.into());
+        table.assign(pool, hints, Instant::now());
+        table
+    }
+
+    /// Exchanges queries until none is left; without a coordinator the node answers them itself.
+    fn settle(table: &mut Table, mut coordinator: Option<&mut Table>) {
+        let now = Instant::now() + MOVE_WINDOW;
+        for _ in 0..4 {
+            let (ids, queries): (Vec<_>, Vec<_>) = table.due(now, false, usize::MAX).into_iter().unzip();
+            let claims = coordinator.as_deref_mut().unwrap_or(table).resolve(&queries, now);
+            table.apply(ids.into_iter().zip(claims).collect(), true);
+        }
+        assert!(table.unconfirmed.is_empty());
+    }
+
+    fn used(table: &Table, id: EntryId) -> Option<Claim> {
+        table.entry(id).unwrap().claim.clone()
+    }
+
+    #[test]
+    fn a_new_target_is_pending_and_a_changed_one_keeps_its_claim_at_once() {
+        let mut table = node("a", &[hint(1, 7)]);
+        assert_eq!(table.assignment(1).pending, [1].into());
+        settle(&mut table, None);
+        assert_eq!(table.assignment(1), Assignment::default());
+        table.assign(1, &[hint(2, 7)], Instant::now());
+        let aliases = [(2, Alias { key: 1, domain: None })].into();
+        assert_eq!(table.assignment(1), Assignment { aliases, pending: HashSet::new() });
+    }
+
+    #[test]
+    fn a_moved_target_keeps_its_claim_if_the_destination_is_updated_first() {
+        let mut table = node("a", &[hint(1, 7)]);
+        settle(&mut table, None);
+        let now = Instant::now();
+        let (b, _) = table.add_pool("b".into());
+        table.assign(b, &[hint(1, 7)], now);
+        assert_eq!(table.due(now, false, usize::MAX), []);
+        table.assign(1, &[], now);
+        settle(&mut table, None);
+        assert_eq!(used(&table, (b, 1)), Some(claim("a", 1)));
+    }
+
+    #[test]
+    fn two_components_with_the_same_target_keep_separate_claims() {
+        let mut coordinator = node("a", &[hint(1, 7)]);
+        settle(&mut coordinator, None);
+        // This node discovers the target in the second component first, so it looks like a move.
+        let mut table = node("b", &[hint(1, 7)]);
+        settle(&mut table, Some(&mut coordinator));
+        let (a, _) = table.add_pool("a".into());
+        table.assign(a, &[hint(1, 7)], Instant::now());
+        settle(&mut table, Some(&mut coordinator));
+        assert_eq!([used(&table, (a, 1)), used(&table, (1, 1))], [Some(claim("a", 1)), Some(claim("b", 1))]);
+    }
+
+    #[test]
+    fn a_reused_url_does_not_displace_the_target_that_inherited_its_key() {
+        let mut table = node("a", &[hint(1, 7)]);
+        settle(&mut table, None);
+        table.assign(1, &[hint(2, 7)], Instant::now());
+        table.assign(1, &[hint(2, 7), hint(1, 8)], Instant::now());
+        assert!(!table.assignment(1).pending.contains(&1), "key 1 is in use");
+        settle(&mut table, None);
+        assert_eq!(used(&table, (1, 2)), Some(claim("a", 1)));
+        assert!(used(&table, (1, 1)).is_some_and(|claim| claim.key != 1));
+    }
+
+    #[test]
+    fn nodes_that_decided_separately_converge_after_a_comparison() {
+        let (mut coordinator, mut table) = (node("a", &[hint(1, 7)]), node("b", &[hint(2, 7)]));
+        settle(&mut coordinator, None);
+        settle(&mut table, None);
+        table.compare(&coordinator.digest());
+        settle(&mut table, Some(&mut coordinator));
+        assert_eq!(used(&table, (1, 2)), Some(claim("a", 1)));
+        table.compare(&coordinator.digest());
+        assert!(table.unconfirmed.is_empty(), "equal claims cause no queries");
+    }
+
+    #[test]
+    fn only_natural_claims_are_used_with_a_peer_of_an_older_release() {
+        let mut table = node("a", &[hint(1, 7)]);
+        settle(&mut table, None);
+        table.assign(1, &[hint(2, 7)], Instant::now());
+        table.set_natural_only(true);
+        assert_eq!(table.assignment(1), Assignment::default());
+        table.assign(1, &[hint(3, 7), hint(4, 8)], Instant::now());
+        assert_eq!(table.assignment(1), Assignment::default());
+    }
+}

@@ -1,0 +1,250 @@
+//! Configuration changes that reach one node after the other. Each series must keep one writer and get no
+//! staleness marker.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cluster::ownership::Phase;
+use component::exporter::SelfMetrics;
+use tokio::sync::mpsc;
+
+use super::*;
+
+const TARGETS: usize = 6;
+const INTERVAL_MS: i64 = 300;
+
+/// A component: its label, its targets, and further arguments.
+type Block = (&'static str, std::ops::Range<usize>, &'static str);
+
+const BEFORE: &[Block] = &[("a", 0..TARGETS, "")];
+
+struct Node {
+    cluster: Cluster,
+    services: Services,
+    /// Dropping a sender removes its component.
+    components: BTreeMap<&'static str, mpsc::UnboundedSender<Arguments>>,
+}
+
+/// Nodes whose components write to one receiver.
+struct Fleet {
+    network: Network,
+    address: String,
+    collected: Collected,
+    to: MetricsReceiver,
+    nodes: Vec<Node>,
+    started: u8,
+}
+
+impl Fleet {
+    async fn start(size: usize, blocks: &[Block]) -> Self {
+        let collected = Collected::default();
+        let (address, to) = (target("m 1\n").await, receiver(collected.clone()));
+        let mut fleet =
+            Self { network: Network::new(), address, collected, to, nodes: Vec::new(), started: 0 };
+        for _ in 0..size {
+            fleet.add_node(blocks).await;
+        }
+        fleet.scrapes(2).await;
+        fleet
+    }
+
+    async fn add_node(&mut self, blocks: &[Block]) {
+        self.started += 1;
+        let newest = format!("10.0.0.{}:1", self.started - 1);
+        let peers = if self.nodes.is_empty() { vec![] } else { vec![newest.as_str()] };
+        let cluster = cluster_node(&self.network, &format!("n{}", self.started), self.started, &peers);
+        let services = Services::default().with(cluster.clone()).with(ClaimDirectory::start(cluster.clone()));
+        self.nodes.push(Node { cluster, services, components: BTreeMap::new() });
+        self.load(self.nodes.len() - 1, blocks);
+        until(|| self.nodes.iter().all(|node| node.cluster.peers().len() == self.nodes.len())).await;
+    }
+
+    fn load(&mut self, node: usize, blocks: &[Block]) {
+        let Node { services, components, .. } = &mut self.nodes[node];
+        components.retain(|label, _| blocks.iter().any(|block| block.0 == *label));
+        for (label, targets, more) in blocks {
+            let target = |number: usize| {
+                let (instance, id) = (number.to_string(), number.to_string());
+                let labels = [("__address__", &*self.address), ("instance", &instance), ("__param_id", &id)];
+                Target(labels.into_iter().collect())
+            };
+            let arguments = Arguments {
+                targets: targets.clone().map(target).collect(),
+                job_name: "job".to_owned(),
+                ..arguments_with(&self.address, &self.to, more)
+            };
+            match components.get(label) {
+                Some(updates) => updates.send(arguments).unwrap(),
+                None => drop(components.insert(label, run(label, arguments, services))),
+            }
+        }
+    }
+
+    /// The timestamps of `up` by instance and replica, and the number of its staleness markers.
+    fn up(&self) -> (BTreeMap<String, Vec<i64>>, usize) {
+        let (mut samples, mut markers) = (BTreeMap::<String, Vec<i64>>::new(), 0);
+        let batches = self.collected.batches();
+        for (series, at, value) in batches.iter().flat_map(Batch::iter) {
+            match (series.metric_name(), model::stale::is_stale(value)) {
+                ("up", true) => markers += 1,
+                ("up", false) => samples.entry(series.to_labels().to_string()).or_default().push(at),
+                _ => {}
+            }
+        }
+        (samples, markers)
+    }
+
+    /// Waits until each series has `count` more samples.
+    async fn scrapes(&self, count: usize) {
+        let before = self.up().0;
+        until(|| {
+            let now = self.up().0;
+            let has_grown = |(series, times): (&String, &Vec<i64>)| {
+                times.len() >= before.get(series).map_or(0, Vec::len) + count
+            };
+            now.len() >= TARGETS && now.iter().all(has_grown)
+        })
+        .await;
+    }
+
+    /// The claims that the nodes hold, once there are `count`.
+    async fn claims(&self, count: usize) -> BTreeSet<(String, u64)> {
+        for _ in 0..3_000 {
+            let mut claims = BTreeSet::new();
+            for node in &self.nodes {
+                let held = node.cluster.owners().await.into_iter().filter(|owner| owner.phase == Phase::Held);
+                claims.extend(held.map(|owner| (owner.domain.to_string(), owner.key)));
+            }
+            if claims.len() == count {
+                return claims;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        panic!("the nodes do not hold {count} claims");
+    }
+
+    fn assert_one_writer(&self) {
+        let (samples, markers) = self.up();
+        assert_eq!(markers, 0, "staleness markers");
+        for (series, mut times) in samples {
+            times.sort_unstable();
+            let slots = (times[times.len() - 1] - times[0]) / INTERVAL_MS + 2;
+            let is_distinct = times.windows(2).all(|pair| pair[0] < pair[1]);
+            assert!(is_distinct && times.len() as i64 <= slots, "{series} was scraped twice: {times:?}");
+        }
+    }
+}
+
+fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::UnboundedSender<Arguments> {
+    let setup =
+        Setup::detached(&format!("prometheus.scrape.{label}"), Path::new("/nowhere"), services.clone());
+    let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
+    let (sender, mut updates) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                (rank, event) = replica::next_claim(&mut scrape.replicas) => {
+                    scrape.replicas[rank].follow(event);
+                }
+                update = updates.recv() => match update {
+                    Some(arguments) => scrape.update(arguments, &setup).await,
+                    None => break,
+                },
+            }
+        }
+        scrape.end(Stop::Removed).await;
+    });
+    sender
+}
+
+/// Reloads the nodes one by one.
+async fn roll_out(size: usize, before: &[Block], after: &[Block], copies: usize) {
+    let mut fleet = Fleet::start(size, before).await;
+    let claims = fleet.claims(TARGETS * copies).await;
+    for node in (0..size).rev() {
+        fleet.load(node, after);
+        fleet.scrapes(6).await;
+        fleet.assert_one_writer();
+        assert_eq!(fleet.claims(TARGETS * copies).await, claims);
+    }
+}
+
+#[tokio::test]
+async fn a_new_url_keeps_one_writer_per_series() {
+    let changes = ["params = {detail = [\"full\"]}", "metrics_path = \"/other\"", "scheme = \"https\""];
+    join_all(changes.map(async |change| roll_out(2, BEFORE, &[("a", 0..TARGETS, change)], 1).await)).await;
+}
+
+#[tokio::test]
+async fn a_renamed_component_continues_its_series() {
+    join_all([1, 2].map(|size| roll_out(size, BEFORE, &[("b", 0..TARGETS, "")], 1))).await;
+}
+
+#[tokio::test]
+async fn a_renamed_component_continues_the_series_of_each_replica() {
+    const TWICE: &str = "clustering {\nenabled = true\nreplication_factor = 2\n}";
+    roll_out(3, &[("a", 0..TARGETS, TWICE)], &[("b", 0..TARGETS, TWICE)], 2).await;
+}
+
+#[tokio::test]
+async fn targets_that_move_between_components_continue_their_series() {
+    const SPLIT: &[Block] = &[("b", 4..TARGETS, ""), ("a", 0..4, "")];
+    const MOVED: &[Block] = &[("b", 1..TARGETS, ""), ("a", 0..1, "")];
+    join_all([1, 2].map(|size| roll_out(size, SPLIT, MOVED, 1))).await;
+}
+
+#[tokio::test]
+async fn nodes_that_start_with_the_new_configuration_continue_the_series() {
+    let mut fleet = Fleet::start(2, BEFORE).await;
+    let claims = fleet.claims(TARGETS).await;
+    for _ in 0..3 {
+        fleet.add_node(&[("b", 0..TARGETS, "params = {detail = [\"full\"]}")]).await;
+        fleet.scrapes(4).await;
+        let oldest = fleet.nodes.remove(0);
+        oldest.cluster.leave(Duration::from_secs(30)).await;
+        fleet.scrapes(2).await;
+        fleet.assert_one_writer();
+        assert_eq!(fleet.claims(TARGETS).await, claims);
+    }
+}
+
+#[tokio::test]
+async fn an_additional_component_with_the_same_targets_gets_its_own_claims() {
+    let mut fleet = Fleet::start(2, BEFORE).await;
+    let claims = fleet.claims(TARGETS).await;
+    for node in 0..2 {
+        fleet.load(node, &[("a", 0..TARGETS, ""), ("b", 0..TARGETS, "")]);
+        assert!(fleet.claims(2 * TARGETS).await.is_superset(&claims));
+    }
+}
+
+#[tokio::test]
+async fn the_series_of_a_renamed_component_end_when_it_is_removed() {
+    let mut fleet = Fleet::start(1, BEFORE).await;
+    fleet.load(0, &[("b", 0..TARGETS, "")]);
+    fleet.scrapes(2).await;
+    fleet.load(0, &[]);
+    until(|| fleet.up().1 == TARGETS).await;
+}
+
+#[tokio::test]
+async fn a_clustered_scrape_of_a_host_specific_exporter_is_reported() {
+    let cluster = cluster_node(&Network::new(), "a", 1, &[]);
+    let own = SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: "127.0.0.1:1".into() };
+    let services = Services::default().with(cluster).with(own);
+    let to = receiver(Collected::default());
+    for (kind, more, is_reported) in [
+        ("unix", "", true),
+        ("redis", "", false),
+        ("unix", "clustering {\nenabled = false\n}", false),
+        ("unix", "clustering {\nenabled = true\nincluded_labels = [\"instance\"]\n}", false),
+    ] {
+        let name = format!("prometheus.exporter.{kind}");
+        let exporter = component::exporter::target(&format!("{name}.x"), &name, "host", "127.0.0.1:1");
+        let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services.clone());
+        let arguments = Arguments { targets: vec![exporter], ..arguments_with("unused", &to, more) };
+        let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
+        scrape.report(&setup);
+        let message = setup.health().get().message;
+        assert_eq!(message.contains("prometheus.exporter.unix.x is host-specific"), is_reported, "{message}");
+    }
+}
