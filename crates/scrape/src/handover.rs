@@ -1,16 +1,26 @@
 //! What one node tells the next about the targets of a key that it hands over: whose they are, which series
 //! it left alive, so that those which don't come again get their markers, and the time of the last samples.
 //! Own binary form, read with suspicion.
+//!
+//! The latest exemplars of a target are stored as an additional chunk without series. Its first symbol is
+//! [`EXEMPLARS`], and each further symbol is one exemplar as five hexadecimal numbers separated by spaces.
+//! Releases that do not know this chunk read it as an empty one, so they still accept the rest of the state.
+//! A chunk of the same form with the symbols [`SAMPLES`] and a decimal number holds [`Handover::samples`].
 
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
 
+use crate::series::SentExemplar;
 use crate::target::MAX_LABELS;
 
 /// The first byte; another form gets another one. 1 was one target without its labels.
 const VERSION: u8 = 2;
+/// The first symbol of the chunk that holds exemplars.
+const EXEMPLARS: &str = "exemplars";
+/// The first symbol of the chunk that holds the number of samples.
+const SAMPLES: &str = "samples";
 
 /// The state of a target between two nodes.
 #[derive(Debug, Clone)]
@@ -23,6 +33,10 @@ pub struct Handover {
     pub live: Arc<Layout>,
     /// The time of the last scrape's samples, in milliseconds since the epoch; samples to come must be later.
     pub last_timestamp: i64,
+    /// The latest forwarded exemplar of each series.
+    pub exemplars: Vec<SentExemplar>,
+    /// The number of samples in the last response. `None` means one for each live series.
+    pub samples: Option<usize>,
 }
 
 /// Bytes that are no handover.
@@ -45,7 +59,17 @@ impl Handover {
         let mut spare = max.checked_sub(out.len() + targets.len())?;
         for target in targets {
             let before = out.len();
-            if !target.encode_series(&mut out, spare + 1) {
+            // Series matter more than exemplars, so exemplars are omitted first.
+            let mut attempts = [&target.exemplars[..], &[]].into_iter();
+            let fits = attempts.any(|exemplars| {
+                out.truncate(before);
+                target.encode_series(exemplars, &mut out, spare + 1)
+            });
+            let fits = fits || {
+                out.truncate(before);
+                Self { live: Arc::default(), ..target.clone() }.encode_series(&[], &mut out, spare + 1)
+            };
+            if !fits {
                 out.truncate(before);
                 put(&mut out, 0);
             }
@@ -64,14 +88,25 @@ impl Handover {
     }
 
     /// Writes the series if they take at most `max` bytes; else it has written something.
-    fn encode_series(&self, out: &mut BytesMut, max: usize) -> bool {
+    fn encode_series(&self, exemplars: &[SentExemplar], out: &mut BytesMut, max: usize) -> bool {
         // What the chunks hold is a good lower bound: saves writing what is too large anyway.
         let least: usize = self.live.chunks().iter().map(|chunk| chunk.heap_bytes() / 3).sum();
         if least > max {
             return false;
         }
         let most = out.len() + max;
-        put(out, self.live.chunks().len() as u64);
+        let samples = self.samples.filter(|samples| *samples != self.live.len());
+        let extra_chunks = u64::from(!exemplars.is_empty()) + u64::from(samples.is_some());
+        put(out, self.live.chunks().len() as u64 + extra_chunks);
+        if let Some(samples) = samples {
+            put(out, 2);
+            put_text(out, SAMPLES);
+            put_text(out, &samples.to_string());
+            put(out, 0);
+        }
+        if !exemplars.is_empty() {
+            encode_exemplars(exemplars, out);
+        }
         self.live.chunks().iter().all(|chunk| {
             encode_chunk(chunk, out);
             out.len() <= most
@@ -94,7 +129,7 @@ impl Handover {
         for target in &mut targets {
             let mut builder = LayoutBuilder::default();
             for _ in 0..input.count()? {
-                decode_chunk(&mut input, &mut builder)?;
+                decode_chunk(&mut input, &mut builder, target)?;
             }
             target.live = Arc::new(builder.finish());
         }
@@ -115,7 +150,14 @@ fn decode_head(input: &mut Input<'_>) -> Result<Handover, HandoverError> {
     if labels.len() > MAX_LABELS {
         return Err(HandoverError("a target with too many labels"));
     }
-    Ok(Handover { id, labels: labels.into_iter().collect(), live: Arc::default(), last_timestamp })
+    Ok(Handover {
+        id,
+        labels: labels.into_iter().collect(),
+        live: Arc::default(),
+        last_timestamp,
+        exemplars: Vec::new(),
+        samples: None,
+    })
 }
 
 /// Adds a label, which has to be in order.
@@ -145,12 +187,43 @@ fn encode_chunk(chunk: &Chunk, out: &mut BytesMut) {
     }
 }
 
-fn decode_chunk(input: &mut Input<'_>, builder: &mut LayoutBuilder) -> Result<(), HandoverError> {
+fn encode_exemplars(exemplars: &[SentExemplar], out: &mut BytesMut) {
+    put(out, exemplars.len() as u64 + 1);
+    put_text(out, EXEMPLARS);
+    for exemplar in exemplars {
+        put_text(out, &exemplar.to_words().map(|word| format!("{word:x}")).join(" "));
+    }
+    put(out, 0);
+}
+
+fn decode_exemplar(text: &str) -> Result<SentExemplar, HandoverError> {
+    let mut fields = text.split(' ');
+    let mut words = [0; 5];
+    for word in &mut words {
+        let parsed = fields.next().and_then(|field| u64::from_str_radix(field, 16).ok());
+        *word = parsed.ok_or(HandoverError("a malformed exemplar"))?;
+    }
+    Ok(SentExemplar::from_words(words))
+}
+
+fn decode_chunk(
+    input: &mut Input<'_>,
+    builder: &mut LayoutBuilder,
+    target: &mut Handover,
+) -> Result<(), HandoverError> {
     let mut symbols = Vec::new();
     for _ in 0..input.count()? {
         symbols.push(input.text()?);
     }
-    for _ in 0..input.count()? {
+    let series = input.count()?;
+    if let (0, [EXEMPLARS, records @ ..]) = (series, &symbols[..]) {
+        target.exemplars = records.iter().copied().map(decode_exemplar).collect::<Result<_, _>>()?;
+    }
+    if let (0, [SAMPLES, count]) = (series, &symbols[..]) {
+        let count: u32 = count.parse().map_err(|_| HandoverError("a malformed number of samples"))?;
+        target.samples = Some(count as usize);
+    }
+    for _ in 0..series {
         let mut labels: Vec<(&str, &str)> = Vec::new();
         for _ in 0..input.count()? {
             let label = (input.symbol(&symbols)?, input.symbol(&symbols)?);
@@ -251,7 +324,14 @@ mod tests {
                 .unwrap();
         }
         let labels = [("instance", "i"), ("job", "j")].into_iter().collect();
-        Handover { id, labels, live: Arc::new(builder.finish()), last_timestamp: 1_700_000_000_123 }
+        Handover {
+            id,
+            labels,
+            live: Arc::new(builder.finish()),
+            last_timestamp: 1_700_000_000_123,
+            exemplars: Vec::new(),
+            samples: None,
+        }
     }
 
     fn shown(targets: &[Handover]) -> Vec<(u64, i64, String, Vec<String>)> {
@@ -314,6 +394,23 @@ mod tests {
             Handover::decode(&twice).unwrap_err(),
             HandoverError("labels out of order or without a value")
         );
+    }
+
+    #[test]
+    fn exemplars_are_an_ignorable_chunk_and_are_omitted_before_series() {
+        let exemplars = vec![SentExemplar::from_words([u64::MAX, 2, 1.5_f64.to_bits(), 4, 1])];
+        let targets = [Handover { exemplars: exemplars.clone(), ..handover(1, 3) }];
+        let bytes = Handover::encode(&targets, 10_000).unwrap();
+        assert_eq!(Handover::decode(&bytes).unwrap()[0].exemplars, exemplars);
+        // With another tag, the decoder takes the path of a release that does not know the chunk.
+        let mut unknown = bytes.to_vec();
+        let tag = unknown.windows(EXEMPLARS.len()).position(|window| window == EXEMPLARS.as_bytes()).unwrap();
+        unknown[tag] = b'x';
+        for reduced in [unknown, Handover::encode(&targets, bytes.len() - 1).unwrap().to_vec()] {
+            let decoded = Handover::decode(&reduced).unwrap();
+            assert_eq!(shown(&decoded), shown(&targets));
+            assert!(decoded[0].exemplars.is_empty());
+        }
     }
 
     proptest! {

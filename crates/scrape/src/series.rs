@@ -33,6 +33,7 @@ mod tests;
 
 pub use bad::BadSamples;
 pub use error::SeriesError;
+pub use exemplars::SentExemplar;
 pub use exposition::HistogramForms;
 pub use format::Format;
 pub use report::{Report, ReportSeries};

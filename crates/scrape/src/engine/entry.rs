@@ -123,6 +123,10 @@ pub(super) struct Active {
     /// Of the last scrape's samples.
     pub(super) last_timestamp: i64,
     pub(super) last_start: Option<Instant>,
+    /// Whether the engine stopped during the last scrape.
+    pub(super) is_interrupted: bool,
+    /// Whether the result of the last scrape may still be deferred.
+    pub(super) has_deferred: bool,
     /// The interval as it is shown, and where its actual length is told; from the second scrape on.
     pub(super) interval_length: Option<(Box<str>, Histogram)>,
 }
@@ -132,6 +136,9 @@ impl Active {
         let mut series = target_series(&target, &job);
         let last_timestamp = handover.as_ref().map_or(i64::MIN, |handover| handover.last_timestamp);
         if let Some(handover) = handover {
+            // A predecessor without live series may never have read the target's exemplars.
+            let scraped_until = (!handover.live.is_empty()).then_some(last_timestamp);
+            series.inherit_exemplars(handover.exemplars, scraped_until);
             series.inherit(handover.live, last_timestamp);
         }
         Self {
@@ -140,6 +147,8 @@ impl Active {
             request: request(&target, &job),
             last_timestamp,
             last_start: None,
+            is_interrupted: false,
+            has_deferred: false,
             interval_length: None,
             target,
             job,
@@ -162,11 +171,18 @@ impl Active {
             let report = report(target, job);
             chunks.extend(self.report.vanishing(&report));
             series.inherit(Arc::new(Layout::new(chunks)), self.last_timestamp);
+            series.inherit_exemplars(self.series.sent_exemplars(), None);
             (self.series, self.report) = (series, report);
         }
         self.request = request(target, job);
         self.interval_length = None;
         (self.target, self.job) = (target.clone(), job.clone());
+    }
+
+    /// Forgets timestamps from `now` on, which were taken from a clock that has since been corrected.
+    pub(super) fn rewind(&mut self, now: i64) {
+        self.last_timestamp = self.last_timestamp.min(now - 1);
+        self.series.rewind(now);
     }
 
     /// Staleness markers for all series.
@@ -184,6 +200,8 @@ impl Active {
             labels: labels.clone(),
             live: self.series.live(),
             last_timestamp: self.last_timestamp,
+            exemplars: self.series.sent_exemplars(),
+            samples: Some(self.target.status.lock().samples),
         }
     }
 }
@@ -201,7 +219,11 @@ pub(super) fn adopt(
     for handover in left {
         let known = targets.iter().any(|target| target.id == handover.id);
         match entries.get_mut(&handover.id).filter(|_| known) {
-            Some(entry) if entry.is_fresh() => entry.handover = Some(handover),
+            Some(entry) if entry.is_fresh() => {
+                // The target counts towards this node's load before its first scrape here.
+                entry.target.status.lock().samples = handover.samples.unwrap_or(handover.live.len());
+                entry.handover = Some(handover);
+            }
             Some(_) => {}
             None => orphans.push(handover),
         }
@@ -213,8 +235,14 @@ pub(super) fn adopt(
         return;
     };
     let Target { id, labels, .. } = &*successor.target;
-    let none =
-        || Handover { id: *id, labels: labels.clone(), live: Arc::default(), last_timestamp: i64::MIN };
+    let none = || Handover {
+        id: *id,
+        labels: labels.clone(),
+        live: Arc::default(),
+        last_timestamp: i64::MIN,
+        exemplars: Vec::new(),
+        samples: None,
+    };
     let own = successor.handover.take().unwrap_or_else(none);
     successor.handover = Some(orphans.iter().fold(own, |own, orphan| own.with_orphan(orphan, extra_metrics)));
 }

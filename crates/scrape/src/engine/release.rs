@@ -15,18 +15,22 @@ pub(super) struct Release {
     pub(super) left: Vec<Handover>,
     /// Scrapes that are under way.
     running: Vec<Id>,
+    is_interrupted: bool,
 }
 
 impl Release {
     pub(super) fn new(asked: Released) -> Self {
-        Self { asked, last_slot: None, left: Vec::new(), running: Vec::new() }
+        Self { asked, last_slot: None, left: Vec::new(), running: Vec::new(), is_interrupted: false }
     }
 
     /// Takes what a target leaves, now or when its scrape is done.
     pub(super) fn add(&mut self, entry: &mut Entry) {
         self.last_slot = self.last_slot.max(entry.begun);
         match entry.running {
-            Some(task) => self.running.push(task),
+            Some(task) => {
+                entry.target.status.lock().is_releasing = true;
+                self.running.push(task);
+            }
             None => self.left.extend(
                 entry.active.as_ref().map(|active| active.handover()).or_else(|| entry.handover.take()),
             ),
@@ -38,6 +42,7 @@ impl Release {
         if let Some(at) = self.running.iter().position(|running| *running == task) {
             self.running.swap_remove(at);
             self.left.extend(active.map(Active::handover));
+            self.is_interrupted |= active.is_some_and(|active| active.is_interrupted);
         }
         self.running.is_empty()
     }
@@ -46,7 +51,11 @@ impl Release {
         let state =
             if self.left.is_empty() { None } else { Handover::encode(&self.left, self.asked.max_state) };
         // Who asked may have gone.
-        let _ = self.asked.reply.send(State { last_slot: self.last_slot, state });
+        let _ = self.asked.reply.send(State {
+            last_slot: self.last_slot,
+            state,
+            is_interrupted: self.is_interrupted,
+        });
     }
 }
 
@@ -62,6 +71,11 @@ impl Releases {
         } else {
             self.0.entry(key).or_default().push(release);
         }
+    }
+
+    /// Returns whether a release of the key is waiting for a scrape.
+    pub(super) fn contains(&self, key: u64) -> bool {
+        self.0.contains_key(&key)
     }
 
     /// A scrape of a target of the key has come to its end; `None` if it ended abnormally.

@@ -1,11 +1,14 @@
 //! The engine in virtual time, over HTTP in memory; and a little over real sockets.
 
+mod clock;
 mod formats;
 mod generated;
 mod keys;
 mod loopback;
+mod moves;
 mod outcome;
 mod ownership;
+mod partition;
 mod reload;
 mod schedule;
 
@@ -28,6 +31,7 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::fetch::{Send, TransportError};
+use crate::slots::Network;
 use crate::testing::{Pieces, Then, text};
 
 /// The virtual epoch: a round number of seconds.
@@ -126,6 +130,7 @@ impl Clock for TestClock {
 struct Quarter {
     denied: AtomicBool,
     asked: Mutex<Vec<(u64, u64)>>,
+    network: Mutex<Network>,
 }
 
 impl Slots for Quarter {
@@ -136,6 +141,10 @@ impl Slots for Quarter {
     fn begin(&self, key: u64, slot: u64) -> bool {
         self.asked.lock().push((key, slot));
         !self.denied.load(Ordering::Relaxed)
+    }
+
+    fn network(&self, _start: Instant, _end: Instant) -> Network {
+        *self.network.lock()
     }
 }
 

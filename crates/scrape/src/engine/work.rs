@@ -8,6 +8,7 @@ use model::{Batch, stale::is_stale};
 use tokio::time::Instant;
 
 use crate::engine::Shared;
+use crate::engine::deferred::Failure;
 use crate::engine::entry::Active;
 use crate::fetch::{self, Outcome, ScrapeError};
 use crate::metrics::Metrics;
@@ -33,12 +34,15 @@ impl Work {
         let shared = self.shared.clone();
         let outcome = tokio::select! {
             biased;
-            () = shared.cancel.cancelled() => return self.active,
+            () = shared.cancel.cancelled() => {
+                self.active.is_interrupted = true;
+                return self.active;
+            }
             outcome = self.scrape() => outcome,
         };
         self.note_interval(began);
         self.active.last_timestamp = self.timestamp;
-        self.hand_on(outcome, began.elapsed());
+        self.hand_on(outcome, began);
         self.active
     }
 
@@ -72,7 +76,8 @@ impl Work {
         }
     }
 
-    fn hand_on(&mut self, outcome: Outcome, took: Duration) {
+    fn hand_on(&mut self, outcome: Outcome, began: Instant) {
+        let took = began.elapsed();
         let Outcome { result, counts, body_size } = outcome;
         let shared = self.shared.clone();
         let metrics = &shared.parts.metrics;
@@ -96,6 +101,14 @@ impl Work {
             metrics.duration.observe(took.as_secs_f64());
         }
         tell_living(&mut batches);
+        let key = self.active.target.key;
+        if error.as_ref().is_some_and(may_be_network_failure) {
+            let failure = Failure { start: began, end: began + took, batches: std::mem::take(&mut batches) };
+            shared.deferred.push(&shared, key, failure);
+            self.active.has_deferred = true;
+        } else if std::mem::take(&mut self.active.has_deferred) {
+            shared.deferred.settle(&shared, key);
+        }
         let refused = consume(&shared, batches);
         let warning = bad.map_or(Box::default(), |bad| bad.to_string().into());
         self.note_status(&counts, body_size, error, took, (warning, refused));
@@ -146,6 +159,11 @@ impl Work {
         status.samples = counts.scraped;
         status.body_size = body_size;
     }
+}
+
+/// Returns whether a network partition can cause the error.
+fn may_be_network_failure(error: &ScrapeError) -> bool {
+    matches!(error, ScrapeError::Timeout { .. } | ScrapeError::Transport(_) | ScrapeError::Broken(_))
 }
 
 /// Tells the staleness markers of a scrape which series it has samples of.

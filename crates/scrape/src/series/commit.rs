@@ -9,7 +9,7 @@ use model::{Batch, Details, LayoutBuilder, SeriesRef};
 use super::appender::{Appender, LEFT_OUT};
 use super::columns::{Columns, Extra};
 use super::details;
-use super::exemplars::{self, Memory};
+use super::exemplars::{self, Inherited, Memory};
 use super::index::SeriesIndex;
 use super::layouts::{self, Finder};
 use super::new_series;
@@ -42,7 +42,8 @@ pub(super) fn commit(mut visit: Appender<'_>) -> Scraped {
         visit.apply(plan);
     }
     visit.settle_inheritance(&mut stale);
-    let (details, zeros) = visit.details();
+    let forwarded_until = visit.settle_exemplars();
+    let (details, zeros) = visit.details(forwarded_until);
     let main = visit.main_batch().with_details(details);
     visit.remember_stamps();
     (visit.target.alive, visit.target.last_time) = (true, visit.timestamp);
@@ -193,8 +194,20 @@ impl Appender<'_> {
         }
     }
 
+    /// Applies inherited exemplars to the new layout. Returns the time up to which exemplars count as
+    /// forwarded, if nothing more exact is known.
+    fn settle_exemplars(&mut self) -> Option<i64> {
+        match *self.target.inherited_exemplars.take()? {
+            Inherited::Until(timestamp) => Some(timestamp),
+            Inherited::Exact(sent) => {
+                self.target.exemplars = Some(Box::new(exemplars::import(&sent, &self.target.layout)));
+                None
+            }
+        }
+    }
+
     /// What rows have beside their values, and the batch of zero samples at the start times that are news.
-    fn details(&mut self) -> (Details, Option<Batch>) {
+    fn details(&mut self, forwarded_until: Option<i64>) -> (Details, Option<Batch>) {
         let Self { target, columns, timestamp, .. } = self;
         columns.omitted.sort_unstable();
         columns.omitted.dedup();
@@ -215,6 +228,9 @@ impl Appender<'_> {
                 time_of,
             );
             (details.exemplars, self.dropped.exemplars_out_of_order) = (sorted.new, sorted.out_of_order);
+            if let Some(until) = forwarded_until {
+                details.exemplars.retain(|(_, exemplar)| exemplar.timestamp.is_none_or(|at| at > until));
+            }
         }
         let zeros = if target.rules.start_zeros {
             let last = |row: u32| {

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 
 use exposition::MAX_EXEMPLAR_CHARS;
 use hashbrown::HashMap;
-use model::Exemplar;
+use model::{Exemplar, Layout};
 
 /// The latest exemplar of a series, as far as it has to be recognised.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -20,6 +20,57 @@ pub(super) struct Latest {
 
 /// The latest exemplars by row.
 pub(super) type Memory = HashMap<u32, Latest>;
+
+/// The latest exemplar that was forwarded for a series, in a form that does not depend on a layout.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct SentExemplar {
+    /// The stable hash of the series' labels.
+    series: u64,
+    latest: Latest,
+}
+
+impl SentExemplar {
+    /// Returns the fields that a handover state stores.
+    pub(crate) fn to_words(self) -> [u64; 5] {
+        let Latest { labels, value, timestamp, given } = self.latest;
+        [self.series, labels, value.to_bits(), timestamp.cast_unsigned(), u64::from(given)]
+    }
+
+    /// The inverse of [`Self::to_words`].
+    pub(crate) fn from_words([series, labels, value, timestamp, given]: [u64; 5]) -> Self {
+        let (value, timestamp) = (f64::from_bits(value), timestamp.cast_signed());
+        Self { series, latest: Latest { labels, value, timestamp, given: given != 0 } }
+    }
+}
+
+/// What a predecessor has forwarded. It applies to the first successful scrape.
+#[derive(Debug)]
+pub(super) enum Inherited {
+    /// The latest exemplar of each series.
+    Exact(Vec<SentExemplar>),
+    /// Only the time of its last scrape is known. Exemplars up to that time count as forwarded.
+    Until(i64),
+}
+
+/// Returns the contents of `memory`, whose rows are those of `layout`.
+pub(super) fn export(memory: &Memory, layout: &Layout) -> Vec<SentExemplar> {
+    let sent = |(row, series): (u32, model::SeriesRef<'_>)| {
+        memory.get(&row).map(|latest| SentExemplar { series: series.stable_hash(), latest: *latest })
+    };
+    (0..).zip(layout.iter()).filter_map(sent).collect()
+}
+
+/// Returns the memory for the rows of `layout`.
+pub(super) fn import(sent: &[SentExemplar], layout: &Layout) -> Memory {
+    let by_series: HashMap<u64, Latest> = sent.iter().map(|sent| (sent.series, sent.latest)).collect();
+    let rows = (0..).zip(layout.iter());
+    rows.filter_map(|(row, series)| Some((row, *by_series.get(&series.stable_hash())?))).collect()
+}
+
+/// Forgets exemplars from `now` on, which would make all new ones look out of order.
+pub(super) fn rewind(memory: &mut Memory, now: i64) {
+    memory.retain(|_, latest| latest.timestamp < now);
+}
 
 /// Whether an exemplar is one that Prometheus would store.
 pub(super) fn is_valid(exemplar: &Exemplar) -> bool {

@@ -55,7 +55,7 @@ impl Stamp {
     /// The target gave none.
     pub(super) const NONE: Self = Self { at: i64::MIN, bits: 0 };
     /// It gave one that was refused, and none before.
-    const REFUSED: Self = Self { at: i64::MIN + 1, bits: 0 };
+    pub(super) const REFUSED: Self = Self { at: i64::MIN + 1, bits: 0 };
 
     pub(super) fn is_given(&self) -> bool {
         self.at != i64::MIN

@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 use model::{Batch, Labels, Layout, stale::STALE_NAN_BITS};
 
 use super::comments::Runs;
-use super::exemplars::Memory;
+use super::exemplars::{self, Inherited, Memory, SentExemplar};
 use super::format::Format;
 use super::index::SeriesIndex;
 use super::new_series;
@@ -98,6 +98,7 @@ pub struct TargetSeries {
     pub(super) alive: bool,
     /// The latest exemplars; only if any series has one.
     pub(super) exemplars: Option<Box<Memory>>,
+    pub(super) inherited_exemplars: Option<Box<Inherited>>,
     /// The time of the latest samples or staleness markers that did not have their own, here or where the
     /// series were inherited from.
     pub(super) last_time: i64,
@@ -128,6 +129,7 @@ impl TargetSeries {
             classic: None,
             alive: false,
             exemplars: None,
+            inherited_exemplars: None,
             last_time: i64::MIN,
             inherited: None,
         }
@@ -157,6 +159,34 @@ impl TargetSeries {
             .collect();
         let layout = layout.without(&generated);
         self.inherited = if layout.is_empty() { None } else { Some(layout) };
+    }
+
+    /// Takes over the exemplars that a predecessor has forwarded, so that they are not forwarded again. If
+    /// `sent` is empty, the next scrape omits exemplars with a timestamp up to `scraped_until` instead.
+    pub fn inherit_exemplars(&mut self, sent: Vec<SentExemplar>, scraped_until: Option<i64>) {
+        let inherited =
+            if sent.is_empty() { scraped_until.map(Inherited::Until) } else { Some(Inherited::Exact(sent)) };
+        self.inherited_exemplars = inherited.map(Box::new);
+    }
+
+    /// Returns the latest forwarded exemplar of each series.
+    #[must_use]
+    pub fn sent_exemplars(&self) -> Vec<SentExemplar> {
+        match (self.inherited_exemplars.as_deref(), &self.exemplars) {
+            (Some(Inherited::Exact(sent)), _) => sent.clone(),
+            (_, Some(memory)) => exemplars::export(memory, &self.layout),
+            _ => Vec::new(),
+        }
+    }
+
+    /// Forgets timestamps from `now` on, so that samples and exemplars are accepted again after the clock has
+    /// jumped back.
+    pub fn rewind(&mut self, now: i64) {
+        self.last_time = self.last_time.min(now - 1);
+        let future = self.stamps.iter_mut().flatten().filter(|stamp| stamp.at >= now);
+        future.for_each(|stamp| *stamp = Stamp::REFUSED);
+        self.exemplars.iter_mut().for_each(|memory| exemplars::rewind(memory, now));
+        self.inherited_exemplars = None;
     }
 
     /// Begins a scrape whose samples are of `timestamp` (milliseconds since the epoch) unless they have their

@@ -4,14 +4,14 @@ use super::*;
 use crate::Handover;
 
 /// A job whose targets have to be assigned.
-fn assigned(act: impl FnMut(&Request<Incoming>) -> Act + std::marker::Send + 'static) -> Bench {
+pub(super) fn assigned(act: impl FnMut(&Request<Incoming>) -> Act + std::marker::Send + 'static) -> Bench {
     let bench = Bench::new(Config { ownership: Ownership::Assigned, ..config() }, act);
     bench.engine.set_targets(vec![target("t")]);
     bench
 }
 
 /// The slot that begins so many seconds after the epoch (and a quarter of an interval).
-fn slot(seconds: i64) -> u64 {
+pub(super) fn slot(seconds: i64) -> u64 {
     ((EPOCH + seconds * 1000) / 10_000) as u64
 }
 
@@ -148,8 +148,14 @@ async fn a_state_that_can_t_be_read_or_is_too_large_is_done_without() {
 #[tokio::test(start_paused = true)]
 async fn times_never_go_back_behind_those_of_the_node_before() {
     let known = Target::new(&target("t"), &config()).unwrap();
-    let left =
-        Handover { id: known.id, labels: known.labels, live: Arc::default(), last_timestamp: EPOCH + 12_500 };
+    let left = Handover {
+        id: known.id,
+        labels: known.labels,
+        live: Arc::default(),
+        last_timestamp: EPOCH + 12_500,
+        exemplars: Vec::new(),
+        samples: None,
+    };
     let state = Handover::encode(&[left], 1000);
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("t"), slot(0), state);

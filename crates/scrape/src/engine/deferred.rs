@@ -1,0 +1,90 @@
+//! Results of scrapes that got no response, held until it is known that this node's own network worked.
+//!
+//! A node that is cut off cannot reach its targets or its receiver. If it queued `up=0` and staleness markers
+//! meanwhile, it would deliver them after the partition, behind the samples that other nodes have written.
+
+use std::collections::VecDeque;
+
+use hashbrown::HashMap;
+use model::Batch;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::engine::Shared;
+use crate::engine::work::consume;
+use crate::slots::Network;
+
+/// The most failures that are held per key. Beyond that, the oldest one is forwarded.
+const MAX_FAILURES: usize = 256;
+
+/// A scrape that got no response.
+pub(super) struct Failure {
+    pub(super) start: Instant,
+    pub(super) end: Instant,
+    /// Its staleness markers and its report.
+    pub(super) batches: Vec<Batch>,
+}
+
+/// The held failures by key, oldest first. They are forwarded under the lock, so that a later scrape cannot
+/// overtake them.
+#[derive(Default)]
+pub(super) struct Deferred(Mutex<HashMap<u64, VecDeque<Failure>>>);
+
+impl Deferred {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.lock().is_empty()
+    }
+
+    /// Adds a failure, or forwards it at once if the network is known to work.
+    pub(super) fn push(&self, shared: &Shared, key: u64, failure: Failure) {
+        let mut keys = self.0.lock();
+        let failures = keys.entry(key).or_default();
+        failures.push_back(failure);
+        resolve(shared, failures, false);
+        if failures.is_empty() {
+            keys.remove(&key);
+        }
+    }
+
+    /// Forwards or drops every failure whose cause is known by now.
+    pub(super) fn review(&self, shared: &Shared) {
+        self.0.lock().retain(|_, failures| {
+            resolve(shared, failures, false);
+            !failures.is_empty()
+        });
+    }
+
+    /// Forwards or drops all failures of a key, because newer samples are about to follow.
+    pub(super) fn settle(&self, shared: &Shared, key: u64) {
+        let mut keys = self.0.lock();
+        if let Some(mut failures) = keys.remove(&key) {
+            resolve(shared, &mut failures, true);
+        }
+    }
+
+    /// Settles every key.
+    pub(super) fn settle_all(&self, shared: &Shared) {
+        self.0.lock().drain().for_each(|(_, mut failures)| resolve(shared, &mut failures, true));
+    }
+
+    /// Drops the failures of a key that another node may already have written newer samples for.
+    pub(super) fn discard(&self, shared: &Shared, key: u64) {
+        let count = self.0.lock().remove(&key).map_or(0, |failures| failures.len());
+        shared.parts.metrics.failures_discarded.inc_by(count as u64);
+    }
+}
+
+/// Forwards or drops failures from the front. With `is_final`, none is left.
+fn resolve(shared: &Shared, failures: &mut VecDeque<Failure>, is_final: bool) {
+    while let Some(failure) = failures.pop_front() {
+        let may_wait = !is_final && failures.len() < MAX_FAILURES;
+        match shared.parts.slots.network(failure.start, failure.end) {
+            Network::Unconfirmed | Network::Isolated if may_wait => return failures.push_front(failure),
+            Network::Isolated if is_final => shared.parts.metrics.failures_discarded.inc(),
+            Network::Restored => shared.parts.metrics.failures_discarded.inc(),
+            Network::Working | Network::Unconfirmed | Network::Isolated => {
+                consume(shared, failure.batches);
+            }
+        }
+    }
+}
