@@ -3,9 +3,9 @@
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::ops::Deref;
-use std::os::unix::fs::FileExt as _;
 #[cfg(target_os = "linux")]
 use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 
 use bzip2::read::MultiBzDecoder;
@@ -170,6 +170,15 @@ impl Content {
         }
     }
 
+    /// The inode of the open file.
+    pub fn inode(&self) -> io::Result<u64> {
+        let file = match self {
+            Self::Plain(file) => file,
+            Self::Packed(packed) => &packed.file,
+        };
+        Ok(file.metadata()?.ino())
+    }
+
     /// The first bytes.
     pub fn head(&mut self) -> io::Result<Vec<u8>> {
         let mut head = Buffer::default();
@@ -182,6 +191,8 @@ impl Content {
 /// Opens a file so that reading leaves its time of access alone: for one that grows, each read would write to
 /// the file system's journal. Only its owner and root may ask for that (open(2)).
 fn open(path: &Path) -> io::Result<File> {
+    #[cfg(test)]
+    crate::races::access();
     #[cfg(target_os = "linux")]
     if let Ok(file) = File::options().read(true).custom_flags(libc::O_NOATIME).open(path) {
         return Ok(file);
@@ -191,6 +202,8 @@ fn open(path: &Path) -> io::Result<File> {
 
 /// Reads until `room` is full or the file ends; how many bytes.
 pub(crate) fn fill(file: &File, offset: u64, room: &mut [u8]) -> io::Result<usize> {
+    #[cfg(test)]
+    crate::races::access();
     let mut length = 0;
     while length < room.len() {
         match file.read_at(&mut room[length..], offset + length as u64) {

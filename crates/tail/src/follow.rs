@@ -13,12 +13,13 @@ use model::Labels;
 
 use crate::content::{Buffer, Content, Format, Head, SIGNATURE, unsupported_format};
 use crate::generations::{self, Id};
-use crate::identity::{Checkpoint, Current, Match, Rotated, is_prefix};
+use crate::identity::{Checkpoint, Current, Match, is_prefix};
 use crate::known::{Found, Hold, Known};
 use crate::lines::{TextProblem, Writing};
 use crate::mark::Mark;
 use crate::options::{Options, Start};
 use crate::reader::{Reader, Round, open_files};
+use crate::recovery::{Opened, Recovered, recover};
 
 /// Writers that keep a file open write to it for a while after it was renamed.
 const LATE: Duration = Duration::from_secs(10);
@@ -27,6 +28,9 @@ const QUIET: u32 = 64;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// Where the last line begins is looked for in so many bytes.
 const LAST: u64 = 64 << 10;
+/// After this many polls in a row were interrupted by a rotation, the next one uses what it finds. Otherwise
+/// a directory that never stops changing would block the log.
+const MAX_INTERRUPTED: u8 = 8;
 
 /// The labels of a target, which the files of a pattern share.
 pub(crate) struct Kind {
@@ -62,6 +66,8 @@ pub(crate) struct Follower {
     refused: Option<Box<Refused>>,
     /// Since when the file has not been read because it may be a copy of another target.
     deferred: Option<Instant>,
+    /// How many polls in a row a rotation has interrupted.
+    interrupted: u8,
     /// When the file was last seen to grow.
     active: Instant,
     pub next_look: Instant,
@@ -96,6 +102,7 @@ impl Follower {
             text_problem: None,
             refused: None,
             deferred: None,
+            interrupted: 0,
             active: now,
             next_look: now,
             has_more: false,
@@ -116,7 +123,14 @@ impl Follower {
     /// Sees what the path leads to now.
     pub fn look(&mut self, known: &mut Known, options: &Options, now: Instant) {
         let met = match fs::metadata(&*self.path) {
-            Ok(found) if found.is_file() => self.meet(&found, known, options, now).map_err(Trouble::fault),
+            Ok(found) if found.is_file() => match self.meet(&found, known, options, now) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {
+                    self.interrupted = self.interrupted.saturating_add(1);
+                    self.next_look = now + options.min_pause;
+                    return;
+                }
+                met => met.map_err(Trouble::fault),
+            },
             Ok(found) => {
                 self.leave(now);
                 Err(Trouble::fault(if found.is_dir() { "it is a folder" } else { "it is no regular file" }))
@@ -127,10 +141,36 @@ impl Follower {
             }
             Err(error) => Err(Trouble::fault(error)),
         };
+        self.interrupted = 0;
         let refused = self.refused.as_ref().and_then(|refused| refused.trouble.clone());
         self.trouble = met.err().or(refused).map(Box::new);
         let quiet = now.saturating_duration_since(self.active) / QUIET;
         self.next_look = now + quiet.min(MAX_PAUSE.max(options.max_pause)).max(options.min_pause);
+    }
+
+    /// Interrupts the poll if a rotation has invalidated its findings. The next poll starts over.
+    fn require(&self, is_consistent: bool) -> io::Result<()> {
+        if is_consistent || self.interrupted >= MAX_INTERRUPTED {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::Interrupted.into())
+        }
+    }
+
+    /// Opens the file at the path, which must still be the one that `found` describes.
+    fn open(&self, found: &Metadata, format: Option<Format>) -> io::Result<Content> {
+        let content = Content::open(Path::new(&*self.path), format);
+        self.require(!content.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound))?;
+        let content = content?;
+        self.require(content.inode()? == found.ino())?;
+        Ok(content)
+    }
+
+    /// Looks up rotated files with unread lines; see [`recover`].
+    fn recover(&self, found: &Metadata, unfinished: &[&Mark], known: &mut Known) -> io::Result<Recovered> {
+        let recovered = recover(known, &self.kind.about, &self.path, found.ino(), unfinished);
+        self.require(recovered.is_consistent)?;
+        Ok(recovered)
     }
 
     /// The path no longer leads to what it led to.
@@ -166,66 +206,55 @@ impl Follower {
             return Ok(());
         }
         let is_shorter = found.size() < last.offset.max(last.seen.0);
-        last.seen = seen;
-        last.at_end = false;
         self.active = now;
         if is_shorter || !last.is_same()? {
             let edited = if is_shorter { None } else { last.edited_checkpoint()? };
+            last.note(&mut known.positions);
             return self.truncated(found, edited, known, options, now);
         }
-        if last.mark.head.length == 0
-            && last.mark.modified != seen.1
-            && self.read_unseen_copies(found, known, options, now)?
-        {
-            return Ok(());
+        let old_head = last.mark.head;
+        if old_head.length > 0 {
+            last.learn_head()?;
+        } else if last.mark.modified != seen.1 || found.size() > 0 {
+            self.read_unseen_copies(found, known, options, now)?;
         }
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
-        last.mark.modified = seen.1;
+        (last.seen, last.mark.modified, last.at_end) = (seen, seen.1, false);
         if self.has_more {
-            last.mark.checkpoint.read_ahead(&mut last.content)?;
-            last.note(&mut known.positions);
+            last.mark.read_ahead(&mut last.content)?;
         }
-        if !last.mark.head.is_full() {
-            last.learn_head()?;
+        if self.has_more || !old_head.is_full() {
             last.note(&mut known.positions);
         }
         Ok(())
     }
 
-    /// Reads the copies of a file that was empty at the last poll, and has since been written, copied and
-    /// truncated. No hash can detect that truncation. Returns false if there are no such copies.
+    /// Identifies a file that was empty at the last poll, and reads the copies that were made of it since.
+    /// No hash can detect that such a file was written, copied and truncated.
     fn read_unseen_copies(
         &mut self,
         found: &Metadata,
         known: &mut Known,
         options: &Options,
         now: Instant,
-    ) -> io::Result<bool> {
-        let path = self.path.clone();
-        let rotated = Rotated::list(Path::new(&*path), found.ino(), known.marks(&self.kind.about, &path));
-        let Some(last) = self.readers.back_mut() else { return Ok(false) };
-        let mut copies = Vec::new();
-        for file in rotated.missed(known, &self.kind.about, &path) {
-            let Ok(mut copy) = Content::open(&file.path, file.format) else { continue };
-            // Until the truncation, the lines of a copy are read from the original.
-            if file.has_rotated_name && !is_prefix(&mut copy, &mut last.content)? {
-                copies.push((file, copy));
-            }
-        }
+    ) -> io::Result<()> {
+        let mut content = self.open(found, None)?;
+        // The head is read before the lookup, so that the next poll detects any later truncation.
+        let head = Head::of(&content.head()?);
+        let mut copies = self.recover(found, &[], known)?.missed;
+        copies.retain(|copy| copy.has_rotated_name);
+        let Some(last) = self.readers.back_mut() else { return Ok(()) };
         if copies.is_empty() {
-            return Ok(false);
+            last.mark.head = head;
+            return Ok(());
         }
-        let mut content = Content::open(Path::new(&*path), None)?;
-        let mark = new_mark(Id::of(found), &content.head()?, 0, modified(found));
         // The file gets a new position, because positions are ordered by age.
         known.forget(last.hold.slot);
         self.readers.pop_back();
-        for (file, copy) in copies {
-            self.read_new(copy, file.id, new_mark(file.id, &file.head, 0, 0), known, options);
-            self.leave(now);
-        }
-        self.read_new(content, Id::of(found), mark, known, options);
-        Ok(true)
+        self.read_missed(copies, known, options, now);
+        let id = Id::of(found);
+        self.read_new(content, id, new_mark(id, head, 0, modified(found)), known, options);
+        Ok(())
     }
 
     /// The path leads to another file than before.
@@ -236,18 +265,20 @@ impl Follower {
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
+        // While the file is open, a later one cannot reuse its inode.
+        let _pinned = self.open(found, None)?;
+        let mut content = self.open(found, options.format)?;
         let Some(last) = self.readers.back_mut() else { return Ok(()) };
         let path = Path::new(&*self.path);
-        let mut content = Content::open(path, options.format)?;
         // Editors and rsync replace a file with one that starts with all of its content. After a rotation,
         // the new file is a separate one even if it starts the same way.
         if last.left.is_none() && last.mark.head.is_full() {
             let mut current = Current::new(found, content.head()?, content);
             if current.matches(&last.mark)?
                 && (options.format.is_some() || is_prefix(&mut last.content, &mut current.content)?)
-                && !generations::of(path)
-                    .iter()
-                    .any(|file| file.modified >= last.mark.modified && file.is(&last.mark))
+                && !generations::search(path, |files| {
+                    files.iter().any(|file| file.modified >= last.mark.modified && file.is(&last.mark))
+                })
             {
                 last.replace(current.content, found.ino());
                 known.moved(last.hold.slot, &self.kind.about, current.id);
@@ -255,7 +286,7 @@ impl Follower {
                 return Ok(());
             }
         }
-        self.catch_up(Vec::new(), found.ino(), known, options, now);
+        self.catch_up(Vec::new(), found, known, options, now)?;
         self.begin(found, known, options, now)
     }
 
@@ -282,7 +313,7 @@ impl Follower {
             return Ok(());
         }
         self.active = now;
-        let mut content = Content::open(Path::new(&*path), options.format)?;
+        let mut content = self.open(found, options.format)?;
         let head = content.head()?;
         if let Some(trouble) = packed(&head).filter(|_| options.format.is_none()) {
             self.refuse(found, Some(trouble));
@@ -296,7 +327,7 @@ impl Follower {
             // The last file that was known may be finished, and another one have come and gone since.
             let is_another = is_unknown && !known.marks(&self.kind.about, &path).is_empty();
             if is_another || !unfinished.is_empty() {
-                self.catch_up(unfinished, found.ino(), known, options, now);
+                self.catch_up(unfinished, found, known, options, now)?;
             }
         }
         // A copy is made before its file is emptied. Whoever reads that claims the copy then.
@@ -330,7 +361,8 @@ impl Follower {
                         return Ok(());
                     }
                 };
-                self.read_new(content, id, new_mark(id, &head, safe, modified(found)), known, options);
+                let mark = new_mark(id, Head::of(&head), safe, modified(found));
+                self.read_new(content, id, mark, known, options);
             }
         }
         // A packed file is not unpacked again while it has this size.
@@ -366,7 +398,7 @@ impl Follower {
         options: &Options,
     ) {
         // An error here is reported when the lines are read.
-        let _ = mark.checkpoint.read_ahead(&mut content);
+        let _ = mark.read_ahead(&mut content);
         let hold = known.add(&self.path, &self.kind.about, &mark, id);
         self.take_up(content, hold, mark, options);
     }
@@ -388,58 +420,50 @@ impl Follower {
     }
 
     /// Finds the files that the path led to before: those that were not read to their end, and those that
-    /// came and went since. `current` is the inode of what it leads to now.
+    /// came and went since. `found` describes the current file.
     fn catch_up(
         &mut self,
         unfinished: Vec<(Hold, Mark)>,
-        current: u64,
+        found: &Metadata,
         known: &mut Known,
         options: &Options,
         now: Instant,
-    ) {
+    ) -> io::Result<()> {
         self.leave(now);
         if options.format.is_some() {
-            return;
+            return Ok(());
         }
         // An open file that was empty at the last poll needs hashes, or its archive looks like a missed file.
         for reader in self.readers.iter_mut().filter(|reader| reader.mark.head.length == 0) {
             // An error here is reported when the lines are read.
-            let _ = reader.learn_head().and_then(|()| reader.mark.checkpoint.read_ahead(&mut reader.content));
+            let _ = reader.learn_head().and_then(|()| reader.mark.read_ahead(&mut reader.content));
             reader.note(&mut known.positions);
         }
-        let path = self.path.clone();
-        let kind = self.kind.clone();
-        let rotated = Rotated::list(Path::new(&*path), current, known.marks(&kind.about, &path));
-        let mut missed = rotated.missed(known, &kind.about, &path);
-        for (hold, mut mark) in unfinished {
-            let elsewhere;
-            let (file, found) = match rotated.locate(&mark, known, &kind.about, &path) {
-                Some(located) => located,
-                None => {
-                    elsewhere = generations::with(Path::new(&*path), &mark);
-                    let Some(file) = &elsewhere else { continue };
-                    (file, Match::Same)
-                }
-            };
-            missed.retain(|other| other.id != file.id);
-            if let Ok(mut content) = Content::open(&file.path, file.format) {
-                move_to_copy(&mut mark, &mut content, file.id, found);
-                known.moved(hold.slot, &kind.about, file.id);
-                known.positions.set(hold.slot, &mark.text());
-                self.take_up(content, hold, mark, options);
-                self.leave(now);
-            }
+        let marks: Vec<&Mark> = unfinished.iter().map(|(_, mark)| mark).collect();
+        let Recovered { located, missed, .. } = self.recover(found, &marks, known)?;
+        for ((hold, mut mark), located) in unfinished.into_iter().zip(located) {
+            let Some((Opened { id, mut content, .. }, how)) = located else { continue };
+            move_to_copy(&mut mark, &mut content, id, how);
+            known.moved(hold.slot, &self.kind.about, id);
+            known.positions.set(hold.slot, &mark.text());
+            self.take_up(content, hold, mark, options);
+            self.leave(now);
         }
-        for file in missed {
-            if let Ok(content) = Content::open(&file.path, file.format) {
-                // Its modification time is not one at which it is known to have been at the path.
-                self.read_new(content, file.id, new_mark(file.id, &file.head, 0, 0), known, options);
-                self.leave(now);
-            }
+        self.read_missed(missed, known, options, now);
+        Ok(())
+    }
+
+    /// Reads rotated files that were never seen at the path.
+    fn read_missed(&mut self, missed: Vec<Opened>, known: &mut Known, options: &Options, now: Instant) {
+        for Opened { id, head, content, .. } in missed {
+            // Its modification time is not one at which it is known to have been at the path.
+            self.read_new(content, id, new_mark(id, head, 0, 0), known, options);
+            self.leave(now);
         }
     }
 
     /// The file was emptied under its writer, perhaps after it was copied: then the rest is in the copy.
+    /// If that happened several times since the last poll, the later copies are read too.
     fn truncated(
         &mut self,
         found: &Metadata,
@@ -448,13 +472,14 @@ impl Follower {
         options: &Options,
         now: Instant,
     ) -> io::Result<()> {
+        let mut content = self.open(found, None)?;
+        // The head is read before the lookup, so that the next poll detects any later truncation.
+        let head = Head::of(&content.head()?);
+        let Some(last) = self.readers.back() else { return Ok(()) };
+        let Recovered { mut located, missed, .. } = self.recover(found, &[&last.mark], known)?;
         let Some(mut last) = self.readers.pop_back() else { return Ok(()) };
-        let marks = known.marks(&self.kind.about, &self.path);
-        let rotated = Rotated::list(Path::new(&*self.path), found.ino(), marks);
-        let copy = rotated.locate(&last.mark, known, &self.kind.about, &self.path);
-        match copy.and_then(|(copy, how)| Some((Content::open(&copy.path, copy.format).ok()?, copy.id, how)))
-        {
-            Some((mut content, id, how)) => {
+        match located.pop().flatten() {
+            Some((Opened { id, mut content, .. }, how)) => {
                 move_to_copy(&mut last.mark, &mut content, id, how);
                 last.replace(content, id.inode);
                 last.left = Some(now);
@@ -466,14 +491,15 @@ impl Follower {
             // append overwrites. Reading it again would repeat all of it.
             None if let Some(checkpoint) = edited => {
                 (last.mark.checkpoint, last.mark.modified) = (checkpoint, modified(found));
+                (last.seen, last.at_end) = ((found.size(), modified(found)), false);
                 last.note(&mut known.positions);
                 self.readers.push_back(last);
                 return Ok(());
             }
             None => known.forget(last.hold.slot),
         }
-        let mut content = Content::open(Path::new(&*self.path), None)?;
-        let mark = new_mark(Id::of(found), &content.head()?, 0, modified(found));
+        self.read_missed(missed, known, options, now);
+        let mark = new_mark(Id::of(found), head, 0, modified(found));
         self.read_new(content, Id::of(found), mark, known, options);
         Ok(())
     }
@@ -541,8 +567,8 @@ impl Follower {
 }
 
 /// The position of a file that has none yet.
-fn new_mark(id: Id, head: &[u8], safe: u64, modified: i64) -> Mark {
-    let mut mark = Mark::new(id.inode, Head::of(head), safe, nanoseconds(SystemTime::now()));
+fn new_mark(id: Id, head: Head, safe: u64, modified: i64) -> Mark {
+    let mut mark = Mark::new(id.inode, head, safe, nanoseconds(SystemTime::now()));
     mark.modified = modified;
     mark
 }

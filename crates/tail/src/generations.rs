@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 use std::fs;
-use std::io;
 use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use crate::content::{Content, Format};
 use crate::follow::nanoseconds;
@@ -49,6 +49,8 @@ pub(crate) struct Generation {
     pub head: Vec<u8>,
     /// Its name without what packers add, and with `#` for each number.
     pub scheme: String,
+    /// Derived from the number in its name; higher for newer files.
+    rank: i128,
 }
 
 impl Generation {
@@ -72,19 +74,33 @@ impl Generation {
     }
 }
 
-/// How often a folder is read again whose files get other names meanwhile.
+/// The maximum number of attempts of a [`search`].
 const TRIES: usize = 5;
 
-/// The older parts of a log file that can be read, from the oldest to the newest.
-pub(crate) fn of(path: &Path) -> Vec<Generation> {
-    let (mut all, path) = (Vec::new(), home(path));
-    for _ in 0..TRIES {
-        let is_settled;
-        (all, is_settled) = listed(&path, &is_older);
-        if is_settled {
-            break;
+/// The names of the rotated files of a log, and the files that they referred to when they were listed.
+pub(crate) struct Snapshot {
+    log: PathBuf,
+    entries: Vec<(PathBuf, fs::Metadata)>,
+}
+
+impl Snapshot {
+    /// Whether no rotated file has been created, renamed or removed since the listing.
+    pub fn is_current(&self) -> bool {
+        // The creation time distinguishes files with a reused inode.
+        fn key((path, found): &(PathBuf, fs::Metadata)) -> (&Path, Id, Option<SystemTime>) {
+            (path, Id::of(found), found.created().ok())
         }
+        entries(&self.log, &is_older).iter().map(key).eq(self.entries.iter().map(key))
     }
+}
+
+/// The readable rotated files of a log, from the oldest to the newest. They are accessed by name, so any
+/// conclusion about them is valid only if the snapshot is still current afterwards.
+pub(crate) fn of(path: &Path) -> (Vec<Generation>, Snapshot) {
+    let log = home(path);
+    let entries = entries(&log, &is_older);
+    let mut all: Vec<Generation> =
+        entries.iter().filter_map(|(path, found)| open(path, found, &log)).collect();
     let sources: HashSet<PathBuf> = all.iter().map(|file| file.path.clone()).collect();
     // A compressed file is incomplete, or a duplicate, as long as its source exists.
     let has_source = |file: &Generation| {
@@ -93,14 +109,43 @@ pub(crate) fn of(path: &Path) -> Vec<Generation> {
             .is_some_and(|path| unpacked(path) != path && sources.contains(Path::new(unpacked(path))))
     };
     all.retain(|file| !has_source(file));
-    all.sort_by_key(|file| (file.modified, age(&file.path)));
-    all
+    sort(&mut all);
+    (all, Snapshot { log, entries })
+}
+
+/// Calls `find` with the rotated files of a log, and again if a rotation has interfered.
+pub(crate) fn search<T>(path: &Path, mut find: impl FnMut(Vec<Generation>) -> T) -> T {
+    for _ in 1..TRIES {
+        let (files, snapshot) = of(path);
+        let found = find(files);
+        if snapshot.is_current() {
+            return found;
+        }
+    }
+    find(of(path).0)
+}
+
+/// Sorts by the time of the last write. An archive may have the time of its compression instead, which with
+/// delayed compression is later than the last write to the next file. The names decide in that case.
+fn sort(files: &mut [Generation]) {
+    let plain = files.iter().filter(|file| file.format.is_none());
+    let plain: Vec<_> = plain.map(|file| (file.scheme.clone(), file.rank, file.modified)).collect();
+    files.sort_by_cached_key(|file| {
+        let mut written = file.modified;
+        if file.format.is_some() && file.created.is_none_or(|created| created <= file.modified) {
+            let newer = plain.iter().filter(|(scheme, rank, _)| *rank > file.rank && *scheme == file.scheme);
+            written = newer.fold(written, |written, (.., modified)| written.min(*modified));
+        }
+        (written, file.rank)
+    });
 }
 
 /// The file with this mark, whatever its name is: the end of a link may lead from one log to the next.
 pub(crate) fn with(path: &Path, mark: &Mark) -> Option<Generation> {
-    let is_it = |file: &Generation| file.id.inode == mark.inode && file.is(mark);
-    listed(&home(path), &|name, other| name != other).0.into_iter().find(is_it)
+    let log = home(path);
+    let entries = entries(&log, &|name, other| name != other);
+    let candidates = entries.iter().filter(|(_, found)| found.ino() == mark.inode);
+    candidates.filter_map(|(path, found)| open(path, found, &log)).find(|file| file.is(mark))
 }
 
 /// Whether the file of a position is in the directory of `path` under another name.
@@ -124,48 +169,45 @@ fn age(path: &Path) -> i128 {
     if digits.len() < DATE { -number } else { number }
 }
 
-/// Those that are there, and whether none went away meanwhile: a packer removes a file when its packed copy
-/// is complete, so that for a moment neither would be found.
-fn listed(path: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> (Vec<Generation>, bool) {
-    let (mut all, mut is_settled) = (Vec::new(), true);
-    let (Some(folder), Some(name)) = (path.parent(), path.file_name().and_then(|name| name.to_str())) else {
-        return (all, is_settled);
+/// The regular files next to `log` whose names `is_wanted` accepts, sorted by name.
+fn entries(log: &Path, is_wanted: &dyn Fn(&str, &str) -> bool) -> Vec<(PathBuf, fs::Metadata)> {
+    #[cfg(test)]
+    crate::races::access();
+    let (Some(directory), Some(name)) = (log.parent(), log.file_name().and_then(|name| name.to_str())) else {
+        return Vec::new();
     };
-    let Ok(entries) = fs::read_dir(folder) else { return (all, is_settled) };
+    let entries = fs::read_dir(directory).into_iter().flatten();
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    for other in names.filter(|other| is_wanted(name, other)) {
-        match open(folder.join(other), name) {
-            Ok(found) => all.extend(found),
-            Err(error) => is_settled &= error.kind() != io::ErrorKind::NotFound,
-        }
-    }
-    (all, is_settled)
+    let mut names: Vec<String> = names.filter(|other| is_wanted(name, other)).collect();
+    names.sort_unstable();
+    let entry = |name: String| {
+        let path = directory.join(name);
+        let found = fs::metadata(&path).ok().filter(fs::Metadata::is_file)?;
+        Some((path, found))
+    };
+    names.into_iter().filter_map(entry).collect()
 }
 
-/// None if it is no file, or is being packed.
-fn open(path: PathBuf, log: &str) -> io::Result<Option<Generation>> {
-    let found = fs::metadata(&path)?;
-    let Some(name) = path.file_name().and_then(|name| name.to_str()).filter(|_| found.is_file()) else {
-        return Ok(None);
-    };
-    let start = Content::open(&path, None)?.head()?;
+/// Returns `None` if the file cannot be read, or is an archive whose start has not been written yet.
+fn open(path: &Path, found: &fs::Metadata, log: &Path) -> Option<Generation> {
+    let (name, log) = (path.file_name()?.to_str()?, log.file_name()?.to_str()?);
+    let head = |format| Content::open(path, format).and_then(|mut content| content.head()).ok();
+    let start = head(None)?;
     let format = Format::of(&start);
     if format.is_none() && unpacked(name) != name {
-        return Ok(None);
+        return None;
     }
-    let head = if format.is_some() { Content::open(&path, format)?.head()? } else { start };
-    let (scheme, modified) = (scheme(unpacked(name)), nanoseconds(found.modified()?));
-    let (created, has_rotated_name) = (found.created().ok().map(nanoseconds), is_rotated_name(log, name));
-    Ok(Some(Generation {
-        id: Id::of(&found),
-        modified,
-        created,
-        has_rotated_name,
+    Some(Generation {
+        path: path.to_owned(),
+        id: Id::of(found),
+        modified: nanoseconds(found.modified().ok()?),
+        created: found.created().ok().map(nanoseconds),
+        has_rotated_name: is_rotated_name(log, name),
         format,
-        head,
-        scheme,
-        path,
-    }))
+        head: if format.is_some() { head(format)? } else { start },
+        scheme: scheme(unpacked(name)),
+        rank: age(Path::new(name.strip_prefix(log).unwrap_or(name))),
+    })
 }
 
 fn unpacked(name: &str) -> &str {

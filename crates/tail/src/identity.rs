@@ -5,6 +5,7 @@
 //! that was read ([`Checkpoint`]). Inodes, names and file times never replace this check. They only select
 //! among files that pass it, and identify rotated files that have no position yet.
 
+use std::cell::RefCell;
 use std::fs::Metadata;
 use std::io;
 use std::path::Path;
@@ -46,7 +47,7 @@ impl Checkpoint {
 
     /// Moves the checkpoint of an uncompressed file past any header, ahead of reading. This identifies a
     /// file whose lines are held back by backpressure.
-    pub fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
+    fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
         if self.end > MAX_HEADER {
             return Ok(());
         }
@@ -77,6 +78,19 @@ impl Checkpoint {
             bytes[kept..length].copy_from_slice(&piece[piece.len() - added..]);
             *self = Self { end, hash: xxh3_64(&bytes[..length]) };
         }
+    }
+}
+
+impl Mark {
+    /// Moves the checkpoint ahead of reading, unless the file has been truncated since its head was hashed.
+    /// Both hashes must describe the same content, or no file would match the position.
+    pub fn read_ahead(&mut self, content: &mut Content) -> io::Result<()> {
+        let mut checkpoint = self.checkpoint;
+        checkpoint.read_ahead(content)?;
+        if checkpoint != self.checkpoint && self.head.begins(&content.head()?) {
+            self.checkpoint = checkpoint;
+        }
+        Ok(())
     }
 }
 
@@ -175,9 +189,11 @@ impl Current {
 
     /// Whether a rotated file, rather than this one, continues a position.
     fn is_rotated(&self, mark: &Mark, known: &mut Known, labels: &str, path: &str) -> bool {
-        let mut rotated = Rotated::list(Path::new(path), self.id.inode, known.marks(labels, path));
-        rotated.files.retain(|file| file.modified >= mark.modified);
-        rotated.locate(mark, known, labels, path).is_some_and(|(_, how)| how == Match::Same)
+        generations::search(Path::new(path), |mut files| {
+            files.retain(|file| file.modified >= mark.modified);
+            let rotated = Rotated::new(files, self.id.inode, known.marks(labels, path));
+            rotated.locate(mark, known, labels, path).is_some_and(|(_, how)| how == Match::Same)
+        })
     }
 
     /// The position that this file got under the name it had before its rotation.
@@ -188,23 +204,23 @@ impl Current {
         path: &str,
     ) -> io::Result<Option<(Hold, Mark)>> {
         for origin in generations::origins(Path::new(path)) {
-            let mut rotated = None;
             for stored in known.stored(labels, &origin) {
                 let is_candidate = stored.is_from_disk && !stored.is_taken && stored.mark.head.length > 0;
                 if !is_candidate || !self.matches(&stored.mark)? {
                     continue;
                 }
-                let rotated = rotated.get_or_insert_with(|| {
-                    Rotated::list(Path::new(&origin), 0, known.marks(labels, &origin))
-                });
-                let located = rotated.locate(&stored.mark, known, labels, &origin);
                 // A separate log with a numbered name may start with all that was read from a short file.
                 let is_conclusive = |file: &Generation| {
                     file.has_rotated_name
                         || file.modified == stored.mark.modified
                         || stored.mark.checkpoint.end > MAX_HEADER
                 };
-                if located.is_some_and(|(file, _)| file.id == self.id && is_conclusive(file)) {
+                let is_located = generations::search(Path::new(&origin), |files| {
+                    let rotated = Rotated::new(files, 0, known.marks(labels, &origin));
+                    let located = rotated.locate(&stored.mark, known, labels, &origin);
+                    located.is_some_and(|(file, _)| file.id == self.id && is_conclusive(file))
+                });
+                if is_located {
                     return Ok(Some((known.hold(stored.slot), stored.mark)));
                 }
             }
@@ -235,14 +251,20 @@ pub(crate) struct Rotated {
     files: Vec<Generation>,
     /// The positions of the log's path, from the newest to the oldest.
     marks: Vec<Mark>,
+    /// Files that have been assigned to a position which is not updated yet.
+    claimed: RefCell<Vec<Id>>,
 }
 
 impl Rotated {
-    /// Lists the files, except the one with the inode `current`.
-    pub fn list(path: &Path, current: u64, marks: Vec<Mark>) -> Self {
-        let mut files = generations::of(path);
+    /// Takes the files, except the one with the inode `current`.
+    pub fn new(mut files: Vec<Generation>, current: u64, marks: Vec<Mark>) -> Self {
         files.retain(|file| file.id.inode != current);
-        Self { files, marks }
+        Self { files, marks, claimed: RefCell::default() }
+    }
+
+    /// Prevents a file from being located as the copy for a second position.
+    pub fn claim(&self, id: Id) {
+        self.claimed.borrow_mut().push(id);
     }
 
     /// Finds the file of a position: the original under its new name, or else a copy of it.
@@ -302,17 +324,21 @@ impl Rotated {
     /// Whether a file has a position under its own inode.
     fn is_known(&self, file: &Generation, known: &mut Known, labels: &str, path: &str) -> bool {
         let found = known.find(labels, path, file.id, &mut |mark| Ok(self.has_position(file, mark)));
-        !matches!(found, Ok(Found::Nothing))
+        !matches!(found, Ok(Found::Nothing)) || self.claimed.borrow().contains(&file.id)
     }
 
     /// The files that were at the path after all files with a position, from the oldest to the newest.
     pub fn missed(&self, known: &mut Known, labels: &str, path: &str) -> Vec<&Generation> {
         let Some(seen) = self.marks.iter().map(|mark| mark.modified).max() else { return Vec::new() };
-        let last = self.marks.iter().find_map(|mark| self.locate(mark, known, labels, path));
+        let last = self.marks.iter().find_map(|mark| match self.locate(mark, known, labels, path) {
+            Some((file, _)) => Some((file, true)),
+            None => self.files.iter().find(|file| file.is_renamed_empty(mark)).map(|file| (file, false)),
+        });
         let mut missed: Vec<&Generation> = match last {
             // A file that is known to be a rotated part shows how the rotation names files.
-            Some((last, _)) => {
-                let later = self.files.iter().skip_while(|file| file.id != last.id).skip(1);
+            Some((last, is_read)) => {
+                let later =
+                    self.files.iter().skip_while(|file| file.id != last.id).skip(usize::from(is_read));
                 let is_alike = |file: &&Generation| {
                     file.scheme == last.scheme && file.has_rotated_name == last.has_rotated_name
                 };
@@ -343,6 +369,14 @@ impl Rotated {
 }
 
 impl Generation {
+    /// Whether this is the file of a position that was stored while the file was empty. No hash can confirm
+    /// this, so the creation time must rule out a reused inode.
+    fn is_renamed_empty(&self, mark: &Mark) -> bool {
+        (mark.inode, mark.head.length) == (self.id.inode, 0)
+            && self.format.is_none()
+            && self.created.is_some_and(|created| created <= mark.modified)
+    }
+
     /// Whether a file that ends before a position can be a copy whose original was written again before its
     /// truncation. The checkpoint cannot confirm this, so the name and the times must.
     fn may_be_early_copy(&self, mark: &Mark) -> bool {

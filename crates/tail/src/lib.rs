@@ -16,7 +16,10 @@ mod lines;
 mod mark;
 mod options;
 mod positions;
+#[cfg(test)]
+mod races;
 mod reader;
+mod recovery;
 mod slots;
 
 pub use content::Format;

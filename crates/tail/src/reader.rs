@@ -142,6 +142,13 @@ impl Reader {
         if self.at_end && self.left.is_none() && !finish {
             return Ok(());
         }
+        // A file that was empty at the last poll may have been copied and truncated since. The next poll
+        // checks that before any line is read.
+        let is_plain = matches!(self.content, Content::Plain(_));
+        if is_plain && self.mark.head.length == 0 && self.left.is_none() && !finish {
+            self.at_end = true;
+            return Ok(());
+        }
         let mut turn = 0;
         while turn < TURN && !self.is_paused() {
             let Some(writing) = self.writing(round.buffer)? else {
@@ -263,7 +270,11 @@ impl Reader {
     /// The more first bytes are known, the surer a file is found again.
     pub fn learn_head(&mut self) -> io::Result<()> {
         if !self.mark.head.is_full() && matches!(self.content, Content::Plain(_)) {
-            self.mark.head = Head::of(&self.content.head()?);
+            let head = self.content.head()?;
+            // After a truncation, the old hash is needed to find the copy.
+            if self.mark.head.begins(&head) {
+                self.mark.head = Head::of(&head);
+            }
         }
         Ok(())
     }

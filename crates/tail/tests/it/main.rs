@@ -5,6 +5,7 @@
 mod acknowledgement;
 mod identity;
 mod pace;
+mod recovery;
 mod rotation;
 mod schedule;
 mod support;
