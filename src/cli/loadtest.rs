@@ -1,6 +1,8 @@
 //! `collector loadtest`: plays a scenario on a cluster on this machine and judges every sample; or serves
 //! only the targets, or only the judge, for a cluster elsewhere.
 
+mod chaos;
+
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -23,6 +25,7 @@ Examples:
   collector loadtest --targets 300 --mix 90%:500,9%:5000,1%:100000 --interval 15s --for 5m
   collector loadtest --alloy /usr/bin/alloy             the same with Grafana Alloy, side by side
   collector loadtest --scenario rolling-restart.yaml    what the file says; flags of the load go before it
+  collector loadtest chaos --seed 1-10                  ten random schedules of overlapping failures
   collector loadtest targets --listen 0.0.0.0:9100      only the targets, for a cluster elsewhere
 
 Exit codes: 0 all promises kept, 1 one was broken or something could not run, 2 wrong usage or a broken scenario, 130 Ctrl-C.";
@@ -115,6 +118,8 @@ enum Alone {
     },
     /// Everything at once, for hours: metrics and logs on three to five nodes through every kind of change
     Endurance(Endurance),
+    /// Combine restarts, kills, outages and reloads at random, and verify every sample
+    Chaos(chaos::Chaos),
     /// Serve only the judge: remote write at /api/v1/write, its report at /report
     Receiver {
         /// Where
@@ -186,6 +191,7 @@ impl Loadtest {
                 Ok(ExitCode::SUCCESS)
             }
             Some(Alone::Endurance(endurance)) => endurance.execute(),
+            Some(Alone::Chaos(chaos)) => chaos.execute(),
             Some(Alone::Logs { lines, dir, alloy, output }) => read_logs(&lines, dir, alloy, output),
             Some(Alone::Receiver { listen, interval, job, expect, for_, output }) => {
                 let options =

@@ -8,6 +8,8 @@
 pub mod alloy;
 #[cfg(feature = "all")]
 pub mod alone;
+#[cfg(feature = "all")]
+pub mod chaos;
 pub mod clock;
 pub mod engine;
 pub mod judge;

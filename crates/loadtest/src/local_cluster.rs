@@ -20,6 +20,9 @@ use crate::relay::{Cut, Cuts};
 pub use node::{Node, State};
 pub use status::{ActiveTarget, FetchError, Peer, metric_sum};
 
+/// The environment variable that holds a node's name, for use in its configuration.
+pub(crate) const NODE_VARIABLE: &str = "LOADTEST_NODE";
+
 /// How nodes are told to find each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Launch {
@@ -260,7 +263,7 @@ impl LocalCluster {
     }
 
     /// A new node that is not started yet; it counts as alive only then.
-    fn add(&self) -> Result<Arc<Node>, ClusterError> {
+    pub(crate) fn add(&self) -> Result<Arc<Node>, ClusterError> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
         let node = Arc::new(Node::new(&self.plan, number)?);
         self.nodes.lock().push(Arc::clone(&node));

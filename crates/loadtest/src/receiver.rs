@@ -20,6 +20,7 @@ use serde::Serialize;
 
 use crate::clock::now_ms;
 use crate::http::{Handler, LOOPBACK, Reply, Server, Shut, text, with_type};
+use crate::targets::NODE_HEADER;
 pub use faults::{Failure, Faults, Lasts};
 use wire::{Counts, Malformed};
 
@@ -55,6 +56,24 @@ pub trait Accept: Send + Sync + 'static {
     /// # Errors
     /// What the sender is told with status 400, which means: drop this, don't send it again.
     fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, Refused>;
+
+    /// Like [`Self::accept`], for implementations that record the sender or deduplicate replicas. `sender` is
+    /// the value of the [`NODE_HEADER`] header, or empty.
+    ///
+    /// # Errors
+    /// The same as for [`Self::accept`].
+    fn accept_from(&self, _sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, Refused> {
+        Ok(Accepted { counts: self.accept(request, arrival_ms)?, deduplicated: false })
+    }
+}
+
+/// A request that was not rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Accepted {
+    /// The contents of the request.
+    pub counts: Counts,
+    /// Whether it was dropped as the copy of another replica. The status is then 202, as in Mimir.
+    pub deduplicated: bool,
 }
 
 /// Counts and forgets.
@@ -288,7 +307,9 @@ impl Shared {
         if let Some(refusal) = check_head(&request, self.accept.path()) {
             return refusal;
         }
-        let body = match Limited::new(request.into_body(), MAX_REQUEST_BYTES).collect().await {
+        let (head, body) = request.into_parts();
+        let sender = head.headers.get(NODE_HEADER).and_then(|name| name.to_str().ok()).unwrap_or_default();
+        let body = match Limited::new(body, MAX_REQUEST_BYTES).collect().await {
             Ok(body) => body.to_bytes(),
             Err(_) => {
                 return text(StatusCode::PAYLOAD_TOO_LARGE, "the body broke off or has more than 32 MiB");
@@ -297,7 +318,7 @@ impl Shared {
         if let Some(failure) = self.faults.next() {
             return fail(failure);
         }
-        let reply = self.take(&body, at_ms);
+        let reply = self.take(sender, &body, at_ms);
         let delay = self.faults.delay_now();
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
@@ -306,7 +327,7 @@ impl Shared {
     }
 
     /// Unpacks a body and hands it on.
-    fn take(&self, body: &Bytes, at_ms: i64) -> Reply {
+    fn take(&self, sender: &str, body: &Bytes, at_ms: i64) -> Reply {
         // One buffer per worker thread, grown to the largest request.
         thread_local!(static UNPACKED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
         UNPACKED.with_borrow_mut(|buffer| {
@@ -314,10 +335,10 @@ impl Shared {
                 Ok(len) => len,
                 Err(message) => return text(StatusCode::BAD_REQUEST, &message),
             };
-            match self.accept.accept(&buffer[..len], at_ms) {
-                Ok(counts) => {
+            match self.accept.accept_from(sender, &buffer[..len], at_ms) {
+                Ok(Accepted { counts, deduplicated }) => {
                     self.received.accepted(body.len(), len, counts);
-                    text(StatusCode::NO_CONTENT, "")
+                    text(if deduplicated { StatusCode::ACCEPTED } else { StatusCode::NO_CONTENT }, "")
                 }
                 Err(refused) => text(StatusCode::BAD_REQUEST, &refused.to_string()),
             }

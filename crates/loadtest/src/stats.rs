@@ -35,7 +35,7 @@ impl ProcessStats {
             rss_bytes: kilobytes(&status, "VmRSS:").ok_or_else(|| strange("VmRSS"))?,
             anonymous_bytes: kilobytes(&status, "RssAnon:").ok_or_else(|| strange("RssAnon"))?,
             peak_rss_bytes: kilobytes(&status, "VmHWM:").ok_or_else(|| strange("VmHWM"))?,
-            cpu_wait_seconds: Duration::from_nanos(waited_nanoseconds(pid)).as_secs_f64(),
+            cpu_wait_seconds: thread_waits(pid).map(|(_, waited)| waited).sum::<Duration>().as_secs_f64(),
         })
     }
 }
@@ -49,14 +49,16 @@ pub(crate) fn bytes_below(folder: &Path) -> u64 {
     std::fs::read_dir(folder).into_iter().flatten().flatten().filter_map(size).sum()
 }
 
-/// The second field of each thread's `schedstat` (Documentation/scheduler/sched-stats.rst).
-fn waited_nanoseconds(pid: u32) -> u64 {
+/// The ID of each thread and how long it has waited for a CPU: the second field of its `schedstat`
+/// (Documentation/scheduler/sched-stats.rst).
+pub(crate) fn thread_waits(pid: u32) -> impl Iterator<Item = (u32, Duration)> {
     let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
     let waited = |thread: std::fs::DirEntry| {
         let text = std::fs::read_to_string(thread.path().join("schedstat")).ok()?;
-        text.split_ascii_whitespace().nth(1)?.parse::<u64>().ok()
+        let nanoseconds = text.split_ascii_whitespace().nth(1)?.parse().ok()?;
+        Some((thread.file_name().to_str()?.parse().ok()?, Duration::from_nanos(nanoseconds)))
     };
-    threads.filter_map(waited).sum()
+    threads.filter_map(waited)
 }
 
 /// Fields 14 and 15 (utime, stime); the second field is the name in parentheses, which may hold spaces and

@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
@@ -58,6 +58,7 @@ struct Shared {
     addresses: OnceLock<Addresses>,
     clients: Clients,
     body_bytes: AtomicU64,
+    discovery_delay: Delay,
 }
 
 /// Where targets are listed to be.
@@ -75,6 +76,24 @@ enum Addresses {
 struct Target {
     log: Log,
     down: AtomicBool,
+    delay: Delay,
+}
+
+/// A response delay in milliseconds that can change at run time.
+#[derive(Debug, Default)]
+struct Delay(AtomicU64);
+
+impl Delay {
+    fn set(&self, delay: Duration) {
+        self.0.store(delay.as_millis() as u64, Ordering::Relaxed);
+    }
+
+    async fn wait(&self) {
+        let millis = self.0.load(Ordering::Relaxed);
+        if millis > 0 {
+            tokio::time::sleep(Duration::from_millis(millis)).await;
+        }
+    }
 }
 
 impl Targets {
@@ -199,6 +218,18 @@ impl Targets {
         }
     }
 
+    /// Delays a target's responses to future requests, in addition to the configured latency.
+    pub fn set_delay(&self, target: usize, delay: Duration) {
+        if let Some(target) = self.shared.targets.get(target) {
+            target.delay.set(delay);
+        }
+    }
+
+    /// Delays the responses to future service discovery requests.
+    pub fn set_discovery_delay(&self, delay: Duration) {
+        self.shared.discovery_delay.set(delay);
+    }
+
     /// How many scrapes a target has answered: its newest `probe_seq`.
     #[must_use]
     pub fn served(&self, target: usize) -> u64 {
@@ -235,6 +266,7 @@ impl Shared {
             addresses: OnceLock::new(),
             clients: Clients::default(),
             body_bytes: AtomicU64::new(0),
+            discovery_delay: Delay::default(),
             options,
         }
     }
@@ -268,6 +300,7 @@ impl Shared {
         if !self.options.latency.is_zero() {
             tokio::time::sleep(self.options.latency).await;
         }
+        target.delay.wait().await;
         if target.down.load(Ordering::Relaxed) || self.fails(number, target) {
             target.log.failed();
             return text(StatusCode::SERVICE_UNAVAILABLE, "this target is down on purpose");
@@ -329,7 +362,10 @@ impl Handler for Shared {
         let target =
             path.strip_prefix("/t/").and_then(|p| p.strip_suffix("/metrics")).and_then(|t| t.parse().ok());
         match (path, target) {
-            ("/sd", _) => self.discovery(asked_host(&request)),
+            ("/sd", _) => {
+                self.discovery_delay.wait().await;
+                self.discovery(asked_host(&request))
+            }
             (_, Some(target)) => self.scrape(target, request.headers()).await,
             _ => text(StatusCode::NOT_FOUND, "there are /sd and /t/{target}/metrics"),
         }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::process::Command;
 
 use super::status::Pages;
-use super::{ClusterError, Launch, Plan, system};
+use super::{ClusterError, Launch, NODE_VARIABLE, Plan, system};
 use crate::process::{Port, Process, ProcessError, Signal, Stopped};
 use crate::relay::Relay;
 
@@ -113,6 +113,11 @@ impl Node {
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
+    }
+
+    /// The node's `--storage.path`.
+    pub(crate) fn storage(&self) -> PathBuf {
+        self.dir.join("data")
     }
 
     /// Its process; `None` before the first start.
@@ -229,7 +234,7 @@ impl Node {
         self.dir.join("config.alloy")
     }
 
-    fn write_config(&self, text: &str) -> Result<(), ClusterError> {
+    pub(crate) fn write_config(&self, text: &str) -> Result<(), ClusterError> {
         let config = self.config();
         std::fs::write(&config, text)
             .map_err(|source| system(format!("can't write {}", config.display()), source))
@@ -253,6 +258,7 @@ impl Node {
         {
             command.env_remove(name);
         }
+        command.env(NODE_VARIABLE, &self.name);
         command.envs(options.environment.iter().cloned()).current_dir(&self.dir);
         let advertised = self
             .relay
@@ -270,7 +276,7 @@ impl Node {
             .arg(format!("--cluster.node-name={}", self.name))
             .arg(format!("--cluster.advertise-address={advertised}"))
             .arg(format!("--server.http.listen-addr=127.0.0.1:{port}"))
-            .arg(format!("--storage.path={}", self.dir.join("data").display()))
+            .arg(format!("--storage.path={}", self.storage().display()))
             .args(&options.arguments)
             .arg(self.config());
         command

@@ -1,0 +1,166 @@
+//! `collector loadtest chaos`: runs seeded schedules of overlapping failures against real collector processes
+//! and verifies every sample.
+//!
+//! A seed determines a [`Schedule`]. The driver executes it and records what actually happened in a history.
+//! The verifier reads only that history, so a step that runs late does not cause a false violation.
+
+mod allowance;
+mod backend;
+mod config;
+mod driver;
+mod history;
+mod report;
+mod schedule;
+mod stalls;
+mod verify;
+
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::sync::Arc;
+
+use tokio::process::Command;
+use tokio::task::JoinSet;
+
+use crate::process::interrupted;
+pub use report::{SeedReport, Summary};
+pub use schedule::Schedule;
+
+/// The maximum number of seeds in one invocation. Their reports stay in memory.
+const MAX_SEEDS: u64 = 10_000;
+
+/// A list of seeds, parsed from `7`, `1-100` or `3,8,20-29`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seeds(pub Vec<u64>);
+
+impl FromStr for Seeds {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut seeds = Vec::new();
+        for part in text.split(',') {
+            let (first, last) = part.split_once('-').unwrap_or((part, part));
+            let range = first.trim().parse::<u64>().ok().zip(last.trim().parse::<u64>().ok());
+            let Some((first, last)) = range.filter(|(first, last)| first <= last) else {
+                return Err(format!(
+                    "{part:?} is not a seed or an ascending range; write 7, 1-100 or 3,8,20-29"
+                ));
+            };
+            if last - first >= MAX_SEEDS - seeds.len() as u64 {
+                return Err(format!("more than {MAX_SEEDS} seeds; split them over several runs"));
+            }
+            seeds.extend(first..=last);
+        }
+        seeds.sort_unstable();
+        seeds.dedup();
+        Ok(Self(seeds))
+    }
+}
+
+/// Settings that apply to all seeds.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The collector binary under test.
+    pub binary: PathBuf,
+    /// A wrapper program and its arguments, placed before the binary.
+    pub runner: Vec<String>,
+    /// Additional arguments for every node.
+    pub arguments: Vec<String>,
+    /// Keeps the files of every seed. Without it, only failed seeds keep theirs, in a temporary directory.
+    pub dir: Option<PathBuf>,
+    /// How many seeds run concurrently.
+    pub jobs: usize,
+}
+
+/// A problem that prevents all seeds from running.
+#[derive(Debug, thiserror::Error)]
+pub enum ChaosError {
+    /// The binary did not print the help of `run`.
+    #[error("`{} run --help` failed: {reason}; pass the path of a collector binary", binary.display())]
+    Binary {
+        /// The binary under test.
+        binary: PathBuf,
+        /// The operating system's error or the exit status.
+        reason: String,
+    },
+    /// Nodes would replay the storage of an earlier run.
+    #[error("{} exists from an earlier run; remove it or pass another --dir", .0.display())]
+    DirectoryInUse(PathBuf),
+}
+
+/// Runs the seeds until all have finished or the process is interrupted. Calls `finished` after each seed.
+///
+/// # Errors
+/// The binary cannot run, or a seed's directory already exists.
+pub async fn run(
+    options: Options,
+    seeds: &Seeds,
+    mut finished: impl FnMut(&SeedReport),
+) -> Result<Summary, ChaosError> {
+    let mut directories = options.dir.iter().flat_map(|dir| seeds.0.iter().map(|seed| seed_dir(dir, *seed)));
+    if let Some(used) = directories.find(|dir| dir.exists()) {
+        return Err(ChaosError::DirectoryInUse(used));
+    }
+    let has_backlog_wait = run_help(&options.binary).await?.contains(driver::BACKLOG_WAIT_FLAG);
+    let options = Arc::new(options);
+    let mut waiting = seeds.0.iter();
+    let mut running = JoinSet::new();
+    let mut reports = Vec::new();
+    let mut interrupt = std::pin::pin!(interrupted());
+    let interrupted = loop {
+        while running.len() < options.jobs.max(1)
+            && let Some(seed) = waiting.next()
+        {
+            running.spawn(driver::run(Arc::clone(&options), Schedule::new(*seed), has_backlog_wait));
+        }
+        tokio::select! {
+            () = &mut interrupt => break true,
+            next = running.join_next() => match next {
+                Some(Ok(report)) => {
+                    finished(&report);
+                    reports.push(report);
+                }
+                Some(Err(error)) => std::panic::resume_unwind(error.into_panic()),
+                None => break false,
+            },
+        }
+    };
+    // Dropping a seed's task kills its nodes.
+    running.shutdown().await;
+    Ok(Summary::new(reports, interrupted))
+}
+
+fn seed_dir(dir: &Path, seed: u64) -> PathBuf {
+    dir.join(format!("seed-{seed}"))
+}
+
+async fn run_help(binary: &Path) -> Result<String, ChaosError> {
+    let failed = |reason| ChaosError::Binary { binary: binary.to_owned(), reason };
+    let output = Command::new(binary).args(["run", "--help"]).kill_on_drop(true).output().await;
+    let output = output.map_err(|error| failed(error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(output.status.to_string()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn seeds_are_numbers_ranges_and_lists() {
+        assert_eq!("7".parse(), Ok(Seeds(vec![7])));
+        assert_eq!("9,2-4,3".parse(), Ok(Seeds(vec![2, 3, 4, 9])));
+        assert_eq!("1-10000".parse::<Seeds>().unwrap().0.len(), 10_000);
+    }
+
+    #[test]
+    fn invalid_seeds_are_rejected_with_a_remedy() {
+        for text in ["", "x", "5-1", "-1", "1-", "1,,2"] {
+            assert!(text.parse::<Seeds>().unwrap_err().contains("write 7, 1-100"), "{text}");
+        }
+        for text in ["0-10000", "1-10000,0", "0-18446744073709551615"] {
+            assert!(text.parse::<Seeds>().unwrap_err().contains("more than 10000"), "{text}");
+        }
+    }
+}

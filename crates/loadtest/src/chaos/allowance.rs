@@ -1,0 +1,142 @@
+//! The losses that each event may cause. Anything that no rule here covers is a violation; in particular,
+//! joins, leaves, graceful restarts, reloads, outages, slow targets and slow discovery may cost nothing.
+//!
+//! Every rule starts from an observed event, and every time limit is extended by the observed CPU wait.
+
+use super::history::{History, Kill, Span, Stall};
+use crate::targets::Scrape;
+
+/// A node writes undelivered samples to disk within about a second. The rest is a margin for disk latency.
+const UNSYNCED_MS: i64 = 2_000;
+/// Peers must take over a killed node's targets within this time.
+const TAKEOVER_MS: i64 = 5_000;
+/// Targets may still be moving to a node for this long after it became ready.
+const RAMP_UP_MS: i64 = 10_000;
+/// A stall of this length within one sampling period can make a node stop scraping, or its peers drop it.
+const FREEZE_MS: i64 = 2_500;
+/// The cluster has one owner per target again within this time after a freeze.
+const RECOVERY_MS: i64 = 10_000;
+
+/// Why a deviation is not a violation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Allowance {
+    /// A scrape was missed between a kill and the takeover.
+    Takeover,
+    /// A killed node had not written the scrape to disk yet.
+    Unsynced,
+    /// The scrape was in the backlog of a killed node whose storage was lost.
+    StorageLost,
+    /// The scrape arrived out of order because a killed node returned after `--cluster.backlog-wait`.
+    LateReturn,
+    /// The scrape was sent again because its acknowledgement may have been lost.
+    Resent,
+    /// The machine did not give a process enough CPU time.
+    Overload,
+}
+
+/// A slot without a scrape.
+pub(super) struct MissedSlot<'a> {
+    pub(super) target: usize,
+    pub(super) at_ms: i64,
+    /// The nodes that scraped the target directly before and after the gap, where known.
+    pub(super) before: Option<&'a str>,
+    pub(super) after: Option<&'a str>,
+}
+
+pub(super) fn missed_slot(history: &History, slot: &MissedSlot<'_>) -> Option<Allowance> {
+    let interval = history.interval_ms;
+    let caused_by = |kill: &Kill| {
+        let owner = slot.before == Some(kill.node.as_str()) || kill.targets.contains(&slot.target);
+        // A target that was moving to the killed node appears in neither the scrape log nor the node's list.
+        let moving = slot.before.is_none()
+            || slot.before != slot.after
+            || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS;
+        let waited = history.waited_ms(Span::new(kill.span.from_ms, slot.at_ms), |n| Some(n) == slot.after);
+        let window = Span::new(kill.span.from_ms - interval, kill.span.to_ms + TAKEOVER_MS + waited);
+        (owner || moving) && window.contains(slot.at_ms)
+    };
+    if history.kills.iter().any(caused_by) {
+        return Some(Allowance::Takeover);
+    }
+    // A slot is skipped only if the delays add up to the idle part of an interval.
+    let around = Span::new(slot.at_ms - interval, slot.at_ms + interval);
+    let waited = history.waited_ms(around, |node| [slot.before, slot.after].contains(&Some(node)));
+    let starved = waited >= interval - history.latency_near(slot.at_ms);
+    starved.then_some(Allowance::Overload).or_else(|| freeze(history, slot.at_ms))
+}
+
+/// A scrape that a target served and the receiver did not get completely. `overtaken_ms` is the first arrival
+/// of a later scrape of the same series by the same node.
+pub(super) fn lost_scrape(
+    history: &History,
+    scrape: &Scrape,
+    overtaken_ms: Option<i64>,
+) -> Option<Allowance> {
+    let allowed_by = |kill: &Kill| {
+        // A node delivers a series in order, so a kill can only cost the end of its queue.
+        if scrape.at_ms > kill.span.to_ms + history.interval_ms
+            || overtaken_ms.is_some_and(|arrival| arrival < kill.span.from_ms)
+        {
+            return None;
+        }
+        let acquired_ms = acquired(history, scrape, kill)?;
+        let waited = history.waited_ms(Span::new(acquired_ms, kill.span.to_ms), |node| node == kill.node);
+        if kill.span.from_ms <= acquired_ms + UNSYNCED_MS + waited {
+            return Some(Allowance::Unsynced);
+        }
+        kill.storage_lost.then_some(Allowance::StorageLost)
+    };
+    history.kills.iter().filter_map(allowed_by).min().or_else(|| freeze(history, scrape.at_ms))
+}
+
+/// The latest time at which the killed node can have received a scrape's samples, if it can have held them.
+fn acquired(history: &History, scrape: &Scrape, kill: &Kill) -> Option<i64> {
+    // The target can log a request shortly after its sender was killed, but not after the node has returned.
+    let own = scrape.client == kill.node && kill.returned_ms.is_none_or(|returned| scrape.at_ms < returned);
+    let scraped = own.then(|| scrape.at_ms + history.latency_near(scrape.at_ms));
+    // A node that stops transfers its backlog to its peers, which transfer it again when they stop.
+    let stops = || {
+        let between = Span::new(scrape.at_ms, kill.span.to_ms);
+        history.stops.iter().filter(move |stop| stop.span.overlaps(between))
+    };
+    let transferred = stops().any(|stop| stop.node == scrape.client);
+    scraped.max(stops().filter(|_| transferred).map(|stop| stop.span.to_ms).max())
+}
+
+/// A scrape with `up == 0`. The targets never fail, so only a timeout on an overloaded machine explains it.
+pub(super) fn failed_scrape(history: &History, timestamp_ms: i64, node: &str) -> Option<Allowance> {
+    let waited =
+        history.waited_ms(Span::new(timestamp_ms, timestamp_ms + history.interval_ms), |n| n == node);
+    let starved = 2 * waited >= history.interval_ms - history.latency_near(timestamp_ms);
+    starved.then_some(Allowance::Overload).or_else(|| freeze(history, timestamp_ms))
+}
+
+/// A sample that arrived after a newer one of its series.
+pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64) -> Option<Allowance> {
+    let returned_late = |kill: &Kill| {
+        let (Some(returned), Some(wait)) = (kill.returned_ms, history.backlog_wait_ms) else { return false };
+        let expired_ms = kill.span.from_ms + wait;
+        !kill.storage_lost && returned > expired_ms && timestamp_ms < returned && arrival_ms > expired_ms
+    };
+    let late = history.kills.iter().any(returned_late);
+    late.then_some(Allowance::LateReturn).or_else(|| freeze(history, timestamp_ms))
+}
+
+/// An exact copy of a sample. `between` spans the two arrivals.
+pub(super) fn resent(history: &History, between: Span) -> Option<Allowance> {
+    // The receiver can process a request after its sender has aborted it.
+    let between = Span::new(between.from_ms - UNSYNCED_MS, between.to_ms);
+    let exits = history.kills.iter().map(|kill| kill.span).chain(history.stops.iter().map(|stop| stop.span));
+    let aborted = exits.chain(history.aborts.iter().copied()).any(|event| event.overlaps(between));
+    aborted.then_some(Allowance::Resent).or_else(|| freeze(history, between.to_ms))
+}
+
+/// A freeze acts like a network partition, in which the cluster guarantees neither order nor one owner.
+pub(super) fn freeze(history: &History, at_ms: i64) -> Option<Allowance> {
+    let covers = |stall: &Stall| {
+        let affected = Span::new(stall.span.from_ms - history.interval_ms, stall.span.to_ms + RECOVERY_MS);
+        stall.waited_ms >= FREEZE_MS && affected.contains(at_ms)
+    };
+    history.stalls.iter().any(covers).then_some(Allowance::Overload)
+}

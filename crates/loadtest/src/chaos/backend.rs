@@ -1,0 +1,205 @@
+//! The storage behind the chaos receiver: Mimir's HA tracker in front of a Prometheus head block. It records
+//! the outcome of every sample for the verifier.
+//!
+//! The behavior follows `pkg/distributor/ha_tracker.go` and the per-request deduplication of grafana/mimir,
+//! and `storage/remote/write_handler.go` and `tsdb/head_append.go` of prometheus/prometheus.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use xxhash_rust::xxh3::Xxh3;
+
+use super::history::{BadRequest, Metric, Outcome, Write};
+use crate::receiver::wire::{self, Counts, Series};
+use crate::receiver::{Accept, Accepted, Refused};
+use crate::targets::PROBE_SEQ;
+
+/// Mimir's default `-distributor.ha-tracker.failover-timeout`.
+const FAILOVER_TIMEOUT_MS: i64 = 30_000;
+/// A correct run writes about 10,000 samples. Requests beyond this bound are rejected and fail the run.
+const MAX_WRITES: usize = 500_000;
+/// Further invalid requests are not recorded.
+const MAX_BAD_REQUESTS: usize = 1_000;
+
+/// See the module documentation.
+#[derive(Debug, Default)]
+pub(super) struct Backend(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    /// For each value of the `cluster` label: the elected replica and the arrival of its last request.
+    elected: HashMap<String, (usize, i64)>,
+    /// The timestamp and value of the newest stored sample of each series.
+    head: HashMap<u64, (i64, u64)>,
+    /// The newest timestamp that each replica has delivered for each series, stored or deduplicated.
+    progress: HashMap<(u64, usize), i64>,
+    writes: Vec<Write>,
+    bad_requests: Vec<BadRequest>,
+}
+
+/// The labels of a series that the backend and the verifier use.
+struct Identity<'a> {
+    series: u64,
+    target: usize,
+    metric: Metric,
+    cluster: Option<&'a str>,
+    replica: Option<usize>,
+}
+
+impl Backend {
+    /// How many series, counted per replica, have a sample at or after `timestamp_ms`.
+    pub(super) fn series_since(&self, timestamp_ms: i64) -> usize {
+        self.0.lock().progress.values().filter(|newest| **newest >= timestamp_ms).count()
+    }
+
+    /// Everything that has been recorded.
+    pub(super) fn recorded(&self) -> (Vec<Write>, Vec<BadRequest>) {
+        let state = self.0.lock();
+        (state.writes.clone(), state.bad_requests.clone())
+    }
+}
+
+impl Accept for Backend {
+    fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, Refused> {
+        self.accept_from("", request, arrival_ms).map(|accepted| accepted.counts)
+    }
+
+    fn accept_from(&self, sender: &str, request: &[u8], arrival_ms: i64) -> Result<Accepted, Refused> {
+        let sender = Arc::from(sender);
+        let mut state = self.0.lock();
+        let (mut writes, ha_labels) = decode(request, &sender, arrival_ms)
+            .and_then(|decoded| match state.writes.len() + decoded.0.len() {
+                ..=MAX_WRITES => Ok(decoded),
+                _ => Err(Refused::Samples(format!("the run has written more than {MAX_WRITES} samples"))),
+            })
+            .inspect_err(|error| state.bad_request(&sender, arrival_ms, error.to_string()))?;
+        if writes.iter().any(|write| write.replica != writes[0].replica) {
+            let reason = "it mixes replicas, but the HA tracker keeps or drops a request as a whole";
+            state.bad_request(&sender, arrival_ms, reason.to_owned());
+        }
+        let deduplicated = ha_labels.is_some_and(|(name, replica)| !state.elect(name, replica, arrival_ms));
+        let appended = if deduplicated {
+            writes.iter_mut().for_each(|write| write.outcome = Outcome::Deduplicated);
+            Ok(())
+        } else {
+            state.append(&mut writes)
+        };
+        for write in writes.iter().filter(|write| write.outcome != Outcome::RolledBack) {
+            let newest = state.progress.entry((write.series, write.replica)).or_default();
+            *newest = write.timestamp_ms.max(*newest);
+        }
+        state.writes.append(&mut writes);
+        appended.map_err(|reason| Refused::Samples(reason.to_owned()))?;
+        Ok(Accepted { counts: wire::count(request)?, deduplicated })
+    }
+}
+
+impl State {
+    fn bad_request(&mut self, sender: &Arc<str>, arrival_ms: i64, reason: String) {
+        if self.bad_requests.len() < MAX_BAD_REQUESTS {
+            self.bad_requests.push(BadRequest { arrival_ms, sender: Arc::clone(sender), reason });
+        }
+    }
+
+    /// Returns whether `replica` is elected. The first replica wins until it is silent for the timeout.
+    fn elect(&mut self, cluster: &str, replica: usize, now_ms: i64) -> bool {
+        let elected = self.elected.entry(cluster.to_owned()).or_insert((replica, now_ms));
+        let wins = elected.0 == replica || now_ms - elected.1 >= FAILOVER_TIMEOUT_MS;
+        if wins {
+            *elected = (replica, now_ms);
+        }
+        wins
+    }
+
+    /// Prometheus checks each sample against the committed data, and rolls the request back if one fails. It
+    /// detects disorder within the request only during the commit, and drops those samples without an error.
+    fn append(&mut self, writes: &mut [Write]) -> Result<(), &'static str> {
+        let checked = writes.iter().try_for_each(|write| self.check(write));
+        for write in writes {
+            write.outcome = match (self.check(write), checked) {
+                (Err(_), _) => Outcome::Rejected,
+                (Ok(()), Err(_)) => Outcome::RolledBack,
+                (Ok(()), Ok(())) => {
+                    self.head.insert(write.series, (write.timestamp_ms, write.bits));
+                    Outcome::Stored
+                }
+            };
+        }
+        checked
+    }
+
+    fn check(&self, write: &Write) -> Result<(), &'static str> {
+        match self.head.get(&write.series) {
+            Some((newest, _)) if write.timestamp_ms < *newest => Err("out of order sample"),
+            Some((newest, bits)) if write.timestamp_ms == *newest && write.bits != *bits => {
+                Err("duplicate sample for timestamp")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The cluster and replica of a request's first series, if it has both labels.
+type HaLabels<'a> = Option<(&'a str, usize)>;
+
+fn decode<'a>(
+    request: &'a [u8],
+    sender: &Arc<str>,
+    arrival_ms: i64,
+) -> Result<(Vec<Write>, HaLabels<'a>), Refused> {
+    let (mut writes, mut first) = (Vec::new(), None);
+    for series in wire::series(request) {
+        let series = series?;
+        let identity = identify(&series)?;
+        first.get_or_insert(identity.cluster.zip(identity.replica));
+        for sample in series.samples() {
+            let sample = sample?;
+            writes.push(Write {
+                target: identity.target,
+                replica: identity.replica.unwrap_or(0),
+                series: identity.series,
+                metric: identity.metric,
+                timestamp_ms: sample.ts_ms,
+                bits: sample.bits,
+                arrival_ms,
+                sender: Arc::clone(sender),
+                outcome: Outcome::Stored,
+            });
+        }
+    }
+    Ok((writes, first.flatten()))
+}
+
+fn identify<'a>(series: &Series<'a>) -> Result<Identity<'a>, Refused> {
+    let number = |name: &str, value: &str, prefix: &str| {
+        let number = value.strip_prefix(prefix).and_then(|digits| digits.parse::<usize>().ok());
+        number.ok_or_else(|| Refused::Samples(format!("a series has the unexpected label {name}={value:?}")))
+    };
+    let mut hash = Xxh3::new();
+    let (mut target, mut metric, mut cluster, mut replica) = (None, Metric::Other, None, None);
+    for label in series.labels() {
+        let (name, value) = label?;
+        match (name, value) {
+            ("__replica__", _) => {
+                replica = Some(number(name, value, "r")?);
+                // Mimir removes the label, so all replicas write to the same series.
+                continue;
+            }
+            ("__name__", "up") => metric = Metric::Up,
+            ("__name__", PROBE_SEQ) => metric = Metric::Sequence,
+            ("instance", _) => target = Some(number(name, value, "target-")?),
+            ("cluster", _) => cluster = Some(value),
+            _ => {}
+        }
+        for text in [name, value] {
+            hash.update(text.as_bytes());
+            hash.update(&[0xff]);
+        }
+    }
+    let target = target.ok_or_else(|| Refused::Samples("a series has no instance label".to_owned()))?;
+    Ok(Identity { series: hash.digest(), target, metric, cluster, replica })
+}

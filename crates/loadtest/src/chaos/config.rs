@@ -1,0 +1,54 @@
+//! The nodes' configuration, before and after a reload.
+
+use super::schedule::{Change, Schedule};
+use crate::local_cluster::NODE_VARIABLE;
+use crate::targets::NODE_HEADER;
+
+/// Renders the configuration. Each node names itself in a request header, taken from its environment so that
+/// the text is the same on all nodes.
+pub(super) fn render(schedule: &Schedule, sd_url: &str, write_url: &str, change: Option<Change>) -> String {
+    let changed = |wanted, before, after| if change == Some(wanted) { after } else { before };
+    let label = changed(Change::ComponentLabel, "chaos", "renamed");
+    let sample_limit = changed(Change::SampleLimit, "1000", "2000");
+    let revision = changed(Change::Params, "1", "2");
+    let max_samples = changed(Change::QueueConfig, "2000", "50");
+    let Schedule { interval_ms, replicas, .. } = schedule;
+    format!(
+        r#"discovery.http "chaos" {{
+	url              = "{sd_url}"
+	refresh_interval = "10s"
+}}
+
+prometheus.scrape "{label}" {{
+	targets         = discovery.http.chaos.targets
+	forward_to      = [prometheus.remote_write.chaos.receiver]
+	job_name        = "chaos"
+	scrape_interval = "{interval_ms}ms"
+	scrape_timeout  = "{interval_ms}ms"
+	sample_limit    = {sample_limit}
+	params          = {{ "revision" = ["{revision}"] }}
+	http_headers    = {{ "{NODE_HEADER}" = [sys.env("{NODE_VARIABLE}")] }}
+
+	clustering {{
+		enabled            = true
+		replication_factor = {replicas}
+	}}
+}}
+
+prometheus.remote_write "chaos" {{
+	external_labels = {{ "cluster" = "chaos" }}
+
+	endpoint {{
+		url     = "{write_url}"
+		headers = {{ "{NODE_HEADER}" = sys.env("{NODE_VARIABLE}") }}
+
+		queue_config {{
+			batch_send_deadline  = "500ms"
+			max_backoff          = "2s"
+			max_samples_per_send = {max_samples}
+		}}
+	}}
+}}
+"#
+    )
+}

@@ -1,0 +1,430 @@
+//! Executes one schedule against real processes and records the history.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::net::TcpSocket;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::backend::Backend;
+use super::history::{History, Kill, Span, Stop};
+use super::report::{self, Observed, SeedReport};
+use super::schedule::{Change, Event, Schedule, Step};
+use super::verify::{Kind, Verdict, Violation, verify};
+use super::{Options, config, seed_dir, stalls};
+use crate::clock::{millis, now_ms};
+use crate::http::Client;
+use crate::local_cluster::{ClusterOptions, LocalCluster, Node, State};
+use crate::receiver::{Failure, Lasts, Receiver};
+use crate::targets::{TargetOptions, Targets};
+
+/// Released versions do not have this flag.
+pub(super) const BACKLOG_WAIT_FLAG: &str = "--cluster.backlog-wait";
+/// Longer than any scheduled downtime, and short enough to wait out after a permanent kill.
+const BACKLOG_WAIT: Duration = Duration::from_secs(15);
+const TARGETS: usize = 12;
+const SERIES: usize = 3;
+/// The target's series, `up` and the four `scrape_*` series.
+const SAMPLES_PER_SCRAPE: usize = SERIES + 5;
+/// A node goes down only while this many others are ready: one per replica, and two to confirm a crash.
+const MIN_READY: usize = 2;
+/// The timeout for a start, a stop, a reload and the final delivery. It only bounds a run that hangs.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// The run continues for this long after the last step, to cover the moves that the step triggers.
+const SETTLE: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(100);
+
+type Error = Box<dyn std::error::Error + Send + Sync>;
+
+/// Whether a step can use a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Status {
+    NotJoined,
+    Ready {
+        since_ms: i64,
+    },
+    /// Ready, but reserved by a reload.
+    Reloading,
+    Restarting,
+    Removed,
+}
+
+struct Driver {
+    schedule: Schedule,
+    targets: Targets,
+    backend: Arc<Backend>,
+    receiver: Receiver,
+    cluster: LocalCluster,
+    /// Indexed by node number minus one.
+    status: Mutex<Vec<Status>>,
+    history: Mutex<History>,
+    /// Times are absolute until the report is built.
+    observed: Mutex<Vec<Observed>>,
+    /// Keeps two outages from overlapping when the first one runs late.
+    outage: tokio::sync::Mutex<()>,
+    /// The ports of exited nodes. Peers keep dialing them, so no other process may get them.
+    reserved: Mutex<Vec<TcpSocket>>,
+}
+
+/// Runs one seed. A problem with the setup is reported as a violation of that seed.
+pub(super) async fn run(options: Arc<Options>, schedule: Schedule, has_backlog_wait: bool) -> SeedReport {
+    let started = Instant::now();
+    let mut report = SeedReport {
+        schedule,
+        passed: false,
+        seconds: 0,
+        start_ms: now_ms(),
+        observed: Vec::new(),
+        verdict: Verdict::default(),
+        dir: None,
+    };
+    if let Err(error) = run_seed(&options, has_backlog_wait, &mut report).await {
+        let (at_ms, message) = (now_ms() - report.start_ms, error.to_string());
+        report.verdict.violations.insert(0, Violation { kind: Kind::Process, at_ms, message });
+    }
+    report.passed = report.verdict.violations.is_empty();
+    report.seconds = started.elapsed().as_secs();
+    report
+}
+
+async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedReport) -> Result<(), Error> {
+    let seed = report.schedule.seed;
+    let (dir, temporary) = match &options.dir {
+        Some(dir) => (seed_dir(dir, seed), None),
+        None => {
+            let temporary = tempfile::Builder::new().prefix(&format!("chaos-seed-{seed}-")).tempdir()?;
+            (temporary.path().to_owned(), Some(temporary))
+        }
+    };
+    let driver = Arc::new(Driver::new(options, report.schedule.clone(), &dir, has_backlog_wait).await?);
+    let record = |stall| driver.history.lock().stalls.push(stall);
+    let result = tokio::select! {
+        result = driver.execute() => result,
+        () = stalls::monitor(&driver.cluster, record) => Ok(()),
+    };
+    let history = driver.snapshot();
+    for node in driver.cluster.nodes() {
+        node.kill();
+        if let Some(process) = node.process() {
+            process.ended().await;
+        }
+    }
+    report.start_ms = history.start_ms;
+    report.observed = std::mem::take(&mut *driver.observed.lock());
+    report.observed.iter_mut().for_each(|observed| observed.at_ms -= history.start_ms);
+    // The history of an aborted run lacks the events that were in progress, so it cannot be verified.
+    if result.is_ok() {
+        report.verdict = verify(&history);
+    }
+    if temporary.is_none() || result.is_err() || !report.verdict.violations.is_empty() {
+        let dir = report.dir.insert(temporary.map_or(dir, tempfile::TempDir::keep));
+        std::fs::write(dir.join("trace.txt"), report::trace(&history, &report.observed))?;
+    }
+    result
+}
+
+impl Driver {
+    async fn new(options: &Options, schedule: Schedule, dir: &Path, has_wait: bool) -> Result<Self, Error> {
+        let targets = TargetOptions { targets: TARGETS, series: SERIES, ..TargetOptions::default() };
+        let targets = Targets::start(targets).await?;
+        let backend = Arc::new(Backend::default());
+        let receiver = Receiver::start(backend.clone()).await?;
+        let config = config::render(&schedule, &targets.sd_url(), &receiver.url(), None);
+        let wait = has_wait.then(|| format!("{BACKLOG_WAIT_FLAG}={}s", BACKLOG_WAIT.as_secs()));
+        let cluster = LocalCluster::start(ClusterOptions {
+            nodes: 0,
+            runner: options.runner.clone(),
+            cluster_name: format!("chaos-{}", schedule.seed),
+            arguments: wait.into_iter().chain(options.arguments.iter().cloned()).collect(),
+            ready_within: PATIENCE,
+            stop_within: PATIENCE,
+            dir: Some(dir.to_owned()),
+            ..ClusterOptions::new(options.binary.clone(), config)
+        })
+        .await?;
+        // Creating all nodes now gives them the numbers of the schedule, in whichever order they start.
+        for _ in 0..schedule.total_nodes() {
+            cluster.add()?;
+        }
+        let history = History {
+            interval_ms: schedule.interval_ms as i64,
+            latency_ms: schedule.latency_ms as i64,
+            replicas: schedule.replicas,
+            samples_per_scrape: SAMPLES_PER_SCRAPE,
+            backlog_wait_ms: has_wait.then(|| millis(BACKLOG_WAIT)),
+            start_ms: now_ms(),
+            ..History::default()
+        };
+        Ok(Self {
+            status: Mutex::new(vec![Status::NotJoined; schedule.total_nodes()]),
+            schedule,
+            targets,
+            backend,
+            receiver,
+            cluster,
+            history: Mutex::new(history),
+            observed: Mutex::default(),
+            outage: tokio::sync::Mutex::default(),
+            reserved: Mutex::default(),
+        })
+    }
+
+    async fn execute(self: &Arc<Self>) -> Result<(), Error> {
+        for number in 1..=self.schedule.nodes {
+            self.start(number).await?;
+        }
+        if !self.delivered_since(0).await {
+            return Err(format!("not all targets were delivered within {PATIENCE:?} of the start").into());
+        }
+        self.history.lock().start_ms = now_ms();
+        let mut steps = JoinSet::new();
+        for &Step { at_ms, event } in &self.schedule.steps {
+            let driver = Arc::clone(self);
+            steps.spawn(async move {
+                sleep(Duration::from_millis(at_ms)).await;
+                driver.perform(event).await
+            });
+        }
+        while let Some(result) = steps.join_next().await {
+            if let Err(error) = result? {
+                steps.shutdown().await;
+                return Err(error);
+            }
+        }
+        sleep(SETTLE).await;
+        let end_ms = self.observe("all steps are complete".to_owned());
+        self.history.lock().end_ms = end_ms;
+        // Once every series has passed the end, an older sample can no longer be stored. After a timeout, the
+        // verifier reports the series that are behind.
+        self.delivered_since(end_ms).await;
+        match self.cluster.nodes().iter().find(|node| node.state() == State::Failed) {
+            Some(node) => Err(format!("{} exited unexpectedly:\n{}", node.name(), node.log_tail()).into()),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until every series of every replica has a sample at or after the timestamp.
+    async fn delivered_since(&self, timestamp_ms: i64) -> bool {
+        let expected = TARGETS * SAMPLES_PER_SCRAPE * self.schedule.replicas;
+        let delivered = async {
+            while self.backend.series_since(timestamp_ms) < expected {
+                sleep(POLL).await;
+            }
+        };
+        timeout(PATIENCE, delivered).await.is_ok()
+    }
+
+    fn snapshot(&self) -> History {
+        // The writes are read first, so that the scrape of each one is in the targets' logs.
+        let (writes, bad_requests) = self.backend.recorded();
+        let scrapes = (0..TARGETS).map(|target| self.targets.log(target)).collect();
+        History { writes, bad_requests, scrapes, ..self.history.lock().clone() }
+    }
+
+    /// Records an action and returns its time.
+    fn observe(&self, text: String) -> i64 {
+        let mut observed = self.observed.lock();
+        let at_ms = now_ms();
+        observed.push(Observed { at_ms, text });
+        at_ms
+    }
+
+    async fn perform(&self, event: Event) -> Result<(), Error> {
+        match event {
+            Event::Join { node } => self.start(node).await.map(drop),
+            Event::Leave { node } => self.stop(node, None).await,
+            Event::Kill { node } => self.kill(node, None).await,
+            Event::KillAndRestart { node, down_ms, keep_storage } => {
+                self.kill(node, Some((Duration::from_millis(down_ms), keep_storage))).await
+            }
+            Event::Restart { node, keep_storage } => self.stop(node, Some(keep_storage)).await,
+            Event::RollingRestart { keep_storage } => {
+                for node in self.members() {
+                    self.stop(node, Some(keep_storage)).await?;
+                }
+                Ok(())
+            }
+            Event::RollingReload { change, apart_ms } => {
+                self.reload(change, Duration::from_millis(apart_ms)).await
+            }
+            Event::Outage { refuse_connections, for_ms } => {
+                self.outage(refuse_connections, Duration::from_millis(for_ms)).await
+            }
+            Event::SlowTargets { for_ms } => {
+                // Every third target stays fast, so that fast and slow targets move together.
+                let set = |latency| {
+                    (0..TARGETS)
+                        .filter(|t| !t.is_multiple_of(3))
+                        .for_each(|t| self.targets.set_delay(t, latency));
+                };
+                let from_ms = self.observe("targets are slow".to_owned());
+                set(Duration::from_millis(self.schedule.latency_ms));
+                sleep(Duration::from_millis(for_ms)).await;
+                set(Duration::ZERO);
+                let to_ms = self.observe("targets are fast".to_owned());
+                self.history.lock().slow_targets.push(Span::new(from_ms, to_ms));
+                Ok(())
+            }
+            Event::SlowDiscovery { delay_ms, for_ms } => {
+                self.observe("discovery is slow".to_owned());
+                self.targets.set_discovery_delay(Duration::from_millis(delay_ms));
+                sleep(Duration::from_millis(for_ms)).await;
+                self.targets.set_discovery_delay(Duration::ZERO);
+                self.observe("discovery is fast".to_owned());
+                Ok(())
+            }
+        }
+    }
+
+    /// The nodes that have been started and not removed.
+    fn members(&self) -> Vec<usize> {
+        let status = self.status.lock();
+        let is_member = |number: &usize| !matches!(status[number - 1], Status::NotJoined | Status::Removed);
+        (1..=status.len()).filter(is_member).collect()
+    }
+
+    /// Waits until the node is ready and may enter `next`, and returns the time at which it became ready.
+    /// Returns `None` if another step has removed the node.
+    async fn acquire(&self, number: usize, next: Status) -> Option<i64> {
+        loop {
+            {
+                let mut status = self.status.lock();
+                let ready = status.iter().filter(|s| matches!(s, Status::Ready { .. } | Status::Reloading));
+                let allowed = next == Status::Reloading || ready.count() > MIN_READY;
+                match status[number - 1] {
+                    Status::Removed => return None,
+                    Status::Ready { since_ms } if allowed => {
+                        status[number - 1] = next;
+                        return Some(since_ms);
+                    }
+                    _ => {}
+                }
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// Starts a node and returns the time at which it became ready.
+    async fn start(&self, number: usize) -> Result<i64, Error> {
+        self.status.lock()[number - 1] = Status::Restarting;
+        self.observe(format!("node-{number} starts"));
+        self.cluster.restart(number - 1).await?;
+        let since_ms = self.observe(format!("node-{number} is ready"));
+        self.status.lock()[number - 1] = Status::Ready { since_ms };
+        Ok(since_ms)
+    }
+
+    /// Stops a node gracefully, and restarts it if `keep_storage` is set.
+    async fn stop(&self, number: usize, keep_storage: Option<bool>) -> Result<(), Error> {
+        let next = if keep_storage.is_some() { Status::Restarting } else { Status::Removed };
+        if self.acquire(number, next).await.is_none() {
+            return Ok(());
+        }
+        let node = self.cluster.node(number - 1)?;
+        let from_ms = self.observe(format!("SIGTERM to {}", node.name()));
+        let status = node.stop().await?.status;
+        let to_ms = self.exited(&node);
+        if !status.success() {
+            return Err(
+                format!("{} ended with {status} after SIGTERM:\n{}", node.name(), node.log_tail()).into()
+            );
+        }
+        self.history
+            .lock()
+            .stops
+            .push(Stop { node: node.name().to_owned(), span: Span::new(from_ms, to_ms) });
+        if let Some(keep_storage) = keep_storage {
+            self.restart(number, keep_storage).await?;
+        }
+        Ok(())
+    }
+
+    /// Kills a node. `restart` is its downtime and whether it keeps its storage.
+    async fn kill(&self, number: usize, restart: Option<(Duration, bool)>) -> Result<(), Error> {
+        let next = if restart.is_some() { Status::Restarting } else { Status::Removed };
+        let Some(ready_ms) = self.acquire(number, next).await else { return Ok(()) };
+        let node = self.cluster.node(number - 1)?;
+        let targets = match node.targets().await {
+            Ok(listed) => {
+                listed.iter().filter_map(|t| self.targets.by_instance(t.labels.get("instance")?)).collect()
+            }
+            Err(_) => (0..TARGETS).collect(),
+        };
+        let Some(process) = node.process().filter(|_| node.is_alive()) else {
+            return Err(format!("{} exited unexpectedly:\n{}", node.name(), node.log_tail()).into());
+        };
+        let from_ms = self.observe(format!("SIGKILL to {}", node.name()));
+        node.kill();
+        process.ended().await;
+        let span = Span::new(from_ms, self.exited(&node));
+        let mut returned_ms = None;
+        if let Some((downtime, keep_storage)) = restart {
+            sleep(downtime).await;
+            returned_ms = Some(self.restart(number, keep_storage).await?);
+        }
+        let storage_lost = restart.is_none_or(|(_, keep_storage)| !keep_storage);
+        let kill = Kill { node: node.name().to_owned(), span, ready_ms, targets, storage_lost, returned_ms };
+        self.history.lock().kills.push(kill);
+        Ok(())
+    }
+
+    /// Records a node's exit and reserves its port. A bound socket that does not listen refuses connections,
+    /// and `SO_REUSEADDR` lets the restarted node listen on the same port.
+    fn exited(&self, node: &Node) -> i64 {
+        let reserve = || -> Result<TcpSocket, Error> {
+            let socket = TcpSocket::new_v4()?;
+            socket.set_reuseaddr(true)?;
+            socket.bind(node.address().parse()?)?;
+            Ok(socket)
+        };
+        // If the port is already taken, the node restarts on another one.
+        self.reserved.lock().extend(reserve().ok());
+        self.observe(format!("{} exited", node.name()))
+    }
+
+    async fn restart(&self, number: usize, keep_storage: bool) -> Result<i64, Error> {
+        let storage = self.cluster.node(number - 1)?.storage();
+        if !keep_storage && storage.exists() {
+            std::fs::remove_dir_all(&storage)
+                .map_err(|error| format!("cannot delete {}: {error}", storage.display()))?;
+            self.observe(format!("storage of node-{number} deleted"));
+        }
+        self.start(number).await
+    }
+
+    async fn reload(&self, change: Change, apart: Duration) -> Result<(), Error> {
+        let text = config::render(&self.schedule, &self.targets.sd_url(), &self.receiver.url(), Some(change));
+        self.cluster.set_config(&text);
+        let client = Client::new(PATIENCE);
+        for number in self.members() {
+            let Some(since_ms) = self.acquire(number, Status::Reloading).await else { continue };
+            let node = self.cluster.node(number - 1)?;
+            let from_ms = self.observe(format!("{} reloads", node.name()));
+            node.write_config(&text)?;
+            client.get_ok(&node.url("/-/reload")).await?;
+            self.history.lock().aborts.push(Span::new(from_ms, now_ms()));
+            self.status.lock()[number - 1] = Status::Ready { since_ms };
+            sleep(apart).await;
+        }
+        Ok(())
+    }
+
+    async fn outage(&self, refuse_connections: bool, length: Duration) -> Result<(), Error> {
+        let _exclusive = self.outage.lock().await;
+        let from_ms = self.observe("receiver is down".to_owned());
+        if refuse_connections {
+            self.receiver.shut().await?;
+            self.history.lock().aborts.push(Span::new(from_ms, now_ms()));
+        } else {
+            self.receiver.faults().fail(Failure { status: 503, retry_after: None }, Lasts::UntilHealed);
+        }
+        sleep(length).await;
+        self.receiver.faults().heal();
+        self.receiver.open().await?;
+        self.observe("receiver is up".to_owned());
+        Ok(())
+    }
+}

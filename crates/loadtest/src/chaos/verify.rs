@@ -1,0 +1,329 @@
+//! Finds every deviation from "each slot of each replica is scraped once and delivered once, in order", and
+//! classifies it as allowed or as a violation.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use model::stale::STALE_NAN_BITS;
+use serde::Serialize;
+
+use super::allowance::{self, Allowance, MissedSlot};
+use super::history::{History, Metric, Outcome, Span, Write};
+use crate::targets::{Scrape, Targets};
+
+/// The guarantee that a violation breaks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Kind {
+    /// A node crashed, or did not start, reload or stop properly.
+    Process,
+    BadRequest,
+    OutOfOrder,
+    Duplicate,
+    StalenessMarker,
+    FailedScrape,
+    LostScrape,
+    MissedScrape,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(super) struct Violation {
+    pub(super) kind: Kind,
+    /// Relative to the start of the schedule.
+    pub(super) at_ms: i64,
+    pub(super) message: String,
+}
+
+/// The result of verification. All counts are scrapes, not samples.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(super) struct Verdict {
+    /// Scrapes that the receiver got completely.
+    pub(super) delivered: usize,
+    pub(super) allowed: BTreeMap<Allowance, usize>,
+    pub(super) violations: Vec<Violation>,
+}
+
+/// A target and a replica.
+type Stream = (usize, usize);
+
+/// The samples of one stream with one timestamp.
+struct Delivery<'a> {
+    first: &'a Write,
+    samples: usize,
+    markers: usize,
+    failed: bool,
+    scrape: Option<&'a Scrape>,
+}
+
+type Deliveries<'a> = BTreeMap<i64, Delivery<'a>>;
+
+struct Deviation {
+    kind: Kind,
+    stream: (usize, Option<usize>),
+    at_ms: i64,
+    detail: String,
+    allowance: Option<Allowance>,
+}
+
+pub(super) fn verify(history: &History) -> Verdict {
+    let mut deviations = Vec::new();
+    let mut streams = deliveries(history, &mut deviations);
+    let mut verdict = Verdict::default();
+    for target in 0..history.scrapes.len() {
+        let replicas: Vec<Deliveries<'_>> = (0..history.replicas)
+            .map(|replica| streams.remove(&(target, replica)).unwrap_or_default())
+            .collect();
+        let lost = check_losses(history, target, &replicas, &mut deviations);
+        for (replica, deliveries) in replicas.iter().enumerate() {
+            verdict.delivered += deliveries.values().filter(|delivery| delivery.is_complete(history)).count();
+            check_values(history, deliveries, &mut deviations);
+            deviations.extend(check_slots(history, (target, replica), deliveries, &lost));
+        }
+    }
+    for delivery in streams.values().filter_map(|deliveries| deliveries.values().next()) {
+        let detail = "this target or replica is not configured".to_owned();
+        deviations.push(Deviation::of(delivery.first, Kind::BadRequest, detail, None));
+    }
+    // The samples of one scrape deviate together and are reported once.
+    let mut reported = BTreeSet::new();
+    for Deviation { kind, stream, at_ms, detail, allowance } in deviations {
+        if !reported.insert((kind, stream, at_ms, allowance)) {
+            continue;
+        }
+        if let Some(allowance) = allowance {
+            *verdict.allowed.entry(allowance).or_default() += 1;
+            continue;
+        }
+        let replica =
+            stream.1.filter(|_| history.replicas > 1).map_or_else(String::new, |r| format!(" r{r}"));
+        let message = format!("{}{replica}: {detail}", Targets::instance(stream.0));
+        verdict.violations.push(Violation { kind, at_ms: at_ms.saturating_sub(history.start_ms), message });
+    }
+    verdict.violations.extend(history.bad_requests.iter().map(|request| Violation {
+        kind: Kind::BadRequest,
+        at_ms: request.arrival_ms - history.start_ms,
+        message: format!("request from {}: {}", request.sender, request.reason),
+    }));
+    verdict.violations.sort();
+    verdict
+}
+
+impl Deviation {
+    fn of(write: &Write, kind: Kind, detail: String, allowance: Option<Allowance>) -> Self {
+        Self {
+            kind,
+            stream: (write.target, Some(write.replica)),
+            at_ms: write.timestamp_ms,
+            detail,
+            allowance,
+        }
+    }
+}
+
+impl<'a> Delivery<'a> {
+    fn is_complete(&self, history: &History) -> bool {
+        self.scrape.is_some() && self.samples >= history.samples_per_scrape
+    }
+
+    fn scraper(&self) -> Option<&'a str> {
+        self.scrape.map(|scrape| scrape.client.as_str())
+    }
+}
+
+/// Groups the samples by scrape and checks the order of each series. The order is checked per replica,
+/// because the receiver can fail over to a replica whose samples it has dropped so far.
+fn deliveries<'a>(history: &'a History, deviations: &mut Vec<Deviation>) -> BTreeMap<Stream, Deliveries<'a>> {
+    let mut series: HashMap<(u64, usize), BTreeMap<i64, &Write>> = HashMap::new();
+    let mut streams: BTreeMap<Stream, Deliveries<'a>> = BTreeMap::new();
+    for write in history.writes.iter().filter(|write| write.outcome != Outcome::RolledBack) {
+        let seen = series.entry((write.series, write.replica)).or_default();
+        let sent = |write: &Write| format!("{} at {}", write.sender, history.time(write.arrival_ms));
+        match seen.range(write.timestamp_ms..).next().map(|(_, earlier)| *earlier) {
+            Some(earlier) if earlier.timestamp_ms == write.timestamp_ms => {
+                let (what, allowance) = if earlier.bits != write.bits {
+                    ("different values", allowance::freeze(history, write.timestamp_ms))
+                } else if earlier.outcome == Outcome::Rejected {
+                    // The sender splits a rejected request and retries its parts.
+                    continue;
+                } else {
+                    (
+                        "the same sample",
+                        allowance::resent(history, Span::new(earlier.arrival_ms, write.arrival_ms)),
+                    )
+                };
+                let detail = format!("{what} from {} and {}", sent(earlier), sent(write));
+                deviations.push(Deviation::of(write, Kind::Duplicate, detail, allowance));
+                continue;
+            }
+            Some(newer) => {
+                let detail = format!(
+                    "sent by {}, after the sample of {} from {}",
+                    sent(write),
+                    history.time(newer.timestamp_ms),
+                    sent(newer)
+                );
+                let allowance = allowance::out_of_order(history, write.timestamp_ms, write.arrival_ms);
+                deviations.push(Deviation::of(write, Kind::OutOfOrder, detail, allowance));
+            }
+            None => {}
+        }
+        seen.insert(write.timestamp_ms, write);
+        let empty = Delivery { first: write, samples: 0, markers: 0, failed: false, scrape: None };
+        let stream = streams.entry((write.target, write.replica)).or_default();
+        let delivery = stream.entry(write.timestamp_ms).or_insert(empty);
+        if write.bits == STALE_NAN_BITS {
+            delivery.markers += 1;
+            continue;
+        }
+        delivery.samples += 1;
+        let value = f64::from_bits(write.bits);
+        match write.metric {
+            Metric::Up => delivery.failed = value == 0.0,
+            Metric::Sequence => {
+                let mut served = history.scrapes.get(write.target).into_iter().flatten();
+                delivery.scrape = served.find(|scrape| scrape.seq as f64 == value);
+            }
+            Metric::Other => {}
+        }
+    }
+    streams
+}
+
+/// No target fails or disappears during a run, so every `up == 0` and every staleness marker is false.
+fn check_values(history: &History, deliveries: &Deliveries<'_>, deviations: &mut Vec<Deviation>) {
+    for (&timestamp_ms, Delivery { first, failed, markers, .. }) in deliveries {
+        if *failed {
+            let allowance = allowance::failed_scrape(history, timestamp_ms, &first.sender);
+            let detail = format!("up is 0, sent by {}", first.sender);
+            deviations.push(Deviation::of(first, Kind::FailedScrape, detail, allowance));
+        } else if *markers > 0 {
+            let detail = format!("{markers} series marked stale, sent by {}", first.sender);
+            let allowance = allowance::freeze(history, timestamp_ms);
+            deviations.push(Deviation::of(first, Kind::StalenessMarker, detail, allowance));
+        }
+    }
+}
+
+/// Compares the target's log with the deliveries, and returns the scrapes that did not arrive completely.
+fn check_losses<'a>(
+    history: &'a History,
+    target: usize,
+    replicas: &[Deliveries<'_>],
+    deviations: &mut Vec<Deviation>,
+) -> Vec<&'a Scrape> {
+    let deliveries = || replicas.iter().flat_map(BTreeMap::values);
+    let mut lost = Vec::new();
+    for scrape in &history.scrapes[target] {
+        let delivery = deliveries().find(|delivery| delivery.scrape.is_some_and(|s| s.seq == scrape.seq));
+        // The target also logs a scrape that timed out at the node. That one is reported as failed.
+        let timed_out = |delivery: &Delivery<'_>| {
+            let started_ms = delivery.first.timestamp_ms;
+            delivery.failed
+                && Span::new(started_ms, started_ms + 2 * history.interval_ms).contains(scrape.at_ms)
+        };
+        if delivery.is_some_and(|delivery| delivery.is_complete(history)) || deliveries().any(timed_out) {
+            continue;
+        }
+        lost.push(scrape);
+        if scrape.at_ms >= history.end_ms {
+            continue;
+        }
+        // A target cannot see which replica a scrape belongs to, and the replicas are ordered independently.
+        let overtakes = |delivery: &&Delivery<'_>| {
+            let later = delivery.scrape.is_some_and(|s| s.seq > scrape.seq && s.client == scrape.client);
+            history.replicas == 1 && later && delivery.is_complete(history)
+        };
+        let overtaken_ms = deliveries().filter(overtakes).map(|delivery| delivery.first.arrival_ms).min();
+        let arrived = if delivery.is_some() { "arrived incomplete" } else { "never arrived" };
+        deviations.push(Deviation {
+            kind: Kind::LostScrape,
+            stream: (target, None),
+            at_ms: scrape.at_ms,
+            detail: format!("scrape {} by {} {arrived}", scrape.seq, scrape.client),
+            allowance: allowance::lost_scrape(history, scrape, overtaken_ms),
+        });
+    }
+    lost
+}
+
+/// Checks that each slot has exactly one scrape.
+///
+/// A late scrape has a late timestamp, so the slot boundaries are not known. The check tries every boundary
+/// that groups the timestamps differently and keeps the best result, which is never worse than the true one.
+fn check_slots(
+    history: &History,
+    stream: Stream,
+    deliveries: &Deliveries<'_>,
+    lost: &[&Scrape],
+) -> Vec<Deviation> {
+    let scrapes: Vec<&Delivery<'_>> = deliveries.values().filter(|delivery| delivery.samples > 0).collect();
+    let phases: BTreeSet<i64> =
+        scrapes.iter().map(|delivery| delivery.first.timestamp_ms.rem_euclid(history.interval_ms)).collect();
+    let mut deviations = phases
+        .into_iter()
+        .map(|phase| slot_deviations(history, &scrapes, lost, phase))
+        .min_by_key(|found| {
+            (found.iter().filter(|deviation| deviation.allowance.is_none()).count(), found.len())
+        })
+        .unwrap_or_default();
+    let last_ms = scrapes.last().map(|delivery| delivery.first.timestamp_ms);
+    if last_ms.is_none_or(|last_ms| last_ms < history.end_ms) {
+        deviations.push(Deviation {
+            kind: Kind::MissedScrape,
+            stream: (stream.0, Some(stream.1)),
+            at_ms: last_ms.unwrap_or(history.start_ms),
+            detail: "no later scrape arrived before the timeout".to_owned(),
+            allowance: None,
+        });
+    }
+    deviations
+}
+
+fn slot_deviations(
+    history: &History,
+    scrapes: &[&Delivery<'_>],
+    lost: &[&Scrape],
+    phase: i64,
+) -> Vec<Deviation> {
+    let interval = history.interval_ms;
+    let slot = |at_ms: i64| (at_ms - phase).div_euclid(interval);
+    let mut deviations = Vec::new();
+    for (previous, next) in scrapes.iter().zip(&scrapes[1..]) {
+        let (from_ms, to_ms) = (previous.first.timestamp_ms, next.first.timestamp_ms);
+        let (before, after) = (previous.scraper(), next.scraper());
+        let neighbors = || {
+            let [before, after] = [before, after].map(|node| node.unwrap_or("an unknown node"));
+            format!("{before} at {} and {after} at {}", history.time(from_ms), history.time(to_ms))
+        };
+        if slot(from_ms) == slot(to_ms) {
+            let detail = format!("scraped twice in one interval, by {}", neighbors());
+            deviations.push(Deviation::of(
+                next.first,
+                Kind::Duplicate,
+                detail,
+                allowance::freeze(history, to_ms),
+            ));
+        }
+        let (target, replica) = (next.first.target, next.first.replica);
+        // The bounds keep a wildly wrong timestamp from producing millions of slots.
+        let first = slot(from_ms.max(history.start_ms - 60_000)) + 1;
+        for at_ms in (first..slot(to_ms).min(slot(history.end_ms) + 1)).map(|slot| slot * interval + phase) {
+            let served = Span::new(at_ms - interval / 2, at_ms + interval - 1);
+            if lost.iter().any(|scrape| served.contains(scrape.at_ms)) {
+                continue;
+            }
+            let last_lost = lost.iter().rfind(|scrape| (from_ms..at_ms).contains(&scrape.at_ms));
+            let before = last_lost.map(|scrape| scrape.client.as_str()).or(before);
+            deviations.push(Deviation {
+                kind: Kind::MissedScrape,
+                stream: (target, Some(replica)),
+                at_ms,
+                detail: format!("not scraped between {}", neighbors()),
+                allowance: allowance::missed_slot(history, &MissedSlot { target, at_ms, before, after }),
+            });
+        }
+    }
+    deviations
+}
