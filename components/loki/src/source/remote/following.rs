@@ -16,7 +16,7 @@ use syntax::Block;
 use tail::{Ledger, Positions, Slot};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::follower::Follower;
 use super::share::Share;
@@ -248,11 +248,17 @@ impl<R: Remote> Following<R> {
             }
             return;
         };
-        let (task, ledger) = (running.end(), running.ledger.clone());
+        // An undiscovered log may be reading its last lines, which the next owner cannot request any more.
+        let is_draining = *running.leave.borrow();
+        let task = if is_draining { running.task.take() } else { running.end() };
+        let ledger = running.ledger.clone();
         if let Some(handover) = stop.handover {
             let until = Instant::now() + SETTLE_FOR_HANDOVER.min(HANDOVER_TIMEOUT.mul_f64(0.8));
             tokio::spawn(async move {
-                if let Some(task) = task {
+                if let Some(mut task) = task
+                    && timeout(SETTLE, &mut task).await.is_err()
+                {
+                    task.abort();
                     let _ = task.await; // it was aborted
                 }
                 settled(&ledger, until).await;

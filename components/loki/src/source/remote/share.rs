@@ -1,5 +1,5 @@
-//! Which logs this node follows, if it shares them with others. A log is a key of the cluster, and has slots
-//! of five seconds: in each of them one node hands its lines on.
+//! Which logs this node follows, if it shares them with others. A log is a key of the cluster, and only the
+//! holder of its lease forwards lines. Slots of five seconds record until when a crashed node had it.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -25,7 +25,8 @@ pub(super) struct Share {
     /// Only while the logs are shared.
     claims: Option<Claims>,
     keys: HashMap<u64, String>,
-    leases: HashMap<u64, (String, Lease)>,
+    /// The log, its lease and its first slot on this node.
+    leases: HashMap<u64, (String, Lease, u64)>,
     /// When this node lost logs without handing them over.
     lost: HashMap<u64, u64>,
 }
@@ -33,6 +34,7 @@ pub(super) struct Share {
 /// Whether this node may hand on lines of a log.
 pub(super) struct Consent {
     lease: Lease,
+    first_slot: u64,
     clock: Clock,
     slots: SlotClock,
 }
@@ -41,7 +43,10 @@ impl Consent {
     pub fn is_given(&self) -> bool {
         let now = self.clock.now().wall_ms;
         // The slot that has begun, not the next one.
-        self.lease.begin_shared(self.slots.next_after(now).saturating_sub(1))
+        let slot = self.slots.next_after(now).saturating_sub(1);
+        // The previous owner has stopped, so the lease suffices. Slots only record how long this node had
+        // the log, and a short-lived pod may be deleted before the first one begins.
+        if slot < self.first_slot { self.lease.is_held() } else { self.lease.begin_shared(slot) }
     }
 }
 
@@ -94,13 +99,13 @@ impl Share {
     /// The log that this node is to follow from now on.
     pub fn take(&mut self, start: &StartEvent) -> Option<String> {
         let key = self.keys.get(&start.key)?.clone();
-        self.leases.insert(start.key, (key.clone(), start.lease.clone()));
+        self.leases.insert(start.key, (key.clone(), start.lease.clone(), start.first_slot));
         Some(key)
     }
 
     /// The log that it is not to follow any more.
     pub fn give(&mut self, stop: &StopEvent) -> Option<String> {
-        let (key, _) = self.leases.remove(&stop.key)?;
+        let (key, ..) = self.leases.remove(&stop.key)?;
         match (&stop.handover, &self.claims) {
             (None, Some(claims)) => self.lost.insert(stop.key, claims.clock().now().wall_ms),
             _ => self.lost.remove(&stop.key),
@@ -135,7 +140,28 @@ impl Share {
 
     pub fn consent(&self, key: &str) -> Option<Consent> {
         let claims = self.claims.as_ref()?;
-        let (_, lease) = self.leases.get(&spec(key).key)?.clone();
-        Some(Consent { lease, clock: claims.clock().clone(), slots: claims.slots(spec(key)) })
+        let (_, lease, first_slot) = self.leases.get(&spec(key).key)?.clone();
+        Some(Consent { lease, first_slot, clock: claims.clock().clone(), slots: claims.slots(spec(key)) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_new_owner_forwards_lines_before_its_first_slot() {
+        // The clock stands still, so the first slot never begins.
+        tokio::time::pause();
+        let clock = Clock::virtual_from(std::time::Duration::from_secs(1000));
+        let mut claims = Claims::standalone_with("logs", clock.clone());
+        claims.set_keys(vec![spec("log")]);
+        let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("no start event") };
+        let slots = claims.slots(spec("log"));
+        let consent = Consent { lease: start.lease, first_slot: start.first_slot, clock, slots };
+        assert!(consent.is_given());
+        claims.set_keys(Vec::new());
+        assert!(matches!(claims.next_event().await, Some(ClaimEvent::Stop(_))));
+        assert!(!consent.is_given());
     }
 }
