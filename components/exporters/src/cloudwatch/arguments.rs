@@ -51,7 +51,8 @@ pub struct Arguments {
 /// Asking at intervals of one's own.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Decoupled {
-    /// Whether scrapes show what the last look has brought.
+    /// Whether AWS is queried in the background, and scrapes return the latest result. In a cluster, a node
+    /// queries AWS only while its exporter is being scraped.
     pub enabled: bool,
     /// How often to look.
     #[syntax(default = Duration::from_secs(300))]

@@ -4,6 +4,7 @@
 
 mod arguments;
 mod aws;
+mod decoupled;
 mod jobs;
 mod lookups;
 mod names;
@@ -12,15 +13,16 @@ mod services;
 use std::sync::Arc;
 use std::time::Instant;
 
+use cluster::Cluster;
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
 use futures_util::{StreamExt as _, stream};
-use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 pub use arguments::Arguments;
 use arguments::Role;
 use aws::{Aws, Place};
+use decoupled::{Decoupled, Latest};
 use jobs::{Job, Series};
 
 /// Jobs that run at the same time.
@@ -34,49 +36,61 @@ pub struct CloudWatch {
     jobs: Vec<Job>,
     aws: Aws,
     arguments: Arguments,
-    /// What the last look has brought, if looks are not those of scrapes.
-    last: Mutex<Option<Arc<Look>>>,
+    /// `None` if each scrape queries AWS.
+    decoupled: Option<Decoupled<Look>>,
 }
 
 impl Exporter for CloudWatch {
     const NAME: &'static str = "prometheus.exporter.cloudwatch";
     type Arguments = Arguments;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let jobs = arguments.jobs().map_err(BuildError::new)?;
         let aws = Aws::new(arguments);
-        Ok(Self { jobs, aws, arguments: arguments.clone(), last: Mutex::default() })
+        let decoupled = arguments.decoupled_scraping.enabled.then(|| {
+            let cluster = setup.services().get::<Cluster>().as_deref().cloned();
+            Decoupled::new(arguments.decoupled_scraping.scrape_interval, cluster, &hash(arguments))
+        });
+        Ok(Self { jobs, aws, arguments: arguments.clone(), decoupled })
     }
 
     /// A hash of the arguments.
     fn instance(&self, _: &Setup) -> String {
-        let digest = Sha256::digest(format!("{:?}", self.arguments));
-        digest[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+        hash(&self.arguments)
     }
 
     async fn run(&self) -> Result<(), String> {
-        let decoupled = &self.arguments.decoupled_scraping;
-        if !decoupled.enabled {
-            return std::future::pending().await;
-        }
-        loop {
-            let found = self.look(Instant::now() + decoupled.scrape_interval).await;
-            *self.last.lock() = Some(Arc::new(found));
-            tokio::time::sleep(decoupled.scrape_interval).await;
-        }
+        let Some(decoupled) = &self.decoupled else { return std::future::pending().await };
+        let query = || self.look(Instant::now() + self.arguments.decoupled_scraping.scrape_interval);
+        let render = |found: &Look| {
+            let mut families = Families::default();
+            names::show(&found.0, self.arguments.labels_snake_case, &mut families);
+            families.into_text()
+        };
+        decoupled.run(query, render).await;
+        Ok(())
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
-        let found = if self.arguments.decoupled_scraping.enabled {
-            self.last.lock().clone().unwrap_or_default()
-        } else {
-            Arc::new(self.look(scrape.deadline).await)
+        let latest = match &self.decoupled {
+            Some(decoupled) => decoupled.latest(scrape.deadline.into()).await,
+            None => Latest::Own(Arc::new(self.look(scrape.deadline).await)),
         };
-        names::show(&found.0, self.arguments.labels_snake_case, out);
+        match latest {
+            Latest::Own(found) => {
+                names::show(&found.0, self.arguments.labels_snake_case, out);
+                found.1.iter().for_each(|trouble| out.trouble(trouble));
+            }
+            Latest::Copy(text) => out.written(text.to_string()),
+        }
         self.aws.show(out);
-        found.1.iter().for_each(|trouble| out.trouble(trouble));
         Ok(())
     }
+}
+
+fn hash(arguments: &Arguments) -> String {
+    let digest = Sha256::digest(format!("{arguments:?}"));
+    digest[..16].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 impl CloudWatch {
