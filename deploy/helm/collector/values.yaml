@@ -159,7 +159,7 @@ controller:
       targetMemoryUtilizationPercentage: null # 80; 0
       # New: metrics as in autoscaling/v2 instead of CPU and memory.
       metrics: []
-      # New: KEDA asks the cluster for its load, instead of CPU and memory. That is 1 for each pod that has as much as it can take.
+      # New: scale on the cluster's load instead of CPU and memory. A pod at its capacity has a load of 1. Requires KEDA.
       signal:
         enabled: false
         target: 0.7

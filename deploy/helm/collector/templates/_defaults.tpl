@@ -179,6 +179,11 @@ rbac.rules:
 {{- if and $scaling.enabled $scaling.externalHPA -}}
 {{- fail "controller.autoscaling.horizontal: enabled and externalHPA are both true, so two autoscalers would change the number of pods; set one of them to false" -}}
 {{- end -}}
+{{- /* Helm lists kinds only when it is connected to a cluster. Offline, `helm template` cannot know whether KEDA is installed. */ -}}
+{{- $apis := .Capabilities.APIVersions -}}
+{{- if and (include "collector.hasAutoscaler" .) $scaling.signal.enabled ($apis.Has "apps/v1/StatefulSet") (not ($apis.Has "keda.sh/v1alpha1")) -}}
+{{- fail "controller.autoscaling.horizontal.signal.enabled: the cluster does not serve the API keda.sh/v1alpha1; install KEDA (https://keda.sh) first, or disable signal and scale on CPU or on controller.autoscaling.horizontal.metrics" -}}
+{{- end -}}
 {{- $ports := list .Values.alloy.listenPort -}}
 {{- range .Values.alloy.extraPorts -}}
 {{- $ports = append $ports (.port | default .targetPort) -}}

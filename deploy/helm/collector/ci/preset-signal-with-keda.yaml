@@ -1,0 +1,9 @@
+# A cluster that has KEDA.
+# helm: --api-versions apps/v1/StatefulSet --api-versions keda.sh/v1alpha1
+# has: kind: ScaledObject
+preset: cluster
+controller:
+  autoscaling:
+    horizontal:
+      signal:
+        enabled: true
