@@ -36,6 +36,7 @@ const LAYERS: &[Layer] = &[
     Layer { crates: &["stages"], uses: &["component", "metrics", "model", "syntax"] },
     Layer { crates: &["target_lists"], uses: &["component", "model", "net", "syntax"] },
     Layer { crates: &["runtime"], uses: &["component", "model", "otlp", "syntax", "watch"] },
+    Layer { crates: &["e2e"], uses: &["proto"] },
     Layer { crates: &["testkit"], uses: &["model", "otlp", "proto"] },
     Layer { crates: &["contract"], uses: &["component", "model", "otlp", "runtime", "syntax", "testkit"] },
 ];

@@ -4,6 +4,7 @@ mod arrows;
 mod debian;
 mod dependencies;
 mod dist;
+mod e2e;
 mod imports;
 mod pictures;
 #[cfg(feature = "proto")]
@@ -23,6 +24,7 @@ cargo xtask COMMAND
   debian [PKG]  only bring the packages that tests need, or those named
   check         the checks that no compiler makes: arrows between crates, import cycles, dependencies, style of files
   dist          build the program for packages, target/dist/collector; needs valgrind
+  e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       build the released version, and upgrade a cluster of it node by node
   reference     write docs/reference from the components' schemas
   pictures      start a cluster of three, and write the pictures of its UI in docs/; needs chromium
@@ -41,6 +43,7 @@ fn main() -> Result<()> {
             .iter()
             .try_for_each(|check| check()),
         "dist" => dist::build(),
+        "e2e" => e2e::run(rest),
         "upgrade" => upgrade::run(),
         "pictures" => pictures::write(),
         "reference" => reference::write(),

@@ -1,0 +1,85 @@
+//! Reads code blocks from the documentation, so that scenarios run the procedures as written.
+
+use anyhow::{Result, bail};
+
+use crate::repository;
+
+const GUIDE: &str = "docs/kubernetes/install.md";
+
+/// A fenced code block, identified by its file and by text that occurs in no other block of that file.
+#[derive(Clone, Copy)]
+pub struct Block(&'static str, &'static str);
+
+pub const VALUES: Block = Block(GUIDE, "# values.yaml");
+pub const INSTALL: Block = Block(GUIDE, "helm install collector");
+pub const VOLUME_VALUES: Block = Block(GUIDE, "volumeClaimTemplates:");
+pub const ADD_VOLUMES: Block = Block(GUIDE, "--cascade=orphan");
+pub const CREATE_KEY: Block = Block(GUIDE, "create secret generic collector-key");
+pub const KEY_VALUES: Block = Block(GUIDE, "keySecret:");
+pub const FORCE_CONFLICTS: Block = Block(GUIDE, "--force-conflicts");
+pub const EXTERNAL_METRIC_VALUES: Block = Block(GUIDE, "type: External");
+pub const ADAPTER_RULE: Block = Block(GUIDE, "externalRules:");
+pub const PLAIN_MANIFESTS: Block = Block(GUIDE, "kubectl create namespace");
+pub const REPLACEMENT_VALUES: Block = Block(GUIDE, "# collector.yaml");
+pub const PREVIEW_REPLACEMENT: Block = Block(GUIDE, "helm template alloy");
+pub const REPLACE_STATEFULSET: Block = Block(GUIDE, "delete statefulset alloy");
+pub const REPLACE_DAEMONSET: Block = Block(GUIDE, "```sh\nhelm upgrade alloy");
+pub const LOG_DAEMONSET_VALUES: Block = Block("docs/logs.md", "type: daemonset");
+
+impl Block {
+    pub fn read(self) -> Result<String> {
+        let Self(file, marker) = self;
+        let mut blocks = blocks(file)?;
+        blocks.retain(|block| block.contains(marker));
+        let [block] = blocks.as_slice() else {
+            bail!("{file} has {} code blocks that contain {marker:?}; expected one", blocks.len());
+        };
+        Ok(block.split_once('\n').map_or("", |(_, code)| code).to_owned())
+    }
+}
+
+/// The code blocks of a Markdown file, each with its opening fence.
+fn blocks(file: &str) -> Result<Vec<String>> {
+    let text = std::fs::read_to_string(repository(file))?;
+    Ok(text.split("\n```").skip(1).step_by(2).map(|block| format!("```{block}\n")).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A block that no scenario uses is dead code, which the build rejects.
+    const TESTED: [Block; 15] = [
+        VALUES,
+        INSTALL,
+        VOLUME_VALUES,
+        ADD_VOLUMES,
+        CREATE_KEY,
+        KEY_VALUES,
+        FORCE_CONFLICTS,
+        EXTERNAL_METRIC_VALUES,
+        ADAPTER_RULE,
+        PLAIN_MANIFESTS,
+        REPLACEMENT_VALUES,
+        PREVIEW_REPLACEMENT,
+        REPLACE_STATEFULSET,
+        REPLACE_DAEMONSET,
+        LOG_DAEMONSET_VALUES,
+    ];
+
+    #[test]
+    fn every_tested_block_is_documented() {
+        for block in TESTED {
+            assert!(!block.read().unwrap().is_empty());
+        }
+    }
+
+    #[test]
+    fn every_block_of_the_guide_is_tested() {
+        // Building and pushing the image requires Docker and a registry.
+        for block in blocks(GUIDE).unwrap().iter().filter(|block| !block.contains("docker push")) {
+            let is_tested = TESTED.iter().any(|Block(file, marker)| *file == GUIDE && block.contains(marker));
+            assert!(is_tested, "no end-to-end scenario uses this block of {GUIDE}:\n{block}");
+        }
+    }
+}

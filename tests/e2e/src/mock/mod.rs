@@ -1,0 +1,31 @@
+//! The mocks that run as pods, so that they are reachable in any cluster.
+
+mod metrics_api;
+mod receiver;
+mod server;
+mod target;
+
+use anyhow::Result;
+use clap::Subcommand;
+
+#[derive(Subcommand)]
+pub enum Mock {
+    /// Serve numbered scrapes on ports 8080 to 8082, and print numbered log lines.
+    Target { namespace: String, pod: String },
+    /// Accept remote write and Loki pushes on port 8080, and record the data of the namespace's targets.
+    Receiver { namespace: String },
+    /// Serve the field `load` of a URL as an external metric on port 8443, as KEDA does.
+    MetricsApi { url: http::Uri },
+}
+
+impl Mock {
+    /// Runs until the process is killed.
+    pub fn run(&self) -> Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        match self {
+            Self::Target { namespace, pod } => runtime.block_on(target::run(namespace, pod)),
+            Self::Receiver { namespace } => runtime.block_on(receiver::run(namespace)),
+            Self::MetricsApi { url } => runtime.block_on(metrics_api::run(url.clone())),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Checks that every scrape and every log line arrived exactly once, and that samples arrived in order.
+//!
+//! Targets number their scrapes and lines. The numbers reveal lost and repeated data regardless of timing,
+//! and the timestamps reveal scrapes that never happened or happened twice in one interval.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::records::{Line, Records, Sample};
+
+/// The data that an installation must deliver. All times are in milliseconds.
+#[derive(Default)]
+pub struct Expected {
+    pub series: usize,
+    pub streams: usize,
+    pub interval: i64,
+    /// Data with an earlier timestamp is not verified.
+    pub since: i64,
+    /// Periods in which a documented procedure stops all scraping.
+    pub downtimes: Vec<Range<i64>>,
+}
+
+/// Violations, one per line of the report.
+#[derive(Default)]
+pub struct Findings {
+    /// Data that is absent so far and may still arrive.
+    pub missing: Vec<String>,
+    /// Duplicates, reordered samples and staleness markers, which later data cannot correct.
+    pub wrong: Vec<String>,
+}
+
+/// Verifies all records. Every series and stream must extend to the time `until`.
+pub fn verify(records: &Records, expected: &Expected, until: i64) -> Findings {
+    let mut findings = Findings::default();
+    findings.count("series", records.series.keys().collect(), expected.series);
+    for (name, samples) in &records.series {
+        findings.series(name, samples, expected, until);
+    }
+    if expected.streams > 0 {
+        findings.count("log streams", records.streams.keys().collect(), expected.streams);
+        for (name, lines) in &records.streams {
+            findings.stream(name, lines, expected.since, until);
+        }
+    }
+    findings
+}
+
+impl Findings {
+    fn count(&mut self, what: &str, names: Vec<&String>, expected: usize) {
+        let finding = format!("expected {expected} {what}, received {}: {names:?}", names.len());
+        if names.len() < expected {
+            self.missing.push(finding);
+        } else if names.len() > expected {
+            self.wrong.push(finding);
+        }
+    }
+
+    fn series(&mut self, name: &str, samples: &[Sample], expected: &Expected, until: i64) {
+        let mut newest: Option<&Sample> = None;
+        let mut scrapes = Vec::new();
+        for sample in samples {
+            let is_verified = sample.timestamp >= expected.since;
+            let Some(number) = sample.number else {
+                if is_verified {
+                    self.wrong.push(format!("staleness marker: {name}: {}", describe(sample)));
+                }
+                continue;
+            };
+            scrapes.push((sample.timestamp, number, sample));
+            match newest {
+                Some(newest) if sample.timestamp < newest.timestamp => {
+                    if is_verified {
+                        let (older, newer) = (describe(sample), describe(newest));
+                        self.wrong
+                            .push(format!("out-of-order sample: {name}: {older} arrived after {newer}"));
+                    }
+                }
+                _ => newest = Some(sample),
+            }
+        }
+
+        scrapes.sort_by_key(|&(timestamp, number, _)| (timestamp, number));
+        if let Some(&(timestamp, number, first)) = scrapes.first()
+            && timestamp >= expected.since
+            && number != 1
+        {
+            self.missing.push(format!("missing samples: {name}: the first is {}", describe(first)));
+        }
+        for pair in scrapes.windows(2).filter(|pair| pair[1].0 >= expected.since) {
+            let ((start, previous, before), (end, number, after)) = (pair[0], pair[1]);
+            let between = || format!("{name}: {} and {}", describe(before), describe(after));
+            let is_downtime = expected.downtimes.iter().any(|down| start < down.end && down.start < end);
+            // The margins tolerate a scrape that starts up to three quarters of an interval late.
+            if end - start < expected.interval / 4 || number <= previous {
+                self.wrong.push(format!("duplicate sample: {}", between()));
+            } else if number > previous + 1 {
+                let count = number - previous - 1;
+                self.missing.push(format!("missing samples: {count} not delivered in {}", between()));
+            } else if end - start > expected.interval * 7 / 4 && !is_downtime {
+                let gap = end - start;
+                self.missing.push(format!("missing samples: no scrape for {gap} ms in {}", between()));
+            }
+        }
+        if let Some(newest) = newest.filter(|newest| newest.timestamp < until) {
+            self.missing.push(format!("missing samples: {name}: none after {}", describe(newest)));
+        }
+    }
+
+    fn stream(&mut self, name: &str, lines: &[Line], since: i64, until: i64) {
+        let skipped = lines.iter().filter(|line| line.timestamp < since).map(|line| line.number).max();
+        let mut previous = skipped.unwrap_or(0);
+        let mut senders: BTreeMap<u64, Vec<&str>> = BTreeMap::new();
+        for line in lines.iter().filter(|line| line.number > previous) {
+            senders.entry(line.number).or_default().push(&line.sender);
+        }
+        // Consecutive duplicates with the same senders are reported as one range.
+        let mut duplicates: Vec<(u64, u64, &[&str])> = Vec::new();
+        for (&number, senders) in &senders {
+            if number > previous + 1 {
+                self.missing.push(format!("missing lines: {name}: {} to {}", previous + 1, number - 1));
+            }
+            previous = number;
+            match duplicates.last_mut() {
+                Some((_, last, same)) if *last + 1 == number && *same == senders.as_slice() => *last = number,
+                _ if senders.len() > 1 => duplicates.push((number, number, senders.as_slice())),
+                _ => {}
+            }
+        }
+        for (first, last, senders) in duplicates {
+            self.wrong
+                .push(format!("duplicate lines: {name}: {first} to {last} from {}", senders.join(", ")));
+        }
+        if lines.iter().all(|line| line.timestamp < until) {
+            self.missing.push(format!("missing lines: {name}: none after {previous}"));
+        }
+    }
+}
+
+/// Formats a sample with the UTC time of day, for comparison with the pods' logs.
+fn describe(sample: &Sample) -> String {
+    let (seconds, millis) = (sample.timestamp / 1000, sample.timestamp % 1000);
+    let time = format!("{:02}:{:02}:{:02}.{millis:03}", seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+    let number = sample.number.map_or_else(String::new, |number| format!("#{number} "));
+    format!("{number}at {time} from {}", sample.sender)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn expected() -> Expected {
+        Expected { series: 1, interval: 1000, ..Expected::default() }
+    }
+
+    /// Verifies one series of `(second, number)`, where the number 0 is a staleness marker.
+    fn check(samples: &[(i64, u64)], expected: &Expected) -> Vec<String> {
+        let sample = |&(second, number): &(i64, u64)| Sample {
+            timestamp: second * 1000,
+            number: (number > 0).then_some(number),
+            sender: "a".to_owned(),
+        };
+        let series = [("s".to_owned(), samples.iter().map(sample).collect())].into();
+        let findings = verify(&Records { series, ..Records::default() }, expected, 3000);
+        [findings.wrong, findings.missing].concat()
+    }
+
+    fn check_lines(numbers: &[u64], since: i64) -> Vec<String> {
+        let line = |&number: &u64| Line { timestamp: number.cast_signed(), number, sender: "a".to_owned() };
+        let streams = [("p".to_owned(), numbers.iter().map(line).collect())].into();
+        let expected = Expected { streams: 1, since, ..Expected::default() };
+        let findings = verify(&Records { streams, ..Records::default() }, &expected, 4);
+        [findings.wrong, findings.missing].concat()
+    }
+
+    #[test]
+    fn complete_data_has_no_findings() {
+        assert!(check(&[(1, 1), (2, 2), (3, 3)], &expected()).is_empty());
+        assert!(check_lines(&[1, 3, 2, 4], 0).is_empty());
+    }
+
+    #[test]
+    fn each_sample_fault_is_reported() {
+        for (samples, finding) in [
+            (&[(1, 1), (3, 2)][..], "missing samples: no scrape for 2000 ms"),
+            (&[(1, 1), (3, 3)], "missing samples: 1 not delivered"),
+            (&[(2, 2), (3, 3)], "missing samples: s: the first is #2"),
+            (&[(1, 1), (2, 2)], "missing samples: s: none after #2 at 00:00:02.000 from a"),
+            (&[(2, 1), (2, 1), (3, 2)], "duplicate sample"),
+            (&[(2, 1), (2, 2), (3, 3)], "duplicate sample"),
+            (&[(1, 1), (3, 3), (2, 2)], "out-of-order sample: s: #2"),
+            (&[(2, 1), (3, 2), (4, 0)], "staleness marker"),
+        ] {
+            let findings = check(samples, &expected());
+            assert!(findings.len() == 1 && findings[0].starts_with(finding), "{samples:?}: {findings:?}");
+        }
+    }
+
+    #[test]
+    fn each_line_fault_is_reported() {
+        assert_eq!(check_lines(&[1, 4], 0), ["missing lines: p: 2 to 3"]);
+        assert_eq!(check_lines(&[2, 3, 4], 0), ["missing lines: p: 1 to 1"]);
+        assert_eq!(check_lines(&[1, 2], 0), ["missing lines: p: none after 2"]);
+        assert_eq!(check_lines(&[1, 2, 3, 2, 3, 4], 0), ["duplicate lines: p: 2 to 3 from a, a"]);
+    }
+
+    #[test]
+    fn the_number_of_series_must_match() {
+        for series in [0, 2] {
+            let findings = check(&[(3, 1)], &Expected { series, ..expected() });
+            assert_eq!(findings, [format!("expected {series} series, received 1: [\"s\"]")]);
+        }
+    }
+
+    #[test]
+    fn a_downtime_permits_missed_scrapes_but_not_lost_samples() {
+        let mut expected = expected();
+        expected.downtimes.push(1500..2500);
+        assert!(check(&[(1, 1), (4, 2)], &expected).is_empty());
+        assert_eq!(check(&[(1, 1), (4, 3)], &expected).len(), 1);
+        assert_eq!(check(&[(1, 1), (4, 2), (6, 3)], &expected).len(), 1);
+    }
+
+    #[test]
+    fn only_data_before_the_start_is_ignored() {
+        let expected = Expected { since: 2500, ..expected() };
+        assert!(check(&[(2, 2), (1, 1), (2, 3), (3, 4)], &expected).is_empty());
+        assert_eq!(check(&[(2, 1), (4, 2)], &expected).len(), 1);
+        assert!(check_lines(&[2, 2, 3, 4], 3).is_empty());
+        assert_eq!(check_lines(&[2, 4], 3), ["missing lines: p: 3 to 3"]);
+    }
+}
