@@ -102,8 +102,8 @@ impl Running {
         self.task.take()
     }
 
-    /// Like [`Self::finish`], but for cumulative profiles it waits for the running pull and returns the counts
-    /// that the next owner continues from.
+    /// Like [`Self::finish`], but for cumulative profiles it waits for the running pull and returns the
+    /// counts that the next owner continues from.
     pub async fn leave(self) -> Option<(u64, Vec<u8>)> {
         let (id, counts, is_counted) = (self.pull.id, self.counts(), !self.pull.kind.counts.is_empty());
         let task = self.finish().filter(|_| is_counted)?;
