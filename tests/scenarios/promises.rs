@@ -63,8 +63,12 @@ async fn the_cluster_may_change_while_the_receiver_is_slow_or_fails() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kill_costs_the_slots_of_its_detection_and_doubles_none() {
     calmly(async || {
-        keeps_its_promises(4, "- {at: 3s, kill: any, detection: 5s}\n- {at: 15s, join: 1}\n- {at: 20s, kill: oldest, detection: 5s}\n")
-            .await;
+        let steps = "- {at: 3s, kill: any, detection: 5s}\n- {at: 15s, join: 1}\n- {at: 20s, kill: oldest, detection: 5s}\n";
+        // The wait for the first node ends before the second kill, which would lose the held samples.
+        let head = head(4).replace("{nodes: 4}", "{nodes: 4, arguments: [--cluster.backlog-wait=5s]}");
+        let directory = tempfile::tempdir().unwrap();
+        let (code, report) = play_in(directory.path(), &format!("{head}{steps}")).await;
+        assert_eq!((code, &report["passed"]), (Some(0), &Value::Bool(true)), "{report:#}");
     })
     .await;
 }
