@@ -1,6 +1,8 @@
 //! `/api/v1/cluster/scale`: how many nodes the cluster needs, answered by any node. KEDA's `metrics-api`
 //! reads `load` from it.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
@@ -9,10 +11,14 @@ use cluster::Cluster;
 use serde_json::json;
 
 use super::{Api, answered, asking, delivery};
-use crate::scale::{Load, Need};
+use crate::scale::{Load, Need, counts_each_target_once};
 
 /// The question to other nodes.
 const KIND: &str = "scale";
+/// The pause before the nodes are queried again because targets were moving.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long that is retried. The counts never agree while nodes discover different targets.
+const RETRY_PERIOD: Duration = Duration::from_millis(500);
 
 /// Lets other nodes ask how much this one has to do.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
@@ -32,10 +38,22 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
 pub(super) async fn show(State(api): State<Api>) -> Response {
     let data = api.data.clone();
     answered(&data, async move {
-        let Need { load, desired_replicas, reason } = Need::of(&all(&api).await);
+        let Need { load, desired_replicas, reason } = Need::of(&consistent(&api).await);
         Json(json!({ "load": load, "desired_replicas": desired_replicas, "reason": reason })).into_response()
     })
     .await
+}
+
+/// The loads of all nodes, if possible from a moment at which no target is between two of them.
+async fn consistent(api: &Api) -> Vec<Option<Load>> {
+    let started = tokio::time::Instant::now();
+    loop {
+        let nodes = all(api).await;
+        if counts_each_target_once(&nodes) != Some(false) || started.elapsed() >= RETRY_PERIOD {
+            return nodes;
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
 }
 
 async fn all(api: &Api) -> Vec<Option<Load>> {

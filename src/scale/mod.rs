@@ -55,6 +55,26 @@ pub struct Load {
     pub load: f64,
     /// Whether it must not be left with more: its memory is nearly full, or its samples are late.
     pub strained: bool,
+    /// The targets behind the load. Earlier releases do not report them.
+    #[serde(default)]
+    pub targets: Option<Targets>,
+}
+
+/// How many targets a node's load is made of.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Targets {
+    /// Those that count towards its load.
+    pub counted: usize,
+    /// Those that it has discovered, whichever node scrapes them.
+    pub known: usize,
+}
+
+/// Whether the responses count each target exactly once; `None` if a node does not report its targets. Nodes
+/// respond at different moments, so a moving target can be counted by no node or by two.
+pub fn counts_each_target_once(nodes: &[Option<Load>]) -> Option<bool> {
+    let targets: Vec<Targets> = nodes.iter().flatten().map(|node| node.targets).collect::<Option<_>>()?;
+    let known = targets.iter().map(|targets| targets.known).max()?;
+    Some(targets.iter().map(|targets| targets.counted).sum::<usize>() == known)
 }
 
 /// This node.
@@ -76,22 +96,24 @@ impl Node {
     /// How it is doing, with samples that are so late.
     pub fn load(&self, behind_seconds: u64) -> Load {
         let is_full = resident() as f64 > MUCH_MEMORY * self.limits.memory as f64;
-        Load { load: self.ratio(), strained: is_full || behind_seconds > LAG_SECONDS }
+        let (load, targets) = self.measure();
+        Load { load, strained: is_full || behind_seconds > LAG_SECONDS, targets: Some(targets) }
     }
 
-    fn ratio(&self) -> f64 {
+    fn measure(&self) -> (f64, Targets) {
         // What each node of a cluster scrapes for itself grows with their number: more of them don't help.
         let pools = self.board.pools();
         let counted = pools.iter().filter(|pool| pool.is_shared || !self.is_clustered);
-        let (mut series, mut samples) = (0.0, 0.0);
+        let (mut series, mut samples, mut targets) = (0.0, 0.0, Targets::default());
         for target in counted.flat_map(|pool| pool.targets.iter()) {
             let status = target.status();
-            if status.owned {
-                series += status.samples as f64;
-                samples += status.samples as f64 / target.interval.as_secs_f64();
-            }
+            targets.known += 1;
+            targets.counted += usize::from(status.owned || status.is_releasing);
+            let per_scrape = status.load_samples() as f64;
+            series += per_scrape;
+            samples += per_scrape / target.interval.as_secs_f64();
         }
-        (series / self.budget.series).max(samples / self.budget.samples)
+        ((series / self.budget.series).max(samples / self.budget.samples), targets)
     }
 }
 
@@ -111,8 +133,13 @@ impl Need {
     pub fn of(nodes: &[Option<Load>]) -> Self {
         let present = nodes.len() as f64;
         let known: Vec<&Load> = nodes.iter().flatten().collect();
-        let mean = known.iter().map(|node| node.load).sum::<f64>() / known.len().max(1) as f64;
-        let sum = mean * present;
+        let reported: f64 = known.iter().map(|node| node.load).sum();
+        // A silent node is assumed to have the mean load, unless the others have all targets, as when it is
+        // starting or has handed over.
+        let sum = match counts_each_target_once(nodes) {
+            Some(true) => reported,
+            _ => reported / known.len().max(1) as f64 * present,
+        };
         let strained = known.iter().filter(|node| node.strained).count();
         let silent = nodes.len() - known.len();
         // As much as keeps the present number.
@@ -154,7 +181,7 @@ impl Collector for LoadMetric {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        self.gauge.set(self.node.ratio());
+        self.gauge.set(self.node.measure().0);
         self.gauge.collect()
     }
 }
@@ -164,7 +191,7 @@ mod tests {
     use super::*;
 
     fn node(load: f64) -> Option<Load> {
-        Some(Load { load, strained: false })
+        Some(Load { load, ..Load::default() })
     }
 
     #[test]
@@ -177,7 +204,7 @@ mod tests {
 
     #[test]
     fn nobody_is_given_up_while_one_is_strained_or_silent() {
-        let strained = Some(Load { load: 0.1, strained: true });
+        let strained = Some(Load { load: 0.1, strained: true, targets: None });
         let need = Need::of(&[node(0.1), node(0.1), strained]);
         assert_eq!(need.desired_replicas, 3);
         assert!(need.reason.contains("1 nodes are short of memory"), "{}", need.reason);
@@ -189,6 +216,19 @@ mod tests {
             "who is silent has as much as the others"
         );
         assert_eq!(Need::of(&[]).desired_replicas, 1);
+    }
+
+    #[test]
+    fn responses_taken_during_a_move_are_recognised() {
+        let with = |load, counted| {
+            Some(Load { load, strained: false, targets: Some(Targets { counted, known: 10 }) })
+        };
+        assert_eq!(counts_each_target_once(&[with(1.0, 5), with(1.0, 5)]), Some(true));
+        assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));
+        assert_eq!(counts_each_target_once(&[with(1.0, 5), with(2.0, 10)]), Some(false));
+        assert_eq!(counts_each_target_once(&[with(1.0, 5), node(1.0)]), None);
+        assert_eq!(Need::of(&[with(2.0, 10), None]).load, 2.0, "the silent node has no targets");
+        assert_eq!(Need::of(&[with(1.0, 5), None]).load, 2.0);
     }
 
     #[test]

@@ -81,7 +81,8 @@ fn run(minutes: u64, series: impl Fn(f64) -> f64) -> Story {
         if load * UNEVEN > 1.0 {
             story.minutes_over += STEP as f64 / 60.0;
         }
-        let nodes: Vec<Option<Load>> = (0..working).map(|_| Some(Load { load, strained: false })).collect();
+        let nodes: Vec<Option<Load>> =
+            (0..working).map(|_| Some(Load { load, strained: false, targets: None })).collect();
         let next = scaler.next(now, pods, &Need::of(&nodes));
         if next != pods {
             let way = if next > pods { 1 } else { -1 };
