@@ -46,14 +46,14 @@ async fn inventory(is_denied: bool) -> (Server, Arc<AtomicBool>) {
     (server.await, denied)
 }
 
-fn folder(config: &str) -> tempfile::TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::write(folder.path().join("config.alloy"), config).unwrap();
-    folder
+fn directory(config: &str) -> tempfile::TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("config.alloy"), config).unwrap();
+    directory
 }
 
-fn start(folder: &Path, name: &str, peer: Option<&str>, source: String) -> (Process, String) {
-    node_of_folder(folder, name, peer, &[], &[("SOURCE", source)])
+fn start(directory: &Path, name: &str, peer: Option<&str>, source: String) -> (Process, String) {
+    node_of_folder(directory, name, peer, &[], &[("SOURCE", source)])
 }
 
 async fn until_ready(address: &str) {
@@ -75,18 +75,18 @@ async fn until_held(process: &Process, address: &str, component: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_ready_once_the_discovery_behind_its_modules_has_a_result() {
-    let folder = folder(MODULES);
+    let directory = directory(MODULES);
     let ((working, _), (broken, denied)) = (inventory(false).await, inventory(true).await);
-    let (_first, seed) = start(folder.path(), "first", None, working.url("/"));
+    let (_first, seed) = start(directory.path(), "first", None, working.url("/"));
     until("the first node has its target", PATIENCE, || async {
         ready(&seed).await.0 == 200 && counter(&seed, "prometheus_scrape_targets_gauge|").await == 1.0
     })
     .await;
-    let (second, address) = start(folder.path(), "second", Some(&seed), broken.url("/"));
+    let (second, address) = start(directory.path(), "second", Some(&seed), broken.url("/"));
     until_held(&second, &address, "found.a/discovery.http.inventory").await;
 
     let environment = [("SOURCE", broken.url("/")), ("CLUSTERED", "no".to_owned())];
-    let (_third, unclustered) = node_of_folder(folder.path(), "third", Some(&seed), &[], &environment);
+    let (_third, unclustered) = node_of_folder(directory.path(), "third", Some(&seed), &[], &environment);
     until_ready(&unclustered).await;
 
     denied.store(false, Ordering::Relaxed);
@@ -97,11 +97,11 @@ async fn a_node_is_ready_once_the_discovery_behind_its_modules_has_a_result() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_discovery_that_fails_on_every_node_keeps_no_node_waiting() {
-    let folder = folder(MODULES);
+    let directory = directory(MODULES);
     let (broken, _) = inventory(true).await;
-    let (_first, seed) = start(folder.path(), "first", None, broken.url("/"));
+    let (_first, seed) = start(directory.path(), "first", None, broken.url("/"));
     until_ready(&seed).await;
-    let (_second, address) = start(folder.path(), "second", Some(&seed), broken.url("/"));
+    let (_second, address) = start(directory.path(), "second", Some(&seed), broken.url("/"));
     until_ready(&address).await;
 }
 
@@ -111,15 +111,16 @@ async fn components_that_watch_kubernetes_themselves_delay_readiness_too() {
         let other = tempfile::tempdir().unwrap();
         let (_first, seed) = node(other.path(), "first", None, &[]);
         until_ready(&seed).await;
-        let folder = folder(&format!(
+        let directory = directory(&format!(
             "{component} \"all\" {{\nforward_to = []\nclient {{ api_server = sys.env(\"SOURCE\") }}\n\
              clustering {{ enabled = true }}\n}}\n"
         ));
         let broken = ApiServer::start().await;
         broken.faults(|faults| faults.refuse = Some((String::new(), Refusal::new(403, "Forbidden", "no"))));
-        let (second, address) = start(folder.path(), "second", Some(&seed), broken.url());
+        let (second, address) = start(directory.path(), "second", Some(&seed), broken.url());
         until_held(&second, &address, component).await;
-        broken.faults(|faults| faults.refuse = None);
+        let working = ApiServer::start().await;
+        let (_third, address) = start(directory.path(), "third", Some(&seed), working.url());
         until_ready(&address).await;
     }
 }
