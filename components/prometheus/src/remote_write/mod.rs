@@ -164,7 +164,11 @@ impl Sending for Running {
 
     async fn shutdown(self, deadline: Duration) -> Drained {
         drop(self.place);
-        self.delivery.shutdown(deadline).await
+        match &self.ordering {
+            // Only a replacement stops an endpoint without time to send. It inherits the held samples.
+            Some(ordering) if deadline.is_zero() => ordering.stop_for_replacement(self.delivery).await,
+            _ => self.delivery.shutdown(deadline).await,
+        }
     }
 
     async fn exit(self) -> Drained {

@@ -1,14 +1,16 @@
 //! The nodes that are not members but may return with a backlog: those that were lost, those that left with
 //! samples on their disk, and the peers of this node's previous process.
 //!
-//! The file `peers` in the queue directory lists the last kind, one name per line. It exists only while the
-//! endpoint fails or waits for other nodes, so a restart of a healthy cluster waits for no one.
+//! The file `peers` in the queue directory carries them over a restart. Each line has the name of a member,
+//! or the name of an absent node, a tab, and the time of its disappearance in milliseconds since the epoch.
+//! The file exists only while the endpoint fails or waits for other nodes, so a restart of a healthy cluster
+//! waits for no one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::{LostNode, Peer, State};
 use tokio::time::Instant;
@@ -19,59 +21,112 @@ const REMEMBERED: Duration = Duration::from_secs(3600);
 /// The most nodes that are expected back.
 const MAX_EXPECTED: usize = 1024;
 
+/// A node that had been absent for `ago` at the instant `at`.
+#[derive(Clone, Copy)]
+struct Since {
+    at: Instant,
+    ago: Duration,
+}
+
+impl Since {
+    fn ago(self, now: Instant) -> Duration {
+        self.ago + (now - self.at)
+    }
+}
+
 /// See the module.
 #[derive(Default)]
 pub(super) struct Absent {
-    /// Nodes that the cluster does not list as lost, and since when they are expected.
-    expected: BTreeMap<String, Instant>,
-    /// The cluster's lost nodes at the last update, with the time of that update.
-    lost: Vec<(LostNode, Instant)>,
+    /// Nodes that the cluster does not list as lost.
+    expected: BTreeMap<String, Since>,
+    /// Those of them that are expected only because they were members when the file was written, and when
+    /// that was.
+    previous_members: Option<(BTreeSet<String>, SystemTime)>,
+    /// The cluster's lost nodes at the last update.
+    lost: Vec<(String, Since)>,
 }
 
 impl Absent {
-    /// Expects the peers of the previous process.
+    /// Expects the nodes that the previous process has recorded.
     pub(super) fn load(directory: &Path, now: Instant) -> Self {
-        let mut absent = Self::default();
-        let names = std::fs::read_to_string(directory.join(FILE)).unwrap_or_default();
-        names.lines().for_each(|name| absent.expect(name.to_owned(), now));
+        let (mut absent, mut members, path) = (Self::default(), BTreeSet::new(), directory.join(FILE));
+        for line in std::fs::read_to_string(&path).unwrap_or_default().lines().take(MAX_EXPECTED) {
+            let (name, since) = line.split_once('\t').unwrap_or((line, ""));
+            let since = since.parse().ok().and_then(|ms| UNIX_EPOCH.checked_add(Duration::from_millis(ms)));
+            members.extend(since.is_none().then(|| name.to_owned()));
+            let ago = since.and_then(|since| since.elapsed().ok()).unwrap_or_default();
+            absent.expected.insert(name.to_owned(), Since { at: now, ago });
+        }
+        let written = std::fs::metadata(path).and_then(|file| file.modified());
+        absent.previous_members = written.ok().map(|written| (members, written));
         absent
     }
 
+    /// Expects a node that leaves with a backlog.
     pub(super) fn expect(&mut self, node: String, now: Instant) {
+        if let Some((members, _)) = &mut self.previous_members {
+            members.remove(&node);
+        }
         if self.expected.len() < MAX_EXPECTED {
-            self.expected.insert(node, now);
+            self.expected.insert(node, Since { at: now, ago: Duration::ZERO });
         }
     }
 
     /// Forgets the nodes that have returned, and adds those that were lost.
     pub(super) fn update(&mut self, members: &[Peer], lost: Vec<LostNode>, now: Instant) {
+        // A peer that has run all along knows which of the previous members may still have a backlog.
+        let has_witness = |(_, written): &mut (_, SystemTime)| {
+            members.iter().any(|member| !member.is_self && member.started < *written)
+        };
+        if let Some((previous, _)) = self.previous_members.take_if(has_witness) {
+            self.expected.retain(|name, _| !previous.contains(name));
+        }
         for member in members.iter().filter(|member| member.state != State::Terminating) {
             self.expected.remove(&member.name);
         }
-        self.expected.retain(|_, since| now - *since < REMEMBERED);
-        self.lost = lost.into_iter().map(|node| (node, now)).collect();
+        self.expected.retain(|_, since| since.ago(now) < REMEMBERED);
+        self.lost = lost.into_iter().map(|node| (node.name, Since { at: now, ago: node.ago })).collect();
     }
 
     /// Returns the absent nodes, with the time since each disappeared.
     pub(super) fn list(&self, now: Instant) -> Vec<(String, Duration)> {
-        let expected = self.expected.iter().map(|(name, since)| (name.clone(), now - *since));
-        let lost = self.lost.iter().map(|(node, at)| (node.name.clone(), node.ago + (now - *at)));
-        expected.chain(lost).collect()
+        let all = self.expected.iter().chain(self.lost.iter().map(|(name, since)| (name, since)));
+        all.map(|(name, since)| (name.clone(), since.ago(now))).collect()
     }
 }
 
-/// Replaces the file, or deletes it if there are no `names`.
-pub(super) fn save(directory: &Path, names: &BTreeSet<String>) -> io::Result<()> {
+/// Replaces the file, or deletes it if there are no `nodes`. An absent node has the time since it disappeared.
+pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>) -> io::Result<()> {
     let path = directory.join(FILE);
-    if names.is_empty() {
+    if nodes.is_empty() {
         return match std::fs::remove_file(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed,
         };
     }
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+    let line = |(name, ago): (&String, &Option<Duration>)| match ago {
+        Some(ago) => format!("{name}\t{}\n", now.saturating_sub(*ago).as_millis()),
+        None => format!("{name}\n"),
+    };
     let temporary = path.with_extension("new");
-    let mut file =
-        std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    file.write_all(names.iter().flat_map(|name| [name.as_str(), "\n"]).collect::<String>().as_bytes())?;
+    let mut options = std::fs::File::options();
+    let mut file = options.write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
+    file.write_all(nodes.iter().map(line).collect::<String>().as_bytes())?;
     std::fs::rename(temporary, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_does_not_restart_the_timeout_of_an_absent_node() {
+        let (directory, now) = (tempfile::tempdir().unwrap(), Instant::now());
+        let nodes = [("gone".to_owned(), Some(Duration::from_secs(600))), ("member".to_owned(), None)];
+        save(directory.path(), &nodes.into()).unwrap();
+        let [gone, member] = &Absent::load(directory.path(), now).list(now)[..] else { panic!() };
+        assert!(gone.0 == "gone" && gone.1 >= Duration::from_secs(600));
+        assert_eq!(*member, ("member".to_owned(), Duration::ZERO));
+    }
 }

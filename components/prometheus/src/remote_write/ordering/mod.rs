@@ -15,8 +15,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::Cluster;
 use futures_util::future::join_all;
+use model::flow::QueueControl as _;
 use parking_lot::Mutex;
-use remote_write::{BacklogReport, Delivery, EndpointQueue, MAX_ROUND_SOURCES};
+use remote_write::{BacklogReport, Delivery, Drained, EndpointQueue, MAX_ROUND_SOURCES};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
@@ -64,6 +65,8 @@ struct Endpoints(Mutex<HashMap<String, Arc<Reporter>>>);
 struct Reporter {
     backlog: Mutex<Backlog>,
     absent: Mutex<Absent>,
+    /// The sources that were held when the endpoint stopped for its replacement.
+    held: Mutex<Vec<u64>>,
 }
 
 #[derive(Clone)]
@@ -89,13 +92,25 @@ impl Ordering {
 
     /// Orders the samples of the endpoint `name` until the registration is dropped.
     pub(super) fn register(&self, name: &str, delivery: &Delivery, directory: &Path) -> Registration {
-        let (queue, absent) = (delivery.queue(), Absent::load(directory, Instant::now()));
+        let queue = delivery.queue();
+        let mut endpoints = self.endpoints.0.lock();
+        endpoints.retain(|_, reporter| !reporter.has_expired());
+        let absent = match endpoints.get(name) {
+            Some(replaced) => {
+                // The disk queue lacks the targets that were acquired and have not been scraped yet.
+                for source in std::mem::take(&mut *replaced.held.lock()) {
+                    queue.pause(source);
+                    queue.resume(source);
+                }
+                std::mem::take(&mut *replaced.absent.lock())
+            }
+            None => Absent::load(directory, Instant::now()),
+        };
         let reporter = Arc::new(Reporter {
             backlog: Mutex::new(Backlog::Live(queue.clone())),
             absent: Mutex::new(absent),
+            held: Mutex::default(),
         });
-        let mut endpoints = self.endpoints.0.lock();
-        endpoints.retain(|_, reporter| !reporter.has_expired());
         endpoints.insert(name.to_owned(), reporter.clone());
         let rounds = Rounds::new(self.peers.clone(), name, queue, reporter.clone(), directory, self.wait);
         let task = tokio::spawn(rounds.run().in_current_span()).abort_handle();
@@ -150,6 +165,12 @@ pub(super) struct Registration {
 }
 
 impl Registration {
+    /// Stops the endpoint without sending its held samples, and leaves its holds to its replacement.
+    pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> Drained {
+        *self.reporter.held.lock() = delivery.queue().begin_round().sources;
+        delivery.shutdown_for_others(Duration::ZERO).await.drained()
+    }
+
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
     pub(super) async fn announce_backlog(&self) {
         let Peers { cluster, kind } = &self.peers;

@@ -31,8 +31,8 @@ pub(super) struct Rounds {
     directory: PathBuf,
     wait: Duration,
     coordinator: Coordinator,
-    /// The content of the file of peers, once this process has written it.
-    saved: Option<BTreeSet<String>>,
+    /// The nodes in the file of peers, and whether each is absent, once this process has written the file.
+    saved: Option<Vec<(String, bool)>>,
     /// When the current wait began, and whether it has been logged.
     waiting: Option<(Instant, bool)>,
 }
@@ -182,20 +182,21 @@ impl Rounds {
         members: &[Peer],
         absent: &[(String, Duration)],
     ) {
-        let recent = absent.iter().filter(|(_, ago)| *ago < self.wait).map(|(name, _)| name);
-        let mut names: BTreeSet<String> = recent.chain(&decision.awaited).cloned().collect();
-        if round.activity == Activity::Failing || !names.is_empty() {
-            names.extend(members.iter().map(|member| member.name.clone()));
+        let is_relevant = |name, ago| ago < self.wait || decision.awaited.contains(name);
+        let absent = absent.iter().filter(|(name, ago)| is_relevant(name, *ago));
+        let mut nodes: BTreeMap<_, _> = absent.map(|(name, ago)| (name.clone(), Some(*ago))).collect();
+        if round.activity == Activity::Failing || !nodes.is_empty() || !decision.awaited.is_empty() {
+            for member in members.iter().filter(|member| !member.is_self) {
+                nodes.entry(member.name.clone()).or_default();
+            }
         }
-        if let Some(own) = members.iter().find(|member| member.is_self) {
-            names.remove(&own.name);
-        }
-        if self.saved.as_ref() == Some(&names) {
+        let summary: Vec<_> = nodes.iter().map(|(name, ago)| (name.clone(), ago.is_some())).collect();
+        if self.saved.as_ref() == Some(&summary) {
             return;
         }
-        let (directory, content) = (self.directory.clone(), names.clone());
-        match tokio::task::spawn_blocking(move || absent::save(&directory, &content)).await {
-            Ok(Ok(())) => self.saved = Some(names),
+        let directory = self.directory.clone();
+        match tokio::task::spawn_blocking(move || absent::save(&directory, &nodes)).await {
+            Ok(Ok(())) => self.saved = Some(summary),
             // The queue reports a failing disk. The next round retries.
             Ok(Err(error)) => debug!(%error, "failed to save the peers of the queue"),
             Err(_) => {}

@@ -38,19 +38,20 @@ impl Post for Link {
 
 struct Node {
     cluster: Cluster,
+    ordering: Ordering,
     delivery: Delivery,
     registration: Registration,
     link: Link,
 }
 
-struct Fleet {
+struct Nodes {
     network: Network,
     storage: TempDir,
     received: Arc<Mutex<Vec<i64>>>,
     wait: Duration,
 }
 
-impl Fleet {
+impl Nodes {
     fn new(wait: Duration) -> Self {
         Self {
             network: Network::new(),
@@ -74,20 +75,34 @@ impl Fleet {
         let cluster =
             Cluster::start_in_memory(own, &self.network, Clock::system(), &registry, &handle).unwrap();
 
+        let link = Link { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
+        let ordering = Ordering::new(cluster.clone(), "x", BacklogWait(self.wait));
+        let (delivery, registration) = self.endpoint(number, &ordering, &link);
+        cluster.participate();
+        until(|| cluster.peers().len() > peers.len()).await;
+        Node { cluster, ordering, delivery, registration, link }
+    }
+
+    fn endpoint(&self, number: u8, ordering: &Ordering, link: &Link) -> (Delivery, Registration) {
         let source = "endpoint {\nurl = \"http://localhost/write\"\nqueue_config {\n\
                       batch_send_deadline = \"10ms\"\nmax_backoff = \"50ms\"\n}\n}";
         let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
         let directory = self.directory(number);
         let mut config = config("e", &arguments.endpoint[0], &<_>::default(), &directory).unwrap();
         config.is_clustered = true;
-        let link = Link { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
-        let delivery =
-            Delivery::start(config, link.clone(), &Metrics::register(&registry).unwrap(), &handle).unwrap();
-        let ordering = Ordering::new(cluster.clone(), "x", BacklogWait(self.wait));
+        let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
+        let delivery = Delivery::start(config, link.clone(), &metrics, &Handle::current()).unwrap();
         let registration = ordering.register("e", &delivery, &directory);
-        cluster.participate();
-        until(|| cluster.peers().len() > peers.len()).await;
-        Node { cluster, delivery, registration, link }
+        (delivery, registration)
+    }
+
+    /// Replaces the endpoint of a node, as a reload does.
+    async fn reload(&self, number: u8, node: Node) -> Node {
+        let Node { cluster, ordering, delivery, registration, link } = node;
+        registration.stop_for_replacement(delivery).await;
+        drop(registration);
+        let (delivery, registration) = self.endpoint(number, &ordering, &link);
+        Node { cluster, ordering, delivery, registration, link }
     }
 
     async fn assert_received(&self, expected: &[i64]) {
@@ -126,63 +141,63 @@ async fn until(mut condition: impl FnMut() -> bool) {
     timeout(Duration::from_secs(120), poll).await.expect("the condition holds in time");
 }
 
-/// Returns when a round of node `number` has ended with a wait for `peer`.
-async fn until_awaited(fleet: &Fleet, number: u8, peer: &str) {
-    let file = fleet.directory(number).join("peers");
-    until(|| std::fs::read_to_string(&file).is_ok_and(|names| names.lines().any(|name| name == peer))).await;
+/// Returns when node `number` has recorded that `peer` may have a backlog.
+async fn until_awaited(nodes: &Nodes, number: u8, peer: &str) {
+    let file = nodes.directory(number).join("peers");
+    until(|| std::fs::read_to_string(&file).is_ok_and(|names| names.contains(peer))).await;
 }
 
 #[tokio::test]
 async fn a_target_that_moves_back_and_forth_during_an_outage_arrives_in_order() {
     // The timeout is short, and does not run during the outage.
-    let fleet = Fleet::new(Duration::from_secs(10));
-    let a = fleet.start(1, &[], false).await;
+    let nodes = Nodes::new(Duration::from_secs(10));
+    let a = nodes.start(1, &[], false).await;
     a.scrape(&[1, 2]);
     a.until_failing().await;
-    let b = fleet.start(2, &[1], true).await;
+    let b = nodes.start(2, &[1], true).await;
     b.scrape(&[3, 4]);
     until(|| a.cluster.peers().len() == 2).await;
     a.scrape(&[5]);
-    until_awaited(&fleet, 2, "n1").await;
+    until_awaited(&nodes, 2, "n1").await;
     a.link.is_up.store(true, Relaxed);
-    fleet.assert_received(&[1, 2, 3, 4, 5]).await;
-    until(|| !fleet.directory(2).join("peers").exists()).await;
+    nodes.assert_received(&[1, 2, 3, 4, 5]).await;
+    until(|| !nodes.directory(2).join("peers").exists()).await;
 }
 
 #[tokio::test]
 async fn the_backlog_of_a_node_that_crashes_and_returns_arrives_first() {
-    let fleet = Fleet::new(FOREVER);
-    let a = fleet.start(1, &[], false).await;
-    let b = fleet.start(2, &[1], true).await;
+    let nodes = Nodes::new(FOREVER);
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1, 2]);
     a.until_failing().await;
     a.crash().await;
     until(|| !b.cluster.lost_nodes().is_empty()).await;
     // A node that joins afterwards learns of the loss from its peers.
-    until_awaited(&fleet, 2, "n1").await;
-    let c = fleet.start(3, &[2], true).await;
+    until_awaited(&nodes, 2, "n1").await;
+    let c = nodes.start(3, &[2], true).await;
     c.scrape(&[3, 4]);
-    until_awaited(&fleet, 3, "n1").await;
-    let _a = fleet.start(1, &[2], true).await;
-    fleet.assert_received(&[1, 2, 3, 4]).await;
+    until_awaited(&nodes, 3, "n2").await;
+    let _a = nodes.start(1, &[2], true).await;
+    nodes.assert_received(&[1, 2, 3, 4]).await;
 }
 
 #[tokio::test]
 async fn fresh_samples_are_sent_if_a_lost_node_does_not_return() {
-    let fleet = Fleet::new(Duration::from_millis(300));
-    let a = fleet.start(1, &[], false).await;
-    let b = fleet.start(2, &[1], true).await;
+    let nodes = Nodes::new(Duration::from_millis(300));
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1]);
     a.crash().await;
     b.scrape(&[2]);
-    fleet.assert_received(&[2]).await;
+    nodes.assert_received(&[2]).await;
 }
 
 #[tokio::test]
 async fn a_node_that_leaves_with_a_backlog_on_its_disk_is_awaited() {
-    let fleet = Fleet::new(FOREVER);
-    let a = fleet.start(1, &[], false).await;
-    let b = fleet.start(2, &[1], true).await;
+    let nodes = Nodes::new(FOREVER);
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], true).await;
     a.scrape(&[1]);
     a.until_failing().await;
     a.cluster.drain(Duration::from_secs(10)).await;
@@ -192,25 +207,42 @@ async fn a_node_that_leaves_with_a_backlog_on_its_disk_is_awaited() {
     a.crash().await;
     until(|| b.cluster.peers().len() == 1).await;
     b.scrape(&[2]);
-    until_awaited(&fleet, 2, "n1").await;
-    let _a = fleet.start(1, &[2], true).await;
-    fleet.assert_received(&[1, 2]).await;
+    until_awaited(&nodes, 2, "n1").await;
+    let _a = nodes.start(1, &[2], true).await;
+    nodes.assert_received(&[1, 2]).await;
 }
 
 #[tokio::test]
 async fn after_a_restart_of_all_nodes_the_first_waits_for_its_previous_peers() {
-    let fleet = Fleet::new(FOREVER);
-    let a = fleet.start(1, &[], false).await;
-    let b = fleet.start(2, &[1], false).await;
+    let nodes = Nodes::new(FOREVER);
+    let a = nodes.start(1, &[], false).await;
+    let b = nodes.start(2, &[1], false).await;
     a.scrape(&[1]);
     b.scrape(&[2]);
-    until_awaited(&fleet, 2, "n1").await;
+    until_awaited(&nodes, 2, "n1").await;
     tokio::join!(a.crash(), b.crash());
-    let b = fleet.start(2, &[], true).await;
+    let b = nodes.start(2, &[], true).await;
     until(|| b.cluster.peers()[0].state == cluster::State::Participant).await;
     // Another target shows that the node would have sent by now.
     b.delivery.consumer().consume(testkit::samples(TARGET + 1, 100, &[1.0]));
-    fleet.assert_received(&[100]).await;
-    let _a = fleet.start(1, &[2], true).await;
-    fleet.assert_received(&[100, 1, 2]).await;
+    nodes.assert_received(&[100]).await;
+    let _a = nodes.start(1, &[2], true).await;
+    nodes.assert_received(&[100, 1, 2]).await;
+}
+
+#[tokio::test]
+async fn a_reload_keeps_the_holds_of_targets_with_and_without_samples() {
+    for before_reload in [&[2][..], &[]] {
+        let nodes = Nodes::new(FOREVER);
+        let a = nodes.start(1, &[], false).await;
+        let b = nodes.start(2, &[1], true).await;
+        a.scrape(&[1]);
+        b.scrape(before_reload);
+        let b = nodes.reload(2, b).await;
+        b.delivery.consumer().consume(testkit::samples(TARGET, 3, &[1.0]));
+        b.delivery.consumer().consume(testkit::samples(TARGET + 1, 100, &[1.0]));
+        nodes.assert_received(&[100]).await;
+        a.link.is_up.store(true, Relaxed);
+        nodes.assert_received(&[&[100, 1], before_reload, &[3]].concat()).await;
+    }
 }
