@@ -1,4 +1,4 @@
-//! How exporters reach their receivers: the blocks that they have in common, as the HTTP client takes them.
+//! Client settings that all exporters share, and their conversion to the HTTP client's configuration.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,27 +9,28 @@ use syntax::{Block, Secret};
 use crate::auth::{self, Client, Handler};
 
 syntax::text_enum! {
-    /// How requests are packed.
+    /// The compression algorithm for requests.
     pub enum Compression {
         /// gzip.
         Gzip = "gzip",
-        /// The same algorithm in another envelope.
+        /// Deflate in the zlib container format.
         Zlib = "zlib",
-        /// As `zlib`.
+        /// An alias of `zlib`.
         Deflate = "deflate",
         /// Snappy's framing format.
         Snappy = "snappy",
-        /// zstd: packs better than gzip, and in a fraction of the time.
+        /// zstd, which compresses better than gzip in a fraction of the time.
         Zstd = "zstd",
-        /// Not at all.
+        /// No compression.
         None = "none",
-        /// The same.
+        /// An alias of `none`.
         Empty = "",
     }
 }
 
 impl Compression {
-    /// Whether gRPC servers understand it: those that `config/configgrpc` of OpenTelemetry's collector knows.
+    /// Rejects algorithms that gRPC servers do not support, following `config/configgrpc` in the
+    /// OpenTelemetry Collector.
     pub(crate) fn check_grpc(self) -> Result<(), String> {
         match self {
             Self::Zlib | Self::Deflate => Err(format!(
@@ -41,52 +42,52 @@ impl Compression {
     }
 }
 
-/// TLS on the way to a receiver.
+/// TLS settings for connections to the server.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "ClientTls::validate")]
 pub struct ClientTls {
-    /// CA PEM-encoded text to validate the server with. Without one, the system's roots are used.
+    /// PEM-encoded CA certificate that verifies the server. If no CA is set, the system roots are used.
     pub ca_pem: String,
-    /// CA certificate to validate the server with. It is read again when it changes.
+    /// Path of the CA certificate that verifies the server. The file is reloaded when it changes.
     pub ca_file: String,
-    /// Certificate PEM-encoded text for client authentication.
+    /// PEM-encoded client certificate for mutual TLS.
     pub cert_pem: String,
-    /// Certificate file for client authentication. It is read again when it changes.
+    /// Path of the client certificate for mutual TLS. The file is reloaded when it changes.
     pub cert_file: String,
-    /// Key PEM-encoded text for client authentication.
+    /// PEM-encoded private key of the client certificate.
     pub key_pem: Secret,
-    /// Key file for client authentication. It is read again when it changes.
+    /// Path of the private key of the client certificate. The file is reloaded when it changes.
     pub key_file: String,
-    /// Minimum TLS version: `1.2` (the default) or `1.3`; others mean `1.2`.
+    /// Minimum TLS version: `1.2` (the default) or `1.3`. Any other value is treated as `1.2`.
     pub min_version: String,
-    /// Has no effect: the newest version that both have is spoken.
+    /// Has no effect: the highest version that both sides support is negotiated.
     pub max_version: String,
-    /// Has no effect: files are read again when they change.
+    /// Has no effect: files are reloaded when they change.
     pub reload_interval: Duration,
-    /// Has no effect: there are none but secure ones.
+    /// Has no effect: only secure cipher suites are available.
     pub cipher_suites: Vec<String>,
     /// Has no effect.
     pub include_insecure_cipher_suites: bool,
-    /// Whether the system's roots are trusted beside the CA.
+    /// Trust the system root certificates in addition to the configured CA.
     pub include_system_ca_certs_pool: bool,
     /// Has no effect.
     pub curve_preferences: Vec<String>,
-    /// Keys in a TPM, which are not supported.
+    /// Settings for private keys in a Trusted Platform Module (TPM). Not supported; use `key_file`.
     #[syntax(block)]
     pub tpm: Tpm,
-    /// Whether the server is talked to without TLS, if `endpoint` does not say so itself.
+    /// Connect without TLS. Ignored if `endpoint` starts with `http://` or `https://`.
     pub insecure: bool,
-    /// Whether the server's certificate is not checked.
+    /// Skip verification of the server's certificate.
     pub insecure_skip_verify: bool,
-    /// The name that the server's certificate must bear.
+    /// Name to verify the server's certificate against, instead of the hostname of the endpoint.
     pub server_name: String,
 }
 
-/// Keys in a TPM.
+/// Settings for private keys in a Trusted Platform Module (TPM). Not supported; use `key_file`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "Tpm::validate")]
 pub struct Tpm {
-    /// Must stay false.
+    /// Must be `false`: TPM keys are not supported.
     pub enabled: bool,
     /// Has no effect.
     pub path: String,
@@ -121,10 +122,11 @@ impl ClientTls {
         }
     }
 
-    /// The HTTP client's arguments, and what `auth` does, combined with the exporter's `headers`.
+    /// Builds the HTTP client configuration, and combines the `auth` handler with the exporter's `headers`.
     ///
     /// # Errors
-    /// `auth` is not for senders, or a header can't be sent.
+    ///
+    /// Fails if `auth` cannot be used by exporters or a header is invalid.
     pub fn http_client(
         &self,
         auth: Option<&Handler>,

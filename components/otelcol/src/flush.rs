@@ -5,9 +5,10 @@ use otlp::{Otlp, Telemetry};
 
 /// Telemetry up to this size is not split: a queue that reports capacity has 25 MiB of memory left.
 const MAX_UNSPLIT_BYTES: usize = 4 << 20;
-/// Smaller, because a conversion downstream, as to Prometheus samples, can multiply the size.
+/// The chunk size is smaller than the limit above, because a downstream conversion, for example to Prometheus
+/// samples, can multiply the size.
 const CHUNK_BYTES: usize = 1 << 20;
-/// An exporter that is being reloaded has room for 50,000 more items while it reports capacity.
+/// An exporter that is being reloaded can accept 50,000 more items while it reports capacity.
 const CHUNK_ITEMS: usize = 25_000;
 
 /// Forwards telemetry of any size in chunks, each as soon as the queues downstream have capacity.

@@ -1,5 +1,7 @@
-//! The family `otelcol.*`: traces, metrics and logs over OTLP. Each component is a file or folder and one
-//! line in [`COMPONENTS`]; what passes between them is in the crate `otlp`.
+//! The `otelcol.*` components, which handle OTLP traces, metrics and logs.
+//!
+//! Each component has its own file or directory and one entry in [`COMPONENTS`]. The `otlp` crate defines the
+//! data that passes between them.
 
 pub mod auth;
 mod client;
@@ -24,7 +26,7 @@ use otlp::Otlp;
 use auth::Authentication;
 pub use output::{Exports, Output};
 
-/// Where telemetry can be sent.
+/// A destination for OTLP telemetry.
 pub type Consumer = Receiver<Otlp>;
 
 /// The components of this family.

@@ -1,8 +1,9 @@
-//! Lines of logfmt (<https://brandur.org/logfmt>), with the borders of `go-logfmt`.
+//! Writes logfmt (<https://brandur.org/logfmt>), with the quoting rules of `go-logfmt`.
 
 use otlp::json_text;
 
-/// Adds a pair to a line. Names lose what would end them; values that need it are quoted.
+/// Appends a key-value pair to a line. Characters that would terminate the key are removed, and the value is
+/// quoted if necessary.
 pub(crate) fn pair(key: &str, value: &str, out: &mut String) {
     if !out.is_empty() {
         out.push(' ');

@@ -1,9 +1,9 @@
-//! How Prometheus and Loki call what OpenTelemetry has names for
-//! (`pkg/translator/prometheus/normalize_{name,label}.go` of its collector).
+//! Translates OpenTelemetry names to Prometheus and Loki names, following
+//! `pkg/translator/prometheus/normalize_{name,label}.go` in the OpenTelemetry Collector.
 
 use otlp::Shape;
 
-/// Units, and how they are written out.
+/// Unit symbols and their full names.
 #[rustfmt::skip]
 const UNITS: &[(&str, &str)] = &[
     ("d", "days"), ("h", "hours"), ("min", "minutes"), ("s", "seconds"), ("ms", "milliseconds"), ("us", "microseconds"),
@@ -12,7 +12,7 @@ const UNITS: &[(&str, &str)] = &[
     ("m", "meters"), ("V", "volts"), ("A", "amperes"), ("J", "joules"), ("W", "watts"), ("g", "grams"), ("Cel", "celsius"),
     ("Hz", "hertz"), ("1", ""), ("%", "percent"),
 ];
-/// The same after a slash.
+/// Symbols and full names of the units that follow a slash.
 const PER: &[(&str, &str)] = &[
     ("s", "second"),
     ("m", "minute"),
@@ -23,7 +23,7 @@ const PER: &[(&str, &str)] = &[
     ("y", "year"),
 ];
 
-/// The name of a label.
+/// Converts an attribute key to a label name.
 pub(crate) fn label(name: &str) -> String {
     let clean: String =
         name.chars().map(|letter| if letter.is_alphanumeric() { letter } else { '_' }).collect();
@@ -35,7 +35,7 @@ pub(crate) fn label(name: &str) -> String {
     }
 }
 
-/// The name of a metric; `suffixes`: with its unit and `total` at the end.
+/// Converts a metric name. If `suffixes` is set, the unit and, for counters, `total` are appended.
 pub(crate) fn metric(name: &str, unit: &str, shape: Shape, is_monotonic: bool, suffixes: bool) -> String {
     let is_allowed = |letter: char| letter.is_alphanumeric() || !suffixes && (letter == '_' || letter == ':');
     let mut words: Vec<&str> =
@@ -53,7 +53,7 @@ pub(crate) fn metric(name: &str, unit: &str, shape: Shape, is_monotonic: bool, s
         }
         let last = match shape {
             Shape::Sum if is_monotonic => Some("total"),
-            // Many senders say "1" for what they count.
+            // Only gauges get `ratio`, because many clients use the unit "1" for plain counts.
             Shape::Gauge if unit == "1" => Some("ratio"),
             _ => None,
         };
@@ -66,12 +66,12 @@ pub(crate) fn metric(name: &str, unit: &str, shape: Shape, is_monotonic: bool, s
     if name.starts_with(|letter: char| letter.is_numeric()) { format!("_{name}") } else { name }
 }
 
-/// The unit that Prometheus' metadata name in words.
+/// Converts a unit name from Prometheus metadata to its symbol.
 pub(crate) fn unit(word: &str) -> &str {
     UNITS.iter().find(|(_, long)| *long == word && !word.is_empty()).map_or(word, |(short, _)| short)
 }
 
-/// A unit in words; nothing for what is in braces, which only explains.
+/// Returns the full name of a unit, or an empty string for an annotation in braces.
 fn written_out(unit: &str, known: &[(&str, &str)]) -> String {
     let unit = unit.trim();
     if unit.contains(['{', '}']) {

@@ -1,23 +1,23 @@
-//! The blocks that nearly every component of the family has.
+//! Blocks and exports that almost all `otelcol` components share.
 
 use otlp::Kind;
 use syntax::Block;
 
 use crate::Consumer;
 
-/// Where telemetry goes on.
+/// The components that receive this component's output.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Output {
-    /// Who gets metrics.
+    /// The `input` exports of the components that receive metrics.
     pub metrics: Vec<Consumer>,
-    /// Who gets logs.
+    /// The `input` exports of the components that receive logs.
     pub logs: Vec<Consumer>,
-    /// Who gets traces.
+    /// The `input` exports of the components that receive traces.
     pub traces: Vec<Consumer>,
 }
 
 impl Output {
-    /// Whether anybody gets this kind.
+    /// Returns whether this signal has at least one consumer.
     pub(crate) fn takes(&self, kind: Kind) -> bool {
         let to = match kind {
             Kind::Traces => &self.traces,
@@ -27,23 +27,23 @@ impl Output {
         !to.is_empty()
     }
 
-    /// All of them, each for its kind of telemetry.
+    /// Returns all consumers, each restricted to the signal that it is listed for.
     pub(crate) fn receivers(&self) -> Vec<Consumer> {
         let ways = [(Kind::Metrics, &self.metrics), (Kind::Logs, &self.logs), (Kind::Traces, &self.traces)];
         ways.into_iter().flat_map(|(kind, to)| to.iter().map(move |to| to.only(kind))).collect()
     }
 }
 
-/// What components export that take telemetry.
+/// The exports of components that accept telemetry.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes telemetry.
+    /// The input of this component, for use in the `output` block of other components.
     #[syntax(required)]
     pub input: Consumer,
 }
 
-/// What a component tells of itself. Accepted for compatibility: its metrics have no label of which there
-/// could be many.
+/// Settings for a component's own metrics. They are accepted for compatibility and have no effect, because
+/// these metrics have no high-cardinality labels.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugMetrics {
     /// Has no effect.

@@ -1,4 +1,4 @@
-//! What is measured of gRPC's calls, on both sides, under the names that Alloy has from
+//! Client and server metrics of gRPC calls, under the names that Alloy gets from
 //! `go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc`.
 
 use std::time::Duration;
@@ -6,13 +6,13 @@ use std::time::Duration;
 use otlp::Kind;
 use prometheus::HistogramVec;
 
-/// Bounds of all of them: the default of OpenTelemetry's SDKs
+/// The bucket bounds of all histograms, which are the default of the OpenTelemetry SDKs
 /// (<https://opentelemetry.io/docs/specs/otel/metrics/sdk/#explicit-bucket-histogram-aggregation>).
 const BOUNDS: [f64; 15] =
     [0.0, 5.0, 10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2500.0, 5000.0, 7500.0, 10000.0];
 const LABELS: [&str; 4] = ["rpc_system", "rpc_service", "rpc_method", "rpc_grpc_status_code"];
 
-/// The service that takes a kind of telemetry.
+/// Returns the name of the gRPC service for a signal.
 pub(crate) const fn service(kind: Kind) -> &'static str {
     match kind {
         Kind::Traces => "opentelemetry.proto.collector.trace.v1.TraceService",
@@ -21,26 +21,26 @@ pub(crate) const fn service(kind: Kind) -> &'static str {
     }
 }
 
-/// A call that has ended.
+/// A completed call.
 pub(crate) struct Call {
     pub kind: Kind,
     pub code: u16,
     pub took: Duration,
-    /// Bytes of request and response without compression, of those that there were.
+    /// The uncompressed sizes of the request and the response, if present.
     pub sizes: [Option<usize>; 2],
 }
 
-/// The metrics of one side.
+/// The metrics of a client or a server.
 #[derive(Clone)]
 pub(crate) struct Calls {
     durations: HistogramVec,
-    /// Of requests and of responses.
+    /// The sizes of requests and of responses.
     sizes: [HistogramVec; 2],
     messages: [HistogramVec; 2],
 }
 
 impl Calls {
-    /// `side`: `client` or `server`.
+    /// Registers the metrics. `side` is `client` or `server`.
     pub fn new(metrics: &metrics::Metrics, side: &str) -> Result<Self, metrics::Error> {
         let of = |name: &str, help: &str, labels: &[&str]| {
             metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)

@@ -1,4 +1,4 @@
-//! How receivers listen: the blocks that they have in common, as the server takes them.
+//! Server settings that all receivers share, and their conversion to the HTTP server's configuration.
 
 use std::time::Duration;
 
@@ -8,116 +8,118 @@ use syntax::{Block, ByteSize, Secret};
 use crate::auth::Handler;
 use crate::client::Tpm;
 
-/// How long a gRPC connection may be idle: as long as gRPC's own servers wait before they look after it
-/// (`keepalive.ServerParameters` of grpc-go).
+/// The default idle timeout of a gRPC connection. It equals the default keepalive time of gRPC servers
+/// (`keepalive.ServerParameters` in grpc-go).
 const GRPC_IDLE: Duration = Duration::from_secs(2 * 3600);
 
-/// A server for gRPC, but for where it listens: each receiver has its own port.
+/// The settings of a gRPC server, except for the address, whose default depends on the receiver.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "GrpcServer::validate")]
 pub struct GrpcServer {
-    /// Must be `tcp`.
+    /// Network transport. Only `tcp` is supported.
     #[syntax(default = "tcp")]
     pub transport: String,
-    /// The largest request that is taken, unpacked.
+    /// Maximum size of a request after decompression.
     #[syntax(default = ByteSize(4 << 20))]
     pub max_recv_msg_size: ByteSize,
-    /// How many requests each client may have running at a time on a connection; 0 for 100.
+    /// Maximum number of concurrent requests per connection. 0 means 100.
     pub max_concurrent_streams: u32,
     /// Has no effect.
     #[syntax(default = ByteSize(512 << 10))]
     pub read_buffer_size: ByteSize,
     /// Has no effect.
     pub write_buffer_size: ByteSize,
-    /// Whether the headers of requests go along with what came in them, for `otelcol.auth.headers` and for
-    /// `metadata_keys`.
+    /// Make the request headers available to downstream components, for example for `from_context` in
+    /// `otelcol.auth.headers` and `metadata_keys` in `otelcol.processor.batch`.
     pub include_metadata: bool,
-    /// Whom it lets in: the `handler` of an `otelcol.auth` component.
+    /// The `handler` export of an `otelcol.auth` component that authenticates incoming requests.
     pub auth: Option<Handler>,
-    /// TLS.
+    /// Enables TLS on the server, and optionally requires client certificates.
     #[syntax(block)]
     pub tls: Option<ServerTls>,
-    /// How long connections last.
+    /// gRPC keepalive settings.
     #[syntax(block)]
     pub keepalive: Keepalive,
 }
 
-/// The same for HTTP.
+/// The settings of an HTTP server, except for the address.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct HttpServer {
-    /// TLS.
+    /// Enables TLS on the server, and optionally requires client certificates.
     #[syntax(block)]
     pub tls: Option<ServerTls>,
-    /// Which web pages may send.
+    /// Cross-origin resource sharing (CORS) settings for browser clients.
     #[syntax(block)]
     pub cors: Cors,
-    /// Whom it lets in: the `handler` of an `otelcol.auth` component.
+    /// The `handler` export of an `otelcol.auth` component that authenticates incoming requests.
     pub auth: Option<Handler>,
-    /// The largest request that is taken, unpacked.
+    /// Maximum size of a request after decompression.
     #[syntax(default = ByteSize(20 << 20))]
     pub max_request_body_size: ByteSize,
-    /// Whether the headers of requests go along with what came in them, for `otelcol.auth.headers` and for
-    /// `metadata_keys`.
+    /// Make the request headers available to downstream components, for example for `from_context` in
+    /// `otelcol.auth.headers` and `metadata_keys` in `otelcol.processor.batch`.
     pub include_metadata: bool,
-    /// Has no effect: all of them are understood.
+    /// Has no effect: every supported algorithm is always accepted.
     #[syntax(default = ["", "gzip", "zstd", "zlib", "snappy", "deflate", "lz4"].map(str::to_owned).to_vec())]
     pub compression_algorithms: Vec<String>,
-    /// Has no effect: connections are kept.
+    /// Has no effect: connections are always kept alive.
     #[syntax(default = true)]
     pub keep_alives_enabled: bool,
-    /// How long a connection may be without a request.
+    /// How long a connection may be idle before it is closed.
     #[syntax(default = Duration::from_secs(60))]
     pub idle_timeout: Duration,
-    /// Within which time a request must have come in; 0 for 30 seconds.
+    /// Timeout for reading a request. 0 means 30 seconds.
     pub read_timeout: Duration,
-    /// Within which time the client must take its answer.
+    /// Timeout for writing a response.
     #[syntax(default = Duration::from_secs(30))]
     pub write_timeout: Duration,
-    /// Has no effect: `read_timeout` counts.
+    /// Has no effect: `read_timeout` also covers the headers.
     #[syntax(default = Duration::from_secs(60))]
     pub read_header_timeout: Duration,
 }
 
-/// Web pages of other servers that may send.
+/// Cross-origin resource sharing (CORS) settings for browser clients.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Cors {
-    /// Where they come from: `https://example.com`, with `*` for any text.
+    /// Origins that may send requests, such as `https://example.com`. An origin may contain one `*`, which
+    /// matches any text.
     pub allowed_origins: Vec<String>,
-    /// Headers that they may send beside the usual ones.
+    /// Request headers to allow in addition to `Accept`, `Content-Type`, `Content-Encoding` and
+    /// `X-Requested-With`. `*` allows all headers.
     pub allowed_headers: Vec<String>,
-    /// Headers of the answer that they may read.
+    /// Response headers that browsers may expose to scripts.
     pub exposed_headers: Vec<String>,
-    /// For how many seconds they may remember that.
+    /// Number of seconds for which browsers may cache a preflight response. 0 omits the header.
     pub max_age: u64,
 }
 
-/// How long connections last.
+/// gRPC keepalive settings.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Keepalive {
-    /// For connections.
+    /// Connection lifetime and keepalive ping settings.
     #[syntax(block)]
     pub server_parameters: ServerParameters,
-    /// Has no effect: clients may ask as often as they like.
+    /// Has no effect: the rate of client pings is not limited.
     #[syntax(block)]
     pub enforcement_policy: EnforcementPolicy,
 }
 
-/// How long connections last.
+/// Connection lifetime and keepalive ping settings.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ServerParameters {
-    /// How long a connection may be without a request; 0 for 2 hours.
+    /// How long a connection may be idle before it is closed. 0 means 2 hours.
     pub max_connection_idle: Duration,
-    /// After how long a connection is ended, so that clients spread over new servers; 0 for never.
+    /// Age at which a connection is closed, so that clients rebalance over new servers. 0 means no limit.
     pub max_connection_age: Duration,
-    /// Has no effect: running requests are finished.
+    /// Has no effect: requests in flight are allowed to finish.
     pub max_connection_age_grace: Duration,
-    /// After how long without a sign of life a client is asked for one; 0 for never.
+    /// Period of inactivity after which the server pings the client. 0 disables pings.
     pub time: Duration,
-    /// Within which time it must answer; 0 for 20 seconds.
+    /// How long to wait for the response to a ping before closing the connection. 0 means 20 seconds.
     pub timeout: Duration,
 }
 
-/// What clients may ask for.
+/// Has no effect: the rate of client pings is not limited.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct EnforcementPolicy {
     /// Has no effect.
@@ -126,30 +128,31 @@ pub struct EnforcementPolicy {
     pub permit_without_stream: bool,
 }
 
-/// Who the server is, and who may talk to it.
+/// Enables TLS on the server, and optionally requires client certificates.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ServerTls {
-    /// Has no effect: `client_ca_file` is for clients.
+    /// Has no effect: use `client_ca_file` to verify clients.
     pub ca_pem: String,
-    /// Has no effect: `client_ca_file` is for clients.
+    /// Has no effect: use `client_ca_file` to verify clients.
     pub ca_file: String,
-    /// PEM data of the certificate.
+    /// PEM-encoded server certificate.
     pub cert_pem: String,
-    /// File with the certificate. It is read again when it changes.
+    /// Path of the server certificate. The file is reloaded when it changes.
     pub cert_file: String,
-    /// PEM data of its key.
+    /// PEM-encoded private key of the server certificate.
     pub key_pem: Secret,
-    /// File with its key. It is read again when it changes.
+    /// Path of the private key. The file is reloaded when it changes.
     pub key_file: String,
-    /// The CA of clients: with it, they need a certificate of this CA.
+    /// Path of the CA certificate that verifies clients. If set, clients must present a certificate signed by
+    /// this CA.
     pub client_ca_file: String,
     /// Minimum TLS version: `1.2` (the default) or `1.3`.
     pub min_version: String,
-    /// Has no effect: the newest version that both have is spoken.
+    /// Has no effect: the highest version that both sides support is negotiated.
     pub max_version: String,
-    /// Has no effect: files are read again when they change.
+    /// Has no effect: files are reloaded when they change.
     pub reload_interval: Duration,
-    /// Has no effect: there are none but secure ones.
+    /// Has no effect: only secure cipher suites are available.
     pub cipher_suites: Vec<String>,
     /// Has no effect.
     pub include_insecure_cipher_suites: bool,
@@ -157,7 +160,7 @@ pub struct ServerTls {
     pub curve_preferences: Vec<String>,
     /// Has no effect.
     pub include_system_ca_certs_pool: bool,
-    /// Keys in a TPM, which are not supported.
+    /// Settings for private keys in a Trusted Platform Module (TPM). Not supported; use `key_file`.
     #[syntax(block)]
     pub tpm: Tpm,
 }
@@ -171,10 +174,11 @@ impl GrpcServer {
         }
     }
 
-    /// For a server that listens on `endpoint`.
+    /// Builds the configuration of a server that listens on `endpoint`.
     ///
     /// # Errors
-    /// `endpoint` is no host and port, or `auth` is not for receivers.
+    ///
+    /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
         let mut config = listening(endpoint, self.tls.as_ref())?;
@@ -190,10 +194,11 @@ impl GrpcServer {
 }
 
 impl HttpServer {
-    /// For a server that listens on `endpoint`.
+    /// Builds the configuration of a server that listens on `endpoint`.
     ///
     /// # Errors
-    /// `endpoint` is no host and port, or `auth` is not for receivers.
+    ///
+    /// Fails if `endpoint` is not `HOST:PORT`, or if `auth` cannot be used by receivers.
     pub fn config(&self, endpoint: &str) -> Result<HttpServerConfig, String> {
         self.auth.as_ref().map_or(Ok(()), |auth| auth.server().map(drop))?;
         let mut config = listening(endpoint, self.tls.as_ref())?;

@@ -1,5 +1,7 @@
-//! `otelcol.storage.file`: where exporters keep what waits. Their queues are on disk anyway; one with a
-//! storage tells senders that telemetry is safe only when it is there.
+//! `otelcol.storage.file`: the storage location of exporter queues.
+//!
+//! Exporter queues always use the disk. A queue that references a storage additionally acknowledges data only
+//! after it is written or delivered.
 
 use std::any::Any;
 use std::fs::DirBuilder;
@@ -12,25 +14,25 @@ use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 
 use crate::output::DebugMetrics;
 
-/// The capsule's name in messages.
+/// The capsule's type name in error messages.
 const HANDLER: &str = "otelcol.ExtensionHandler";
 
-/// A place to keep what waits.
+/// A storage handler, which exporters reference in `sending_queue`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Storage {
-    /// Empty for the exporter's own folder.
+    /// The storage directory, or empty to use the exporter's own directory.
     folder: PathBuf,
-    /// Whether queues in it are synchronised.
+    /// Whether queues in this storage call `fsync`.
     pub(crate) fsync: bool,
 }
 
 impl Storage {
-    /// The folder for what an exporter would keep in `own`.
+    /// Returns the directory for the data that an exporter would otherwise keep in `own`.
     pub(crate) fn place(&self, own: &Path) -> PathBuf {
         if self.folder.as_os_str().is_empty() {
             return own.to_owned();
         }
-        // As below `--storage.path`, from the component's folder on.
+        // Mirror the layout below `--storage.path`, starting at the component's directory.
         let is_component = |part: &Part<'_>| part.as_os_str().to_string_lossy().starts_with("otelcol.");
         let parts: Vec<_> = own.components().collect();
         let from = parts.iter().position(is_component).unwrap_or(parts.len().saturating_sub(3));
@@ -72,23 +74,24 @@ impl ToValue for Storage {
     }
 }
 
-/// Keeps what waits in files.
+/// Provides durable file storage for exporter queues. An exporter that references it in `sending_queue`
+/// acknowledges telemetry only after writing it to disk or delivering it.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The folder; by default, exporters keep what waits below `--storage.path`.
+    /// Directory for the queues. If empty, each exporter uses its own directory below `--storage.path`.
     pub directory: String,
-    /// Whether the folder is made if it is missing.
+    /// Create the directory if it does not exist. If `false`, a missing directory is an error.
     #[syntax(default = true)]
     pub create_directory: bool,
-    /// The rights that it is made with, less the process's umask.
+    /// Octal permissions of a newly created directory, reduced by the process's umask.
     #[syntax(default = "0750")]
     pub directory_permissions: String,
     /// Has no effect.
     #[syntax(default = Duration::from_secs(1))]
     pub timeout: Duration,
-    /// Whether what was written is synchronised each second, so that it survives a loss of power too.
+    /// Call `fsync` every second, so that written data also survives a power failure.
     pub fsync: bool,
-    /// Has no effect: files that are not needed any more are removed.
+    /// Has no effect: queue files are deleted as soon as they are no longer needed.
     #[syntax(block)]
     pub compaction: Compaction,
     /// Has no effect.
@@ -96,7 +99,7 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// How files shrink. None of it has an effect.
+/// Compaction settings. They are accepted for compatibility and have no effect.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Compaction {
     /// Has no effect.
@@ -121,15 +124,15 @@ pub struct Compaction {
     pub cleanup_on_start: bool,
 }
 
-/// What it exports.
+/// The exports of `otelcol.storage.file`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// For the argument `storage` of others.
+    /// Handler to pass to the `storage` argument in an exporter's `sending_queue` block.
     #[syntax(required)]
     pub handler: Storage,
 }
 
-/// The component.
+/// The `otelcol.storage.file` component.
 pub struct File;
 
 impl File {
@@ -142,7 +145,7 @@ impl File {
                 u32::from_str_radix(&arguments.directory_permissions, 8).ok().filter(|mode| *mode <= 0o777);
             let mode =
                 mode.ok_or_else(|| BuildError::new("directory_permissions must be octal, as \"0750\""))?;
-            // The exporter's queue tries again, and tells of a disk that does not work.
+            // Errors are ignored: the exporter's queue retries and reports disk failures.
             drop(DirBuilder::new().recursive(true).mode(mode).create(&folder));
         } else if !arguments.directory.is_empty() {
             std::fs::read_dir(&folder).map_err(failed)?;

@@ -1,4 +1,4 @@
-//! `otelcol.auth.basic`: user name and password.
+//! `otelcol.auth.basic`: HTTP Basic authentication.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,18 +10,20 @@ use syntax::{Block, Secret};
 use super::{Authenticate, Check, Client, is_same};
 use crate::output::DebugMetrics;
 
-/// Authenticates with user name and password.
+/// Provides HTTP Basic authentication. Exporters use it to send a username and password, and receivers use it
+/// to verify the credentials of incoming requests.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// User name, of senders and for receivers.
+    /// Username that exporters send and receivers accept. Requires `password`.
     pub username: String,
-    /// Its password.
+    /// Password for `username`.
     pub password: Secret,
-    /// What senders show; goes before `username` and `password`.
+    /// Credentials that exporters send. Takes precedence over the top-level `username` and `password`.
     #[syntax(block)]
     pub client_auth: Option<ClientAuth>,
-    /// Whom receivers let in, beside `username`.
+    /// Users that receivers accept in addition to `username`, in Apache `htpasswd` format. Passwords may be
+    /// bcrypt hashes, `{SHA}` hashes or plain text.
     #[syntax(block)]
     pub htpasswd: Option<Htpasswd>,
     /// Has no effect.
@@ -29,25 +31,28 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// What senders show.
+/// Credentials that exporters send. Takes precedence over the top-level `username` and `password`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ClientAuth {
-    /// User name.
+    /// Username that exporters send.
     pub username: String,
-    /// File with the user name; goes before `username`.
+    /// Path of a file that contains the username. Takes precedence over `username`.
     pub username_file: String,
-    /// Password.
+    /// Password that exporters send.
     pub password: Secret,
-    /// File with the password; goes before `password`. It is read again when it changes.
+    /// Path of a file that contains the password. Takes precedence over `password`. The file is reloaded when
+    /// it changes.
     pub password_file: String,
 }
 
-/// Users and their passwords as Apache's `htpasswd` writes them: bcrypt, SHA or plain.
+/// Users that receivers accept in addition to `username`, in Apache `htpasswd` format. Passwords may be
+/// bcrypt hashes, `{SHA}` hashes or plain text.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Htpasswd {
-    /// File with a user in each line.
+    /// Path of an `htpasswd` file with one `USER:PASSWORD` entry per line.
     pub file: String,
-    /// The same as a text; goes before the file.
+    /// Contents of an `htpasswd` file. These entries take precedence over entries for the same user in
+    /// `file`.
     pub inline: Secret,
 }
 
@@ -65,7 +70,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.auth.basic` component.
 pub struct Basic;
 
 impl Authenticate for Basic {
@@ -108,11 +113,11 @@ impl Authenticate for Basic {
     }
 }
 
-/// Hashes that Alloy knows too (`DefaultSystems` of go-htpasswd); the first is what `htpasswd` writes by
-/// default. Taken as plain text, the hash itself would be the password.
+/// Prefixes of unsupported hashes that Alloy accepts (`DefaultSystems` in go-htpasswd). The first is the
+/// default of `htpasswd`. They are rejected because, treated as plain text, the hash would be the password.
 const OTHER_HASHES: [&str; 5] = ["$apr1$", "$1$", "$5$", "$6$", "{SSHA}"];
 
-/// Names and what their passwords are checked with; of equal names the first counts.
+/// Usernames with their passwords or hashes. If a name occurs more than once, the first entry applies.
 struct Users(Vec<(String, Secret)>);
 
 impl Users {

@@ -1,4 +1,4 @@
-//! `otelcol.auth.bearer`: a token in a header.
+//! `otelcol.auth.bearer`: token authentication through a request header.
 
 use std::collections::BTreeMap;
 
@@ -10,16 +10,18 @@ use syntax::{Block, Secret};
 use super::{Authenticate, Check, Client, is_same};
 use crate::output::DebugMetrics;
 
-/// Authenticates with a token.
+/// Provides bearer token authentication. Exporters use it to send a token, and receivers use it to verify the
+/// token of incoming requests.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// What stands before the token.
+    /// Authentication scheme that precedes the token in the header value. If empty, the value is the bare
+    /// token.
     #[syntax(default = "Bearer")]
     pub scheme: String,
-    /// The token.
+    /// Token that exporters send and receivers require.
     #[syntax(required)]
     pub token: Secret,
-    /// The header that has it.
+    /// Name of the header that carries the token.
     #[syntax(default = "Authorization")]
     pub header: String,
     /// Has no effect.
@@ -27,7 +29,7 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// See the module.
+/// The `otelcol.auth.bearer` component.
 pub struct Bearer;
 
 impl Authenticate for Bearer {
@@ -56,7 +58,7 @@ impl Authenticate for Bearer {
     }
 }
 
-/// The header's value.
+/// Returns the header value: the scheme followed by the token.
 fn text(scheme: &str, token: &Secret) -> String {
     format!("{scheme} {}", token.expose()).trim().to_owned()
 }

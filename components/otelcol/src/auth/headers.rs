@@ -1,5 +1,4 @@
-//! `otelcol.auth.headers`: headers of every request, with values that are configured or came with the
-//! telemetry.
+//! `otelcol.auth.headers`: sets request headers from static values or from the incoming request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,10 +8,12 @@ use syntax::{Block, OptionalSecret, Secret};
 use super::{Authenticate, Check, Client};
 use crate::output::DebugMetrics;
 
-/// Sends headers of its own.
+/// Sets or removes headers on the requests of exporters. A value is either static or copied from the request
+/// in which the telemetry arrived. Receivers cannot use this component.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// A header.
+    /// A header to set or remove. Repeat the block for more headers. Set exactly one of `value`,
+    /// `from_context` and `from_attribute`, unless `action` is `delete`.
     #[syntax(block)]
     pub header: Vec<Header>,
     /// Has no effect.
@@ -21,7 +22,7 @@ pub struct Arguments {
 }
 
 syntax::text_enum! {
-    /// What is done to a header.
+    /// The action to apply to a header.
     pub enum Action {
         /// Sets the header if the request does not have it yet.
         Insert = "insert",
@@ -34,18 +35,20 @@ syntax::text_enum! {
     }
 }
 
-/// A header.
+/// A header to set or remove. Repeat the block for more headers. Set exactly one of `value`, `from_context`
+/// and `from_attribute`, unless `action` is `delete`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Header::validate")]
 pub struct Header {
-    /// Its name.
+    /// Name of the header.
     #[syntax(required)]
     pub key: String,
-    /// Its value.
+    /// Static value of the header.
     pub value: Option<OptionalSecret>,
-    /// The header of the received request that has its value; the receiver needs `include_metadata`.
+    /// Name of the incoming request header to copy the value from. The receiver must set `include_metadata`.
     pub from_context: Option<String>,
-    /// What the receiver's `auth` has found out that is its value.
+    /// Name of the authentication attribute to copy the value from. The receiver's `auth` handler provides
+    /// these attributes; `otelcol.auth.basic` sets `username` and `raw`.
     pub from_attribute: Option<String>,
     /// `insert` sets a header that is missing, `update` replaces one that exists, `upsert` does both, and
     /// `delete` removes it. The blocks apply in order, on top of the exporter's `headers`. A block whose
@@ -98,7 +101,7 @@ fn attribute<'a>(origin: &'a Origin, name: &str) -> Option<&'a str> {
 /// A header whose value can depend on the request that the telemetry arrived in.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FromOrigin {
-    /// In lower case.
+    /// The header name, in lower case.
     name: Box<str>,
     /// The value in the exporter's `headers`.
     initial: Option<Secret>,
@@ -182,7 +185,7 @@ pub(crate) fn resolve(
     (fixed, from_origin)
 }
 
-/// An origin whose telemetry is sent with these headers, each a line `name: value`.
+/// Builds an origin whose telemetry is sent with the headers in `lines`, one `name: value` per line.
 pub(crate) fn origin_of(from: &[FromOrigin], lines: &str) -> Origin {
     // In reverse, because the last line with a name applies.
     let headers = lines.lines().rev().filter_map(|line| line.split_once(": "));
@@ -191,7 +194,7 @@ pub(crate) fn origin_of(from: &[FromOrigin], lines: &str) -> Origin {
     Origin { attributes, ..Origin::default() }
 }
 
-/// See the module.
+/// The `otelcol.auth.headers` component.
 pub struct Headers;
 
 impl Authenticate for Headers {

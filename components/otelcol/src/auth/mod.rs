@@ -1,5 +1,6 @@
-//! `otelcol.auth.*`: how senders show who they are, and how receivers check it. A component of this kind is
-//! nothing but its arguments and what they export.
+//! `otelcol.auth.*`: authentication for exporters and receivers.
+//!
+//! These components do no work of their own. Each exports a handler that is derived from its arguments.
 
 pub mod basic;
 pub mod bearer;
@@ -18,66 +19,69 @@ use net::{CloudAuthConfig, HttpClientConfig};
 use otlp::{Named, Origin};
 use syntax::{Block, Capsule, FromValue, Secret, ToValue, Value, ValueError};
 
-/// The capsule's name in messages.
+/// The capsule's type name in error messages.
 const HANDLER: &str = "otelcol.Handler";
 
-/// A way to authenticate, as other blocks refer to it.
+/// An authentication handler, which other components reference in their `auth` argument.
 #[derive(Clone)]
 pub struct Handler(Arc<Auth>);
 
 type IsSame = Box<dyn Fn(&dyn Any) -> bool + Send + Sync>;
 
 struct Auth {
-    /// The component.
+    /// The ID of the component that exports the handler.
     owner: String,
     client: Result<Client, String>,
     server: Result<Box<dyn Check>, String>,
     arguments: Box<dyn Any + Send + Sync>,
-    /// Whether others are the same.
+    /// Returns whether the given arguments equal `arguments`.
     is_same: IsSame,
 }
 
-/// What a sender does.
+/// The client side of a handler, used by exporters.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Client {
-    /// Credentials; nothing else of it counts.
+    /// HTTP credentials. The other fields of this configuration are ignored.
     pub http: HttpClientConfig,
-    /// Those of clouds.
+    /// Cloud provider credentials.
     pub cloud: CloudAuthConfig,
-    /// Headers of every request.
+    /// Headers added to every request.
     pub headers: BTreeMap<String, Secret>,
-    /// Headers whose values come with the telemetry.
+    /// Headers whose values depend on the request in which the telemetry arrived.
     pub from_origin: Vec<headers::FromOrigin>,
     /// The blocks of `otelcol.auth.headers`, which also apply to the exporter's own headers.
     pub actions: Vec<headers::Header>,
 }
 
-/// What a receiver does.
+/// The server side of a handler, used by receivers.
 pub trait Check: Send + Sync {
-    /// Who it is, by what the request's headers say: attributes with their names.
+    /// Authenticates a request by its headers and returns the client's authentication attributes.
     ///
     /// # Errors
-    /// They don't show it; the text says what is missing.
+    ///
+    /// Returns the reason if the credentials are missing or wrong.
     fn check(&self, headers: &HeaderMap) -> Result<Named, &'static str>;
 }
 
-/// A component that authenticates.
+/// An authentication component.
 pub trait Authenticate: Send + 'static {
-    /// The block's name.
+    /// The component name.
     const NAME: &'static str;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// What senders do.
+    /// Builds the client side.
     ///
     /// # Errors
-    /// The component is not for senders, or not as it is configured.
+    ///
+    /// Fails if the component, with these arguments, cannot be used by exporters.
     fn client(arguments: &Self::Arguments) -> Result<Client, String>;
 
-    /// What receivers do.
+    /// Builds the server side.
     ///
     /// # Errors
-    /// The component is not for receivers, or not as it is configured.
+    ///
+    /// Fails if the component, with these arguments, cannot be used by receivers.
     fn server(arguments: &Self::Arguments) -> Result<Box<dyn Check>, String>;
 }
 
@@ -94,31 +98,33 @@ impl Handler {
         }))
     }
 
-    /// What a sender does.
+    /// Returns the client side.
     ///
     /// # Errors
-    /// It is not for senders.
+    ///
+    /// Fails if the handler cannot be used by exporters.
     pub fn client(&self) -> Result<&Client, String> {
         self.0.client.as_ref().map_err(|error| format!("auth: {}: {error}", self.0.owner))
     }
 
-    /// What a receiver does.
+    /// Returns the server side.
     ///
     /// # Errors
-    /// It is not for receivers.
+    ///
+    /// Fails if the handler cannot be used by receivers.
     pub fn server(&self) -> Result<&dyn Check, String> {
         let server = self.0.server.as_ref();
         server.map(|check| &**check).map_err(|error| format!("auth: {}: {error}", self.0.owner))
     }
 }
 
-/// A component of this kind.
+/// Adapts an `Authenticate` implementation to a component.
 pub struct Authentication<A>(std::marker::PhantomData<A>);
 
-/// What these components export.
+/// The exports of authentication components.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// For the argument `auth` of others.
+    /// Handler to pass to the `auth` argument of an exporter or receiver.
     #[syntax(required)]
     pub handler: Handler,
 }
@@ -206,13 +212,13 @@ impl ToValue for Handler {
     }
 }
 
-/// Whether two secrets are the same. How long that takes says nothing of them: their digests are compared.
+/// Compares two secrets by their digests, so that timing reveals nothing about them.
 pub(crate) fn is_same(known: &str, given: &[u8]) -> bool {
     let digest = |text: &[u8]| ring::digest::digest(&ring::digest::SHA256, text);
     digest(known.as_bytes()).as_ref() == digest(given).as_ref()
 }
 
-/// The headers that telemetry of this origin is sent with, in the order of their configuration.
+/// Returns the headers to send with telemetry of this origin, in configuration order.
 pub(crate) fn of_origin(from: &[headers::FromOrigin], origin: Option<&Origin>) -> Named {
     let Some(origin) = origin else { return Vec::new() };
     from.iter().filter_map(|header| header.of(origin)).collect()

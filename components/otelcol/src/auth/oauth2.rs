@@ -1,4 +1,4 @@
-//! `otelcol.auth.oauth2`: a token that a server hands out for client credentials or for a signed assertion.
+//! `otelcol.auth.oauth2`: OAuth 2.0 access tokens from the client credentials or JWT bearer grant.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,49 +12,55 @@ use super::{Authenticate, Check, Client};
 use crate::client::ClientTls;
 use crate::output::DebugMetrics;
 
-/// Authenticates with a token for client credentials, or for an assertion that is signed with a key.
+/// Authenticates exporters with an OAuth 2.0 access token, obtained with client credentials or a signed JWT
+/// assertion. Receivers cannot use this component.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The client's ID.
+    /// OAuth 2.0 client ID. Either this or `client_id_file` is required.
     pub client_id: String,
-    /// File with the client's ID; goes before `client_id`.
+    /// Path of a file that contains the client ID. Takes precedence over `client_id`.
     pub client_id_file: String,
-    /// The client's secret.
+    /// Client secret. The `client_credentials` grant requires either this or `client_secret_file`.
     pub client_secret: Secret,
-    /// File with the secret; goes before `client_secret`. It is read again when it changes.
+    /// Path of a file that contains the client secret. Takes precedence over `client_secret`. The file is
+    /// reloaded when it changes.
     pub client_secret_file: String,
-    /// `client_credentials`, or `urn:ietf:params:oauth:grant-type:jwt-bearer` for an assertion.
+    /// Grant type: `client_credentials`, or `urn:ietf:params:oauth:grant-type:jwt-bearer` to authenticate
+    /// with a signed JWT assertion.
     #[syntax(default = "client_credentials")]
     pub grant_type: String,
-    /// The RSA key that signs the assertion, as PEM.
+    /// PEM-encoded RSA private key that signs the JWT assertion. The JWT bearer grant requires either this or
+    /// `client_certificate_key_file`.
     pub client_certificate_key: Secret,
-    /// File with that key; goes before `client_certificate_key`. It is read again when it changes.
+    /// Path of a file that contains the signing key. Takes precedence over `client_certificate_key`. The file
+    /// is reloaded when it changes.
     pub client_certificate_key_file: String,
-    /// By what the server finds the key.
+    /// Key ID in the JWT assertion, which the server uses to select the verification key.
     pub client_certificate_key_id: String,
-    /// How the assertion is signed: `RS256`, `RS384` or `RS512`.
+    /// Signature algorithm of the JWT assertion: `RS256`, `RS384` or `RS512`.
     #[syntax(default = Algorithm::Rs256)]
     pub signature_algorithm: Algorithm,
-    /// Who issues the assertion; by default, the client.
+    /// Issuer (`iss`) claim of the JWT assertion. Defaults to the client ID.
     pub iss: String,
-    /// Whom the assertion is for; by default, `token_url`.
+    /// Audience (`aud`) claim of the JWT assertion. Defaults to `token_url`.
     pub audience: String,
-    /// Further claims of the assertion; they replace those of the same name.
+    /// Additional claims of the JWT assertion. They override default claims of the same name.
     pub claims: BTreeMap<String, Value>,
-    /// Who hands out tokens.
+    /// URL of the token endpoint.
     #[syntax(required)]
     pub token_url: OptionalUrl,
-    /// Further parameters of the request for a token.
+    /// Additional parameters of the token request.
     pub endpoint_params: BTreeMap<String, Vec<String>>,
-    /// What the token is to be good for.
+    /// Scopes to request for the token.
     pub scopes: Vec<String>,
-    /// TLS on the way to `token_url`.
+    /// TLS settings for connections to `token_url`.
     #[syntax(block)]
     pub tls: ClientTls,
-    /// How long a request for a token may take; 30 seconds at most, and at 0.
+    /// Timeout of a token request, capped at 30 seconds. 0 means 30 seconds.
     pub timeout: Duration,
-    /// How long before it expires a token is renewed: at least 10 seconds, and else at most half of its life.
+    /// How long before its expiry a token is refreshed. The value is capped at half of the token's lifetime,
+    /// but is never less than 10 seconds.
     #[syntax(default = Duration::from_secs(300))]
     pub expiry_buffer: Duration,
     /// Has no effect.
@@ -80,7 +86,7 @@ impl Arguments {
         self.assertion("").map(drop)
     }
 
-    /// What the grant needs: the name of the argument, its value, and its file.
+    /// Returns the argument name, value and file path of the secret that the grant type requires.
     fn secret(&self) -> (&'static str, &Secret, &str) {
         match &*self.grant_type {
             JWT_BEARER => {
@@ -90,7 +96,8 @@ impl Arguments {
         }
     }
 
-    /// With the claims of OpenTelemetry's `oauth2clientauthextension`, if the grant has one.
+    /// Builds the JWT assertion, if the grant type uses one. The claims match those of OpenTelemetry's
+    /// `oauth2clientauthextension`.
     fn assertion(&self, client_id: &str) -> Result<Option<Assertion>, String> {
         if self.grant_type != JWT_BEARER {
             return Ok(None);
@@ -132,7 +139,7 @@ fn json(value: &Value) -> Result<Json, syntax::ValueError> {
     })
 }
 
-/// See the module.
+/// The `otelcol.auth.oauth2` component.
 pub struct OAuth2;
 
 impl Authenticate for OAuth2 {

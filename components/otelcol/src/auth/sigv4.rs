@@ -1,4 +1,4 @@
-//! `otelcol.auth.sigv4`: requests that are signed for AWS.
+//! `otelcol.auth.sigv4`: AWS Signature Version 4 request signing.
 
 use net::{CloudAuthConfig, HttpUrl, RoleSession, SigV4Config};
 use syntax::Block;
@@ -6,14 +6,16 @@ use syntax::Block;
 use super::{Authenticate, Check, Client};
 use crate::output::DebugMetrics;
 
-/// Signs requests for AWS.
+/// Signs the requests of exporters with AWS Signature Version 4. Receivers cannot use this component.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The region; by default, the one in the receiver's name, or that of the environment.
+    /// AWS region to sign for. Defaults to the region in the endpoint's hostname, then to the region from the
+    /// environment.
     pub region: String,
-    /// The service; by default, the one in the receiver's name, or `aps` (Managed Service for Prometheus).
+    /// AWS service to sign for. Defaults to the service in the endpoint's hostname, then to `aps` (Amazon
+    /// Managed Service for Prometheus).
     pub service: String,
-    /// A role that is taken on.
+    /// An IAM role to assume before signing requests.
     #[syntax(block)]
     pub assume_role: AssumeRole,
     /// Has no effect.
@@ -21,18 +23,18 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// A role that is taken on.
+/// An IAM role to assume before signing requests.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct AssumeRole {
-    /// Its ARN; by default, none.
+    /// ARN of the role. If empty, no role is assumed.
     pub arn: String,
-    /// The name of the session; by default, one with the time in it.
+    /// Name of the role session. Defaults to a name that contains the current time.
     pub session_name: String,
-    /// The region whose Security Token Service is asked; by default, `region`.
+    /// Region of the AWS Security Token Service endpoint. Defaults to `region`.
     pub sts_region: String,
 }
 
-/// See the module.
+/// The `otelcol.auth.sigv4` component.
 pub struct SigV4;
 
 impl Authenticate for SigV4 {
@@ -59,8 +61,8 @@ impl Authenticate for SigV4 {
     }
 }
 
-/// How the names of AWS' receivers begin, with their services (`signingroundtripper.go` of OpenTelemetry's
-/// `sigv4authextension`). The region is the second part of the name.
+/// Hostname prefixes of AWS endpoints and their services (`signingroundtripper.go` in OpenTelemetry's
+/// `sigv4authextension`). The region is the second label of the hostname.
 const SERVICES: [(&str, &str); 5] = [
     ("aps-workspaces", "aps"),
     ("search-", "es"),
@@ -69,7 +71,7 @@ const SERVICES: [(&str, &str); 5] = [
     ("monitoring", "monitoring"),
 ];
 
-/// Fills in service and region where they are not configured and the receiver's name has them.
+/// Infers the service and region from the endpoint's hostname, unless they are configured.
 pub(crate) fn for_receiver(cloud: &CloudAuthConfig, url: &HttpUrl) -> CloudAuthConfig {
     let mut cloud = cloud.clone();
     let host = url.parsed().host_str().unwrap_or_default();

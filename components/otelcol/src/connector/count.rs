@@ -14,26 +14,31 @@ use crate::output::DebugMetrics;
 use crate::processor::statements::{ErrorMode, Failures};
 use crate::{Consumer, Exports, Output, processor};
 
-/// Counts telemetry.
+/// Counts spans, span events, metrics, data points and log records, and emits the counts as delta sums.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Counts of spans; by default, `trace.span.count`.
+    /// A metric that counts spans. Repeat the block for more metrics. Without it, `trace.span.count` counts
+    /// all spans.
     #[syntax(block)]
     pub spans: Vec<Metric>,
-    /// Counts of events of spans; by default, `trace.span.event.count`.
+    /// A metric that counts span events. Repeat the block for more metrics. Without it,
+    /// `trace.span.event.count` counts all span events.
     #[syntax(block)]
     pub spanevents: Vec<Metric>,
-    /// Counts of metrics; by default, `metric.count`.
+    /// A metric that counts metrics. Repeat the block for more metrics. Without it, `metric.count` counts all
+    /// metrics.
     #[syntax(block)]
     pub metrics: Vec<Metric>,
-    /// Counts of data points; by default, `metric.datapoint.count`.
+    /// A metric that counts data points. Repeat the block for more metrics. Without it,
+    /// `metric.datapoint.count` counts all data points.
     #[syntax(block)]
     pub datapoints: Vec<Metric>,
-    /// Counts of log records; by default, `log.record.count`.
+    /// A metric that counts log records. Repeat the block for more metrics. Without it, `log.record.count`
+    /// counts all log records.
     #[syntax(block)]
     pub logs: Vec<Metric>,
-    /// Where the metrics go.
+    /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -41,31 +46,31 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// A count.
+/// The definition of one count metric.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Metric {
-    /// Its name.
+    /// Name of the metric. Defaults to the standard name for this block, such as `trace.span.count`.
     pub name: String,
-    /// Its description.
+    /// Description of the metric.
     pub description: String,
-    /// Conditions of OTTL: what any of them fits is counted; by default, everything.
+    /// OTTL conditions. An item is counted if any condition matches. If empty, all items are counted.
     pub conditions: Vec<String>,
-    /// Attributes by which it is counted.
+    /// An attribute to group the count by. Each combination of values produces its own data point.
     #[syntax(block)]
     pub attributes: Vec<Attribute>,
 }
 
-/// An attribute by which something is counted.
+/// An attribute to group the count by. Each combination of values produces its own data point.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Attribute {
-    /// Its name.
+    /// Attribute key, looked up on the item, then on its scope, then on its resource.
     #[syntax(required)]
     pub key: String,
-    /// Its value where it is missing; by default, what lacks it is not counted.
+    /// Value to use if the attribute is missing. If unset, items without the attribute are not counted.
     pub default_value: syntax::Value,
 }
 
-/// A count as it is made.
+/// A count metric with its compiled conditions and attribute defaults.
 struct Counting {
     metric: Metric,
     conditions: Vec<(String, ottl::Condition)>,
@@ -77,7 +82,7 @@ impl Arguments {
         self.counts().map(drop)
     }
 
-    /// What is counted, by context.
+    /// Compiles the count metrics, grouped by OTTL context.
     fn counts(&self) -> Result<Vec<(Context, Vec<Counting>)>, String> {
         let of = |context: Context, block: &str, metrics: &[Metric], name: &str| {
             let usual = [Metric { name: name.to_owned(), ..Metric::default() }];
@@ -105,13 +110,13 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.connector.count` component.
 pub struct Count {
     counts: Vec<(Context, Vec<Counting>)>,
     failures: Failures,
 }
 
-/// Counts by resource, number of the counting, and attributes.
+/// Counts, keyed by resource, metric index and attributes.
 type Counted = BTreeMap<(Vec<u8>, usize), BTreeMap<Pairs, u64>>;
 
 impl Transform for Count {

@@ -1,4 +1,4 @@
-//! Attributes of spans that tell series apart: the blocks `dimension`.
+//! The `dimension` blocks, which select the span attributes that are added to generated series.
 
 use otlp::make::Pairs;
 use otlp::{Message, Value};
@@ -8,15 +8,15 @@ use syntax::Block;
 use super::field::ATTRIBUTES;
 use crate::processor::select::pattern;
 
-/// An attribute of spans or resources that tells series apart.
+/// A span or resource attribute that is added to generated series.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Dimension::validate")]
 pub struct Dimension {
-    /// Its name.
+    /// Attribute key. Set exactly one of `name` and `glob`.
     pub name: String,
-    /// Its value where it is missing; by default, series lack it then.
+    /// Value to use if the attribute in `name` is missing. If unset, the series omits the attribute.
     pub default: Option<String>,
-    /// Instead of the name: which names fit, with `*` for anything.
+    /// Pattern that selects all matching attribute keys. `*` matches any text and `?` matches one character.
     pub glob: String,
 }
 
@@ -34,7 +34,7 @@ impl Dimension {
     }
 }
 
-/// Dimensions as they are used.
+/// Dimensions with their compiled globs.
 #[derive(Debug, Default)]
 pub(super) struct Dimensions(Vec<(Dimension, Option<Regex>)>);
 
@@ -44,7 +44,7 @@ impl Dimensions {
         wanted.map(|block| Ok((block.clone(), block.glob()?))).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Appends those that there are. What the first message says counts more.
+    /// Appends the dimensions found in `messages` to `pairs`. Earlier messages take precedence.
     pub fn write(&self, messages: &[(&Message<'_>, u32)], pairs: &mut Pairs) {
         for (dimension, glob) in &self.0 {
             if let Some(glob) = glob {

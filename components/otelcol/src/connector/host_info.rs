@@ -1,4 +1,4 @@
-//! `otelcol.connector.host_info`: a metric with the hosts that traces come from.
+//! `otelcol.connector.host_info`: a metric that lists the hosts that send traces.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -14,20 +14,21 @@ use super::{made, now};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
-/// More hosts than one collector has.
+/// The maximum number of hosts tracked per flush interval, far more than one collector normally serves.
 const MAX_HOSTS: usize = 100_000;
 
-/// Tells from which hosts traces come.
+/// Emits the gauge `traces_host_info` with one data point for each host that sent traces since the last
+/// flush. The attribute `grafana.host.id` identifies the host.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Attributes of resources that name a host.
+    /// Resource attributes whose values identify a host. Must not be empty.
     #[syntax(default = vec!["host.id".to_owned()])]
     pub host_identifiers: Vec<String>,
-    /// How often the metric is sent.
+    /// Interval at which the metric is emitted.
     #[syntax(default = Duration::from_secs(60))]
     pub metrics_flush_interval: Duration,
-    /// Where it goes.
+    /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -45,7 +46,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.connector.host_info` component.
 pub struct HostInfo {
     identifiers: Vec<String>,
     every: Duration,

@@ -1,4 +1,4 @@
-//! `otelcol.connector.*`: what is made of telemetry beside it. They take traces and give metrics or logs.
+//! `otelcol.connector.*`: components that derive metrics or logs from other telemetry, mostly from traces.
 
 pub mod count;
 mod dimensions;
@@ -25,20 +25,20 @@ mod field {
     pub const STATUS: u32 = 15;
 }
 
-/// Bounds of histograms of durations, in milliseconds, as in Alloy.
+/// The default bucket bounds of duration histograms, in milliseconds. They match Alloy's.
 const BUCKETS: [u64; 16] = [2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1000, 1400, 2000, 5000, 10_000, 15_000];
 
-/// The number of a span's status: 0 if it says nothing, 1 for good, 2 for an error.
+/// Returns a span's status code: 0 for unset, 1 for OK, 2 for error.
 fn status(span: &Message<'_>) -> u64 {
     Message::of(span.bytes(field::STATUS)).number(3)
 }
 
-/// How long a span took; nothing if it ended before it began.
+/// Returns a span's duration, or zero if the span ends before it starts.
 fn duration(span: &Message<'_>) -> Duration {
     Duration::from_nanos(span.number(field::END).saturating_sub(span.number(field::START)))
 }
 
-/// Telemetry that a component has made itself.
+/// Wraps telemetry that a connector generated.
 pub(crate) fn made(kind: Kind, bytes: Vec<u8>, items: usize) -> Telemetry {
     Telemetry::of(kind, Part { bytes: bytes.into(), items, ..Part::default() })
 }

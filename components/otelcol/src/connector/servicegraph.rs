@@ -1,5 +1,5 @@
-//! `otelcol.connector.servicegraph`: metrics of requests between services, found by pairing the client's span
-//! with the server's.
+//! `otelcol.connector.servicegraph`: request metrics between services, derived by pairing client spans with
+//! server spans.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,46 +18,50 @@ use super::{BUCKETS, duration, field, made, now, status};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
-/// Series without requests end after this (`servicegraphconnector/connector.go`, `cleanCache`).
+/// Series expire after this long without requests (`cleanCache` in `servicegraphconnector/connector.go`).
 const SERIES_END_AFTER: Duration = Duration::from_secs(15 * 60);
-/// Further pairs of services are not measured.
+/// The maximum number of series. Edges that would create more are dropped.
 const MAX_SERIES: usize = 100_000;
 
-/// Makes metrics of requests between services.
+/// Pairs client and server spans to generate the `traces_service_graph_request_*` metrics: request counts,
+/// failures and latency for each pair of services. Both spans must reach the same collector.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The bounds of the histograms.
+    /// Bucket bounds of the latency histograms, in ascending order.
     #[syntax(default = BUCKETS.map(Duration::from_millis).to_vec())]
     pub latency_histogram_buckets: Vec<Duration>,
-    /// If it is above 0, bounds follow the durations, and there are at most so many.
+    /// If greater than 0, latencies are recorded in exponential histograms with at most this many buckets,
+    /// and `latency_histogram_buckets` is ignored.
     pub exponential_histogram_max_size: usize,
-    /// Attributes of spans or resources that series have, after `client_` and `server_`.
+    /// Span or resource attributes to add to the series, prefixed with `client_` or `server_`.
     pub dimensions: Vec<String>,
     /// Has no effect.
     #[syntax(default = Duration::from_secs(60))]
     pub cache_loop: Duration,
-    /// Has no effect: spans without a counterpart are looked for each second.
+    /// Has no effect: unpaired spans are checked for expiry every second.
     #[syntax(default = Duration::from_secs(2))]
     pub store_expiration_loop: Duration,
-    /// How often metrics are sent.
+    /// Interval at which metrics are emitted.
     #[syntax(default = Duration::from_secs(60))]
     pub metrics_flush_interval: Duration,
-    /// Attributes that name a database, the most important first.
+    /// Attributes that hold a database name, in order of precedence. A client span with one of them is
+    /// recorded as a request to that database.
     #[syntax(default = vec!["db.name".to_owned()])]
     pub database_name_attributes: Vec<String>,
-    /// The same for `database_name_attributes`, as it was called before.
+    /// Former name of `database_name_attributes`, for a single attribute. If set, it replaces that list.
     pub database_name_attribute: String,
-    /// Attributes that name a service that sends no traces, the most important first. Without any, such
-    /// services are left out.
+    /// Attributes that name an uninstrumented peer (a virtual node), in order of precedence. If the list is
+    /// empty, unpaired spans produce no metrics.
     #[syntax(default = ["peer.service", "db.name", "db.system"].map(str::to_owned).to_vec())]
     pub virtual_node_peer_attributes: Vec<String>,
-    /// Whether series say on which side such a service is.
+    /// Add the attribute `virtual_node`, with the value `client` or `server`, to series that have a virtual
+    /// node.
     pub virtual_node_extra_label: bool,
-    /// Spans that wait for their counterpart.
+    /// Limits of the store that holds spans until their counterpart arrives.
     #[syntax(block)]
     pub store: Store,
-    /// Where the metrics go.
+    /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -65,13 +69,14 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// Spans that wait for their counterpart.
+/// Limits of the store that holds spans until their counterpart arrives.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Store {
-    /// How many may.
+    /// Maximum number of unpaired requests. Spans of new requests are dropped while the store is full. Must
+    /// be greater than 0.
     #[syntax(default = 1000_usize)]
     pub max_items: usize,
-    /// How long.
+    /// How long a span waits for its counterpart before it expires. Must be greater than 0.
     #[syntax(default = Duration::from_secs(2))]
     pub ttl: Duration,
 }
@@ -87,7 +92,7 @@ impl Arguments {
         Ok(())
     }
 
-    /// The first of these attributes that is there.
+    /// Returns the value of the first attribute in `names` that is present.
     fn first(names: &[String], span: &Message<'_>, resource: &Message<'_>) -> Option<String> {
         let both = of_span(span, resource);
         let value =
@@ -96,18 +101,18 @@ impl Arguments {
     }
 }
 
-/// A request, as far as it is known.
+/// A request between two services. One side may still be missing.
 #[derive(Clone, Default)]
 struct Edge {
-    /// Service and duration of both sides.
+    /// The service name and span duration of each side.
     client: Option<(String, Duration)>,
     server: Option<(String, Duration)>,
     connection: &'static str,
     has_failed: bool,
     dimensions: Vec<(String, Value<'static>)>,
-    /// What the client says of the other side.
+    /// The peer's name according to the client span.
     peer: Option<String>,
-    /// Nobody has sent the server's span a parent.
+    /// Whether the server span has no parent.
     is_first: bool,
 }
 
@@ -120,13 +125,13 @@ struct Series {
 }
 
 struct State {
-    /// By trace and the client's span.
+    /// Incomplete edges, keyed by trace ID and client span ID.
     waiting: HashMap<(Vec<u8>, Vec<u8>), (Edge, Instant)>,
     series: HashMap<Pairs, Series>,
     flushed: Instant,
 }
 
-/// See the module.
+/// The `otelcol.connector.servicegraph` component.
 pub struct ServiceGraph {
     arguments: Arguments,
     bounds: Arc<[f64]>,
@@ -147,7 +152,7 @@ impl Transform for ServiceGraph {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        // Names of OpenTelemetry's collector (`connector/servicegraphconnector/metadata.yaml`).
+        // The names match the OpenTelemetry Collector's (`connector/servicegraphconnector/metadata.yaml`).
         let counter = |name: &str, help: &str| {
             let name = format!("otelcol_connector_servicegraph_{name}_total");
             setup.metrics().counter(&name, help).map_err(BuildError::new)
@@ -211,7 +216,7 @@ impl Transform for ServiceGraph {
 
 impl ServiceGraph {
     fn span(&self, state: &mut State, service: &str, resource: &Message<'_>, span: &Message<'_>) {
-        // Producers and consumers of messages are clients and servers (`SpanKind` in trace.proto).
+        // Producers are treated as clients and consumers as servers (`SpanKind` in trace.proto).
         let (is_client, connection) = match span.number(field::KIND) {
             3 => (true, ""),
             4 => (true, "messaging_system"),
@@ -244,7 +249,7 @@ impl ServiceGraph {
         if is_client {
             edge.client = Some((service.to_owned(), took));
             edge.peer = Arguments::first(&self.arguments.virtual_node_peer_attributes, span, resource);
-            // A database has no span of its own.
+            // Databases emit no spans, so the client span completes the edge.
             if let Some(database) = Arguments::first(&self.arguments.database_name_attributes, span, resource)
             {
                 (edge.connection, edge.server) = ("database", Some((database, took)));
@@ -258,7 +263,7 @@ impl ServiceGraph {
         }
     }
 
-    /// Counts spans whose counterpart has not come: the other side sends no traces.
+    /// Expires unpaired spans and records the missing, uninstrumented side as a virtual node.
     fn expire(&self, state: &mut State) {
         let ttl = self.arguments.store.ttl;
         for (_, (mut edge, _)) in state.waiting.extract_if(|_, (_, since)| since.elapsed() >= ttl) {

@@ -11,59 +11,59 @@ use syntax::Block;
 use super::{duration, field, made, status};
 use crate::{Consumer, Exports, Output, expansion};
 
-/// Writes log lines about spans.
+/// Generates a logfmt log record for each span, root span, process or span event.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Whether there is a line for each span.
+    /// Emit a log record for every span.
     pub spans: bool,
-    /// Whether there is one for each span without a parent.
+    /// Emit a log record for every root span (a span without a parent).
     pub roots: bool,
-    /// Whether there is one for each process in a trace.
+    /// Emit a log record for every process (resource) in a trace.
     pub processes: bool,
-    /// Whether there is one for each event.
+    /// Emit a log record for every span event.
     pub events: bool,
-    /// Attributes of the span that are in the line.
+    /// Span attributes to include in the log line.
     pub span_attributes: Vec<String>,
-    /// Those of the resource.
+    /// Resource attributes to include in the log line.
     pub process_attributes: Vec<String>,
-    /// Those of the event.
+    /// Event attributes to include in the log line of an event.
     pub event_attributes: Vec<String>,
-    /// What of the line is an attribute of the record as well.
+    /// Keys of the log line that are also set as attributes of the log record.
     pub labels: Vec<String>,
-    /// How the parts of the line are called.
+    /// Overrides the keys used in the generated logs.
     #[syntax(block)]
     pub overrides: Overrides,
-    /// Where the lines go.
+    /// The components that receive the generated logs.
     #[syntax(block, required)]
     pub output: Output,
 }
 
-/// How the parts of the line are called.
+/// Overrides the keys used in the generated logs.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Overrides {
-    /// The attribute that says what the line is about.
+    /// Name of the record attribute that holds the type of the line: `span`, `root`, `process` or `event`.
     #[syntax(default = "traces")]
     pub logs_instance_tag: String,
-    /// The service.
+    /// Key for the service name.
     #[syntax(default = "svc")]
     pub service_key: String,
-    /// The span's name.
+    /// Key for the span name.
     #[syntax(default = "span")]
     pub span_name_key: String,
-    /// Its status, if it has one.
+    /// Key for the span status, which is omitted if the status is unset.
     #[syntax(default = "status")]
     pub status_key: String,
-    /// How long it took.
+    /// Key for the span duration.
     #[syntax(default = "dur")]
     pub duration_key: String,
-    /// The trace.
+    /// Key for the trace ID.
     #[syntax(default = "tid")]
     pub trace_id_key: String,
 }
 
 type Pairs<'a> = Vec<(&'a str, Value<'a>)>;
 
-/// See the module.
+/// The `otelcol.connector.spanlogs` component.
 pub struct SpanLogs {
     arguments: Arguments,
     component_id: Box<str>,
@@ -144,7 +144,7 @@ impl Transform for SpanLogs {
 }
 
 impl SpanLogs {
-    /// Gives `write` the lines about a span.
+    /// Calls `write` for each log line that a span produces.
     fn span(
         &self,
         resource: &Message<'_>,
@@ -211,7 +211,7 @@ fn take<'a>(from: &Message<'a>, field: u32, names: &'a [String], pairs: &mut Pai
     pairs.extend(names.iter().filter_map(|name| Some((&**name, from.attribute(field, name)?))));
 }
 
-/// As logfmt.
+/// Formats the pairs as logfmt.
 fn line(pairs: &Pairs<'_>) -> String {
     let mut line = String::new();
     for (key, value) in pairs {

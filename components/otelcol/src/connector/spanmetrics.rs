@@ -1,4 +1,4 @@
-//! `otelcol.connector.spanmetrics`: counts spans and measures how long they take.
+//! `otelcol.connector.spanmetrics`: call counts and duration histograms derived from spans.
 
 mod arguments;
 
@@ -19,14 +19,15 @@ use crate::{Consumer, Exports, expansion, flush};
 pub use arguments::Arguments;
 use arguments::{Temporality, Unit};
 
-/// Series of a resource beyond this are one: a path in the name of a span must not fill the memory.
+/// The default cardinality limit per resource and metric. Further series are merged into one overflow series,
+/// so that high-cardinality span names, such as URL paths, cannot exhaust memory.
 const MAX_SERIES: usize = 100_000;
-/// What that one is called (OpenTelemetry's specification of metrics, "Cardinality limits").
+/// The attribute of the overflow series (OpenTelemetry metrics specification, "Cardinality limits").
 const OVERFLOW: &str = "otel.metric.overflow";
 const KINDS: [&str; 6] = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
 const STATUSES: [&str; 3] = ["STATUS_CODE_UNSET", "STATUS_CODE_OK", "STATUS_CODE_ERROR"];
 
-/// See the module.
+/// The `otelcol.connector.spanmetrics` component.
 pub struct SpanMetrics {
     arguments: Arguments,
     of_all: Dimensions,
@@ -40,10 +41,10 @@ pub struct SpanMetrics {
 }
 
 struct State {
-    /// By the attributes that tell them apart.
+    /// Series by resource, keyed by the encoded identifying attributes.
     resources: HashMap<Vec<u8>, OfResource>,
     flushed: Instant,
-    /// The same for points.
+    /// The time of the last flush as a data point timestamp.
     flushed_at: u64,
 }
 
@@ -63,7 +64,7 @@ struct Series<T> {
     start: u64,
     used: Instant,
     exemplars: Vec<Exemplar>,
-    /// Whether it was never told.
+    /// Whether the series has not been emitted yet.
     is_new: bool,
 }
 
@@ -111,7 +112,7 @@ impl Transform for SpanMetrics {
         let mut budget = expansion::connector_limit(telemetry.len());
         for resource in telemetry.resources() {
             let about = resource.about();
-            // As upstream: without a service the numbers would be of no use.
+            // As upstream, skip resources without a service name, because their metrics would be useless.
             let Some(service) = about.attribute(1, "service.name") else { continue };
             let of_resource = self.of_resource(&mut state, &about);
             for scope in resource.scopes() {
@@ -185,7 +186,7 @@ impl SpanMetrics {
         of_resource
     }
 
-    /// What all series of a span have.
+    /// Sets `pairs` to the attributes that all series of a span share.
     fn base(
         &self,
         service: &str,
@@ -309,7 +310,7 @@ impl SpanMetrics {
         series
     }
 
-    /// Forgets what has not changed for long enough.
+    /// Removes the resources and series that have expired.
     fn expire(&self, state: &mut State) {
         let is_fresh = |used: Instant, after: Duration| after.is_zero() || used.elapsed() < after;
         let (resources, series) = (self.arguments.metrics_expiration, self.arguments.series_expiration);
@@ -321,7 +322,8 @@ impl SpanMetrics {
         }
     }
 
-    /// Writes the metrics of a resource; how many points that is. `begins`: whether new sums do so at 0.
+    /// Writes the metrics of a resource and returns the number of points. If `begins` is set, new sums are
+    /// written as 0.
     fn write(&self, resource: &OfResource, begins: bool, out: &mut Vec<u8>) -> usize {
         let (end, is_delta) = (now(), self.is_delta());
         let Arguments { namespace, histogram, .. } = &self.arguments;
@@ -333,7 +335,7 @@ impl SpanMetrics {
             }
             make::metric(&named(name), ["", ""], (Shape::Sum, is_delta), out, |out| {
                 for (pairs, Series { value, start, exemplars, is_new, .. }) in table {
-                    // Sums begin at 0, as Prometheus can't see otherwise that the first spans are new.
+                    // A sum starts at 0 because Prometheus could not otherwise detect the first increase.
                     let value = if *is_new && begins { 0 } else { *value };
                     make::count(pairs, Span { start: *start, end }, value, exemplars, out);
                 }
@@ -356,7 +358,7 @@ impl SpanMetrics {
 }
 
 impl OfResource {
-    /// What was told once is not new any more, and its exemplars are not told again.
+    /// Marks all series as emitted and clears their exemplars, so that each exemplar is emitted once.
     fn told(&mut self) {
         self.durations.values_mut().for_each(|series| series.exemplars.clear());
         for series in self.calls.values_mut().chain(self.events.values_mut()) {

@@ -15,13 +15,15 @@ use proto::wire::{Reader, Value};
 
 use crate::receiver;
 
-/// gRPC's headers may have padding or not (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
+/// Binary gRPC headers may be padded or unpadded
+/// (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &ALPHABET,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Longer pauses are a mistake of the receiver: its telemetry would seem to be lost.
+/// The upper limit for a retry delay that the server requests. A longer delay is probably a server error and
+/// would make the telemetry appear lost.
 const LONGEST: Duration = Duration::from_secs(300);
 
 /// Classifies an HTTP response.
@@ -62,7 +64,7 @@ fn advice(status: u16) -> &'static str {
     }
 }
 
-/// The names of gRPC's codes (<https://grpc.io/docs/guides/status-codes/>).
+/// The names of the gRPC status codes (<https://grpc.io/docs/guides/status-codes/>).
 #[rustfmt::skip]
 const CODES: [&str; 17] = [
     "OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED",
@@ -70,7 +72,7 @@ const CODES: [&str; 17] = [
     "DATA_LOSS", "UNAUTHENTICATED",
 ];
 
-/// The code that a call has ended with, if a server of gRPC has answered.
+/// Returns the gRPC status code, if the response came from a gRPC server.
 pub fn code(answer: &Answer) -> Option<u16> {
     answer.headers.get("grpc-status")?.to_str().ok()?.parse().ok()
 }
@@ -78,8 +80,9 @@ pub fn code(answer: &Answer) -> Option<u16> {
 /// Classifies a gRPC response.
 pub fn grpc(answer: &Answer) -> Response {
     let Some(code) = code(answer).map(usize::from) else {
-        // A proxy has responded (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>),
-        // which cannot judge the data but may limit its size.
+        // The response came from a proxy
+        // (<https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md>), which cannot validate
+        // the data but may limit its size.
         let mut response = http(answer);
         if (200..300).contains(&answer.status) {
             return Response::missing("the response has no gRPC status; is this a gRPC server?".to_owned());
@@ -114,18 +117,18 @@ pub fn grpc(answer: &Answer) -> Response {
     }
 }
 
-/// The largest answer, as the specification recommends it.
+/// The maximum size of a decompressed response, as the specification recommends.
 const MAX_UNPACKED: usize = 4 << 20;
 
-/// The message of an answer. Servers in Go pack it as the request was packed, though nobody has asked them to
-/// (grpc-go, `processUnaryRPC`).
+/// Returns the decompressed message of a response. Go servers compress it like the request, even if the
+/// client did not advertise that encoding (`processUnaryRPC` in grpc-go).
 fn unpacked(answer: &Answer) -> Option<Vec<u8>> {
     let (message, encoding) = receiver::grpc::message(&answer.headers, &answer.body).ok()?;
     let plain = encoding.unpack(&message, MAX_UNPACKED).ok()?;
     Some(plain.into_owned())
 }
 
-/// Percent-encoded, as gRPC writes messages.
+/// Decodes a percent-encoded gRPC status message.
 fn unescaped(text: &str) -> String {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -138,7 +141,8 @@ fn unescaped(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// How many items were rejected, and why: `Export…PartialSuccess` in an `Export…ServiceResponse`.
+/// Returns the rejected item count and error message of the `Export…PartialSuccess` in an
+/// `Export…ServiceResponse`.
 fn partial_success(body: &[u8]) -> (u64, String) {
     let (mut rejected, mut message) = (0, String::new());
     for inner in messages(body, 1) {
@@ -154,7 +158,7 @@ fn partial_success(body: &[u8]) -> (u64, String) {
     (rejected, message)
 }
 
-/// The same of a receiver that answers in JSON.
+/// Like `partial_success`, for a JSON response.
 fn partial_success_in_json(body: &[u8]) -> Option<(u64, String)> {
     let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
     let told = &answer["partialSuccess"];
@@ -164,7 +168,7 @@ fn partial_success_in_json(body: &[u8]) -> Option<(u64, String)> {
     Some((rejected.unwrap_or(0), told["errorMessage"].as_str().unwrap_or_default().to_owned()))
 }
 
-/// The text of a `google.rpc.Status`, if that is what the body is.
+/// Returns the message of a `google.rpc.Status`, or `None` if the body is not one.
 fn status_message(body: &[u8]) -> Option<String> {
     let mut rest = Reader::new(body);
     let mut message = None;
@@ -178,7 +182,7 @@ fn status_message(body: &[u8]) -> Option<String> {
     message
 }
 
-/// The pause that `google.rpc.RetryInfo` in the details of a status asks for.
+/// Returns the retry delay from the `google.rpc.RetryInfo` in the status details.
 fn retry_info(headers: &HeaderMap) -> Option<Duration> {
     let status = BASE64.decode(headers.get("grpc-status-details-bin")?.as_bytes()).ok()?;
     messages(&status, 3).find_map(|detail| {
@@ -190,7 +194,7 @@ fn retry_info(headers: &HeaderMap) -> Option<Duration> {
         for info in messages(detail, 2).flat_map(|info| messages(info, 1)) {
             let mut rest = Reader::new(info);
             while let Ok(Some((number, Value::Varint(value)))) = rest.field() {
-                // What is negative has its highest bit.
+                // Negative values have the highest bit set and are ignored.
                 delay += match (number, i64::try_from(value)) {
                     (1, Ok(_)) => Duration::from_secs(value.min(LONGEST.as_secs())),
                     (2, Ok(_)) => Duration::from_nanos(value),
@@ -202,7 +206,7 @@ fn retry_info(headers: &HeaderMap) -> Option<Duration> {
     })
 }
 
-/// The messages and texts of a field.
+/// Iterates over the length-delimited values of a field.
 fn messages(content: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
     let mut rest = Reader::new(content);
     std::iter::from_fn(move || {

@@ -1,4 +1,4 @@
-//! `otelcol.exporter.debug`: writes telemetry into the log.
+//! `otelcol.exporter.debug`: writes telemetry to the collector's log.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -12,23 +12,25 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
 
-/// Most of a request that is written out.
+/// The maximum number of bytes of JSON logged per request.
 const LENGTH: usize = 16 << 10;
 
-/// Writes telemetry into the log.
+/// Writes the telemetry that it receives to the collector's log, for debugging.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// How much is written: `basic` for numbers, `normal` and `detailed` for everything, as JSON.
+    /// Level of detail. `basic` logs item counts. `normal` and `detailed` log the telemetry as JSON,
+    /// truncated to 16 KiB per request.
     #[syntax(default = "basic")]
     pub verbosity: String,
-    /// How many messages are written in a second before some are left out.
+    /// Number of batches logged each second before sampling starts.
     #[syntax(default = 2_u64)]
     pub sampling_initial: u64,
-    /// One in so many is written then; 0 for none.
+    /// After `sampling_initial` is reached, one in this many batches is logged for the rest of the second. 0
+    /// logs none.
     #[syntax(default = 1_u64)]
     pub sampling_thereafter: u64,
-    /// Has no effect: everything goes into the collector's own log.
+    /// Has no effect: output always goes to the collector's own log.
     #[syntax(default = true)]
     pub use_internal_logger: bool,
     /// Has no effect.
@@ -40,7 +42,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Any case is taken, as in Alloy, whose `convert` writes `Basic`.
+    /// Validates `verbosity` case-insensitively, as Alloy does, because Alloy's `convert` writes `Basic`.
     fn check(&self) -> Result<(), String> {
         match &*self.verbosity.to_lowercase() {
             "basic" | "normal" | "detailed" => Ok(()),
@@ -49,7 +51,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.exporter.debug` component.
 pub struct Debug {
     arguments: Arguments,
     id: String,
@@ -91,12 +93,12 @@ impl Transform for Debug {
                 }
             }
         }
-        next.consume(telemetry); // to nobody, which settles it
+        next.consume(telemetry); // There are no outputs, so this acknowledges the data.
     }
 }
 
 impl Debug {
-    /// Whether this one is written.
+    /// Returns whether sampling selects the current batch for logging.
     fn is_due(&self) -> bool {
         let mut second = self.second.lock();
         if second.elapsed().as_secs() >= 1 {

@@ -1,5 +1,6 @@
-//! `otelcol.exporter.loadbalancing`: sends each trace to one of several receivers. Which there are, it finds
-//! out itself; those that it knows are endpoints of an exporter that works for it.
+//! `otelcol.exporter.loadbalancing`: routes each trace to one of several backends.
+//!
+//! A resolver discovers the backends. Each backend becomes an endpoint of an inner exporter.
 
 mod cloud_map;
 mod resolver;
@@ -28,31 +29,33 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
 use resolver::{Counted, Resolver, ResolverConfig};
 
-/// In the component's folder: the receivers that may have a queue, one in each line.
+/// The file in the component's data directory that lists the backends that may have a queue, one per line.
 const RECEIVERS: &str = "receivers";
-/// The name of the exporter behind it, and of its folder.
+/// The name of the inner exporter and of its directory.
 const BACKENDS: &str = "backends";
 
-/// Sends each trace to one of several receivers.
+/// Distributes telemetry over several OTLP/gRPC backends with consistent hashing. By default, all spans of a
+/// trace go to the same backend, as tail sampling requires.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How receivers are spoken to.
+    /// The protocol used to send telemetry to the backends.
     #[syntax(block, required)]
     pub protocol: Protocol,
-    /// How they are found: one block in it.
+    /// How backends are discovered. Requires exactly one of the blocks `static`, `dns`, `kubernetes` and
+    /// `aws_cloud_map`.
     #[syntax(block, required)]
     pub resolver: ResolverConfig,
-    /// What goes to the same receiver: `traceID`, `service`, `resource`; of metrics also `metric` and
-    /// `streamID`.
+    /// Key that selects the backend: `traceID`, `service` or `resource`, and for metrics also `metric` or
+    /// `streamID`. Items with the same key go to the same backend.
     #[syntax(default = RoutingKey::TraceId)]
     pub routing_key: RoutingKey,
-    /// Has no effect: `timeout` in `protocol > otlp` counts.
+    /// Has no effect: use `timeout` in `protocol > otlp`.
     pub timeout: Duration,
-    /// When requests are sent again, if `protocol > otlp` has no `retry`.
+    /// Retry settings, used if `protocol > otlp` has no `retry` block.
     #[syntax(block)]
     pub retry_on_failure: Option<Retry>,
-    /// What waits to be sent, if `protocol > otlp` has no `queue`.
+    /// Queue settings, used if `protocol > otlp` has no `queue` block.
     #[syntax(block)]
     pub sending_queue: Option<SendingQueue>,
     /// Has no effect.
@@ -60,55 +63,57 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// How receivers are spoken to.
+/// The protocol used to send telemetry to the backends.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Protocol {
-    /// With gRPC.
+    /// Settings for OTLP over gRPC, applied to every backend.
     #[syntax(block, required)]
     pub otlp: OtlpConfig,
 }
 
-/// With gRPC.
+/// Settings for OTLP over gRPC, applied to every backend.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct OtlpConfig {
-    /// How long a request may take.
+    /// Timeout of each export request.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
-    /// The receivers.
+    /// gRPC client settings for all backends. They match those of `otelcol.exporter.otlp`, without
+    /// `endpoint`.
     #[syntax(block, required)]
     pub client: Clients,
-    /// What waits to be sent.
+    /// Settings of each backend's queue. Takes precedence over `sending_queue`.
     #[syntax(block)]
     pub queue: Option<SendingQueue>,
-    /// When requests are sent again.
+    /// Retry settings for failed requests. Takes precedence over `retry_on_failure`.
     #[syntax(block)]
     pub retry: Option<Retry>,
 }
 
-/// The receivers: as for `otelcol.exporter.otlp`, without an address.
+/// gRPC client settings for all backends. They match those of `otelcol.exporter.otlp`, without `endpoint`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Clients {
-    /// How requests are packed: `gzip`, `zlib`, `deflate`, `snappy`, `zstd` or `none`.
+    /// Request compression: `gzip`, `snappy`, `zstd` or `none`. `zstd` is the fastest algorithm.
     #[syntax(default = Compression::Gzip)]
     pub compression: Compression,
-    /// Headers of every request. Their values are not shown, as some are keys.
+    /// Headers added to every request. The values are treated as secrets because they may contain
+    /// credentials.
     pub headers: std::collections::BTreeMap<String, syntax::Secret>,
-    /// How to authenticate: the `handler` of an `otelcol.auth` component.
+    /// The `handler` export of an `otelcol.auth` component that authenticates the requests.
     pub auth: Option<Handler>,
-    /// Has no effect: requests wait in the queue for a server that is not ready.
+    /// Has no effect: requests stay in the queue until the server is ready.
     pub wait_for_ready: bool,
     /// Has no effect.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
-    /// What requests call the receiver, for proxies that go by it; by default, host and port of its address.
-    /// The certificate has to bear this name, unless `tls` has a `server_name`.
+    /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
+    /// endpoint. The server's certificate must match this name unless `tls` sets `server_name`.
     pub authority: String,
     /// Has no effect.
     pub read_buffer_size: syntax::ByteSize,
     /// Has no effect.
     #[syntax(default = syntax::ByteSize(512 << 10))]
     pub write_buffer_size: syntax::ByteSize,
-    /// TLS.
+    /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls: ClientTls,
     /// Has no effect.
@@ -126,17 +131,18 @@ impl Arguments {
     }
 }
 
-/// What the exporter behind it takes: the receivers that there are now.
+/// The arguments of the inner exporter, including the current backends.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Backends {
     addresses: Vec<String>,
-    /// Those that are gone and have left a queue. They get nothing new; it is shared out as they end.
+    /// Removed backends that still have a queue. They receive no new data, and their queues are redistributed
+    /// when their endpoints shut down.
     former: Vec<String>,
     #[syntax(block, required)]
     balancing: Arguments,
 }
 
-/// The exporter behind it.
+/// The inner exporter.
 pub struct Balanced;
 
 impl Exporting for Balanced {
@@ -157,7 +163,7 @@ impl Exporting for Balanced {
 
 fn target(arguments: &Arguments, address: &str, kind: Kind) -> Option<Target> {
     let OtlpConfig { timeout, client, queue, retry } = &arguments.protocol.otlp;
-    // `protocol > otlp` counts more, as its blocks are those of each receiver.
+    // The blocks in `protocol > otlp` take precedence because they are the per-backend settings.
     let queue = queue.as_ref().or(arguments.sending_queue.as_ref());
     let retry = retry.as_ref().or(arguments.retry_on_failure.as_ref());
     let has_port = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
@@ -180,7 +186,7 @@ fn target(arguments: &Arguments, address: &str, kind: Kind) -> Option<Target> {
     Some(Target { address: address.to_owned(), name: endpoint_name(kind, address), ..target })
 }
 
-/// See the module.
+/// The `otelcol.exporter.loadbalancing` component.
 pub struct LoadBalancing {
     arguments: Arguments,
     receiver: Consumer,
@@ -209,7 +215,7 @@ impl Component for LoadBalancing {
         vec![Permission::watch(Endpoints::RESOURCE.group, Endpoints::RESOURCE.plural, place)]
     }
 
-    /// What comes waits until it is known who there is.
+    /// Incoming telemetry waits until the first backends are resolved.
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let receiver = setup.receiver();
         let exports = Exports { input: receiver.clone() };
@@ -249,7 +255,7 @@ impl Component for LoadBalancing {
 }
 
 impl LoadBalancing {
-    /// Gives the exporter the receivers that are known, and starts it with the first ones.
+    /// Passes the resolved backends to the inner exporter, and starts it on the first resolution.
     fn follow(&mut self, setup: &Setup) -> Result<(), RunError> {
         let addresses = self.resolver.addresses().to_vec();
         if addresses.is_empty() {
@@ -295,7 +301,7 @@ impl LoadBalancing {
         self.receiver.close();
         if let Some(running) = self.running {
             running.control.stop(stop);
-            // A panic was logged where it happened.
+            // A panic has already been logged at its source.
             drop(running.task.await);
         }
         self.receiver.clear();
@@ -303,8 +309,8 @@ impl LoadBalancing {
     }
 }
 
-/// Writes down which receivers there are, and those that are gone as long as they have a queue: the process
-/// may end before it is shared out. Gives the latter.
+/// Persists the current backends and the removed ones that still have a queue, because the process may exit
+/// before those queues are redistributed. Returns the removed backends.
 fn note(folder: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<String> {
     let has_queue = |address: &String| {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, address, kind)).any(|target| {
@@ -317,14 +323,14 @@ fn note(folder: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<Strin
     let gone = known.lines().map(str::to_owned).filter(|address| !addresses.contains(address));
     let former: Vec<String> = gone.filter(has_queue).collect();
     let (new, all) = (file.with_extension("new"), [addresses, &former].concat().join("\n"));
-    // The queues lie beside it, and tell of a disk that does not work.
+    // Errors are ignored: the queues are on the same disk and report its failures.
     drop(
         fs::create_dir_all(folder).and_then(|()| fs::write(&new, all)).and_then(|()| fs::rename(&new, file)),
     );
     former
 }
 
-/// The `input` of exports.
+/// Extracts `input` from the exports of the inner exporter.
 fn input(exports: Option<&Value>) -> Option<Consumer> {
     let Some(Value::Object(exports)) = exports else { return None };
     Consumer::from_value(exports.get("input")?).ok()

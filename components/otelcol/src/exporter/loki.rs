@@ -1,5 +1,7 @@
-//! `otelcol.exporter.loki`: makes log lines of log records, as OpenTelemetry's collector did for Loki
-//! (`pkg/translator/loki`). Attributes named by hints become labels, all else the line.
+//! `otelcol.exporter.loki`: converts OTLP log records to Loki entries, as the OpenTelemetry Collector's
+//! `pkg/translator/loki` did.
+//!
+//! Attributes named by hints become labels. Everything else goes into the log line.
 
 use std::borrow::Cow;
 
@@ -16,19 +18,19 @@ use syntax::Block;
 use crate::logfmt::pair;
 use crate::{Consumer, Exports, names};
 
-/// Where log lines can be sent.
+/// A destination for Loki entries.
 type LogsReceiver = Receiver<Logs>;
-/// Attributes with their names.
+/// Attributes as key-value pairs.
 type Attributes<'a> = Vec<(Cow<'a, str>, Value<'a>)>;
 
-/// Attributes that say how a record becomes a line. They are never in it.
+/// Hint attributes that control the conversion. They never appear in the log line.
 const ATTRIBUTE_LABELS: &str = "loki.attribute.labels";
 const RESOURCE_LABELS: &str = "loki.resource.labels";
 const TENANT_HINT: &str = "loki.tenant";
 const FORMAT: &str = "loki.format";
 const HINTS: [&str; 4] = [ATTRIBUTE_LABELS, RESOURCE_LABELS, TENANT_HINT, FORMAT];
 
-/// Fields of a log record (`crate otlp`, schema).
+/// Field numbers of a log record (see the schema in the `otlp` crate).
 const TIME: u32 = 1;
 const SEVERITY_NUMBER: u32 = 2;
 const SEVERITY_TEXT: u32 = 3;
@@ -39,15 +41,17 @@ const TRACE_ID: u32 = 9;
 const SPAN_ID: u32 = 10;
 const OBSERVED: u32 = 11;
 
-/// Makes log lines of log records.
+/// Converts OTLP log records to Loki entries and forwards them to `loki.*` components. The attributes listed
+/// in the hints `loki.attribute.labels` and `loki.resource.labels` become labels. Lines are JSON unless the
+/// attribute `loki.format` is `logfmt`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward the log entries to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
 }
 
-/// See the module.
+/// The `otelcol.exporter.loki` component.
 pub struct Loki {
     entries: IntCounter,
     processed: IntCounter,
@@ -98,11 +102,11 @@ impl Bridge for Loki {
     }
 }
 
-/// Lines go on when they have so many bytes: each repeats its resource, so all of a request can be far larger
-/// than it was.
+/// Entries are forwarded in batches of this many bytes. Each line repeats its resource, so the lines of a
+/// request can be much larger than the request.
 const AT_ONCE: usize = 4 << 20;
 
-/// Lines of a part.
+/// The entries converted from one part.
 #[derive(Default)]
 struct Made {
     lines: Vec<(i64, String, u32)>,
@@ -190,10 +194,10 @@ impl Made {
     }
 }
 
-/// What the records of a resource have in common.
+/// The data that all records of a resource share.
 struct Resource<'a> {
     attributes: Attributes<'a>,
-    /// Labels that come from the resource alone.
+    /// Labels that depend only on the resource.
     promoted: Vec<(String, String)>,
     has_tenant: bool,
 }
@@ -220,7 +224,7 @@ fn find<'f, 'a>(attributes: &'f Attributes<'a>, key: &str) -> Option<&'f Value<'
     attributes.iter().find(|(other, _)| other == key).map(|(_, value)| value)
 }
 
-/// Takes the attributes that a hint names as labels.
+/// Promotes the attributes that a hint names to labels.
 fn promote(hint: Option<&Value<'_>>, attributes: &Attributes<'_>, labels: &mut Vec<(String, String)>) {
     let names: Vec<String> = match hint {
         None => return,
@@ -234,7 +238,7 @@ fn promote(hint: Option<&Value<'_>>, attributes: &Attributes<'_>, labels: &mut V
     }
 }
 
-/// `a.b` may be `b` in the map `a`.
+/// Looks up a dotted name in nested maps: `a.b` is the key `b` in the map `a`.
 fn nested<'a>(name: &str, attributes: &Attributes<'a>) -> Option<Value<'a>> {
     let (first, rest) = name.split_once('.')?;
     let Value::Map(inner) = find(attributes, first)? else { return None };
@@ -248,13 +252,13 @@ fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
     }
 }
 
-/// Nanoseconds since the epoch.
+/// Returns the record's timestamp in nanoseconds since the epoch.
 fn time(record: &Message<'_>) -> i64 {
     let given = [TIME, OBSERVED].into_iter().map(|field| record.number(field)).find(|time| *time > 0);
     given.unwrap_or_else(otlp::now) as i64
 }
 
-/// The line as a JSON object.
+/// Formats a record as a JSON object.
 fn json(
     record: &Message<'_>,
     attributes: &Attributes<'_>,
@@ -299,7 +303,7 @@ fn json(
     if out.is_empty() { "{}".to_owned() } else { out + "}" }
 }
 
-/// The line as `key=value` pairs.
+/// Formats a record as logfmt.
 fn logfmt(
     record: &Message<'_>,
     attributes: &Attributes<'_>,
@@ -308,7 +312,7 @@ fn logfmt(
 ) -> String {
     let mut out = String::new();
     match record.value(BODY).unwrap_or_default() {
-        // A text that is such a line already stays one.
+        // A body that already looks like logfmt is kept unchanged.
         Value::Text(text) if text.split(' ').next().is_some_and(|word| word.contains('=')) => {
             out.push_str(&text)
         }
@@ -339,7 +343,7 @@ fn logfmt(
     out
 }
 
-/// Maps and lists as several pairs.
+/// Flattens maps and lists into several pairs.
 fn flat(key: &str, value: &Value<'_>, out: &mut String) {
     match value {
         Value::Empty => {}
@@ -373,7 +377,7 @@ mod tests {
             .collect()
     }
 
-    /// Labels and line of a record.
+    /// Converts a record and returns its labels and line.
     fn line(
         resource: &[(&str, &str)],
         record: &[(&str, &str)],

@@ -1,5 +1,4 @@
-//! What an exporter counts, under the names of OpenTelemetry's collector
-//! (`exporter/exporterhelper/metadata.yaml`).
+//! Exporter metrics, named as in the OpenTelemetry Collector (`exporter/exporterhelper/metadata.yaml`).
 
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
 use crate::rpc::Calls;
 
-/// The metrics of one kind of telemetry.
+/// The metrics of one signal.
 #[derive(Clone)]
 pub(super) struct Metrics {
     pub sent: IntCounter,
@@ -33,7 +32,7 @@ impl Metrics {
                 &format!("Number of {words} {help}"),
             )
         };
-        // What a full disk lets go is as lost as what was never let in.
+        // Items evicted from a full disk queue are lost too, so they count as enqueue failures.
         let (refused, pushed_out) = (queue.refused.clone(), queue.disk_full.clone());
         metrics.read_counter(
             &format!("otelcol_exporter_enqueue_failed_{items}_total"),
@@ -50,16 +49,15 @@ impl Metrics {
         })
     }
 
-    /// `capacity`: in memory, and on disk.
+    /// Updates the queue gauges. `capacity` is the sum of the memory and disk limits.
     pub fn show(&self, status: &Status, capacity: u64) {
-        // What is on disk may be in memory, too.
+        // Data on disk may also be in memory, so the sizes are not added.
         self.size.set((status.queue_bytes as u64).max(status.disk_bytes) as i64);
         self.capacity.set(capacity as i64);
     }
 }
 
-/// What `loadbalancing` counts of the requests to one receiver
-/// (`exporter/loadbalancingexporter/metadata.yaml`).
+/// Per-backend request metrics of `loadbalancing` (`exporter/loadbalancingexporter/metadata.yaml`).
 pub(super) struct Backend {
     latency: HistogramVec,
     outcomes: IntCounterVec,

@@ -1,5 +1,7 @@
-//! `otelcol.exporter.*`. Those that send OTLP share everything but their arguments: each kind of telemetry
-//! has an endpoint with its own queue, so that none holds up another.
+//! `otelcol.exporter.*` components.
+//!
+//! The OTLP exporters differ only in their arguments. Each signal has its own endpoint and queue, so that one
+//! signal cannot block another.
 
 mod answer;
 pub mod debug;
@@ -45,28 +47,29 @@ pub use waiting::Waiting;
 
 /// An exporter that sends OTLP.
 pub trait Exporting: Send + Sync + 'static {
-    /// The block's name.
+    /// The component name.
     const NAME: &'static str;
-    /// Whether telemetry is shared out among the targets; else each gets all of its kind.
+    /// Whether telemetry is load-balanced over the targets. Otherwise each target receives all data of its
+    /// signal.
     const SHARES_OUT: bool = false;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// Where each kind of telemetry is sent; none for those without an address.
+    /// Returns the targets. A signal without a configured address has none.
     fn targets(arguments: &Self::Arguments) -> Vec<Target>;
 
-    /// By what it is shared out, and among which receivers.
+    /// Returns the routing key and the backend addresses for load balancing.
     fn routes(_arguments: &Self::Arguments) -> Option<(RoutingKey, &[String])> {
         None
     }
 }
 
-/// Where one kind of telemetry is sent, and how.
+/// The destination and delivery settings of one signal.
 #[derive(Clone, PartialEq)]
 pub struct Target {
     kind: Kind,
     name: String,
-    /// The receiver, if there are several.
+    /// The backend address when load balancing; empty otherwise.
     address: String,
     url: HttpUrl,
     form: Form,
@@ -89,7 +92,7 @@ impl Addressed for Target {
     }
 }
 
-/// An exporter as a writer.
+/// Adapts an OTLP exporter to the `Writer` trait.
 pub struct Export<E> {
     router: Option<Arc<Router>>,
     kind: PhantomData<E>,
@@ -143,7 +146,7 @@ impl<E: Exporting> Writer for Export<E> {
         folder: &Path,
         setup: &Setup,
     ) -> Result<Started<Self>, BuildError> {
-        // Nobody has written the path of a call.
+        // Strip the gRPC method path from the label, because it is not part of the configured endpoint.
         let url = target.url.to_string();
         let url = url.split("/opentelemetry.proto.").next().unwrap_or_default();
         let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
@@ -199,7 +202,7 @@ impl Target {
             Compression::Gzip => BodyEncoding::Http(Encoding::Gzip),
             Compression::Zlib | Compression::Deflate => BodyEncoding::Http(Encoding::Deflate),
             Compression::Zstd => BodyEncoding::Http(Encoding::Zstd),
-            // Over HTTP, the name stands for the block format
+            // Over HTTP, `snappy` means the block format
             // (https://github.com/open-telemetry/opentelemetry-collector/tree/main/config/configcompression).
             Compression::Snappy if self.form == Form::Grpc => BodyEncoding::Snappy,
             Compression::Snappy => BodyEncoding::SnappyBlock,
@@ -219,11 +222,11 @@ impl Target {
     }
 }
 
-/// Where telemetry comes in.
+/// The exporter's input.
 enum Entrance {
-    /// All targets get it.
+    /// Sends telemetry to all targets.
     All(Arc<Outputs<Otlp>>),
-    /// One gets it.
+    /// Routes each item to one target.
     Routed(Arc<Router>),
 }
 
@@ -246,11 +249,12 @@ impl Consume<Otlp> for Entrance {
     }
 }
 
-/// Where one kind of telemetry goes into its queue.
+/// Enqueues the telemetry of one signal.
 struct IntoQueue {
     queue: Arc<delivery::Endpoint<Waiting>>,
     target: Target,
-    /// Traces and logs have no order between requests: they take turns in the lanes.
+    /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
+    /// lanes.
     turn: AtomicU64,
 }
 
@@ -265,7 +269,7 @@ impl Consume<Otlp> for IntoQueue {
             for piece in telemetry.split(max_items, max_bytes) {
                 let is_ordered = self.target.kind == Kind::Metrics;
                 let source = if is_ordered { ORDERED } else { self.turn.fetch_add(1, Ordering::Relaxed) };
-                // The queue counts what it refuses.
+                // The queue counts rejected items itself.
                 let _is_taken = self.queue.take(Waiting::new(piece, source, headers.clone(), acknowledge));
             }
         }
@@ -279,7 +283,7 @@ impl Consume<Otlp> for IntoQueue {
 }
 
 impl IntoQueue {
-    /// Telemetry by the headers that it is sent with.
+    /// Groups telemetry by the headers that it must be sent with.
     fn by_headers(&self, telemetry: Telemetry) -> Vec<(Box<str>, Telemetry)> {
         let from = &self.target.auth.from_origin;
         if from.is_empty() {
@@ -300,7 +304,8 @@ impl IntoQueue {
     }
 }
 
-/// The queue as senders see it: only some of them wait until it is safe.
+/// The queue control exposed to upstream components. It reports durability only if they must wait for an
+/// acknowledgement.
 struct Control<'a> {
     queue: &'a dyn QueueControl,
     makes_wait: bool,
@@ -332,10 +337,10 @@ impl QueueControl for Control<'_> {
     }
 }
 
-/// An endpoint at work.
+/// A running endpoint.
 pub struct Running {
     delivery: Delivery<Waiting>,
-    /// Who takes back what a receiver that is gone has not got.
+    /// The router that redistributes undelivered data if this backend is removed.
     back: Option<(Arc<Router>, Target)>,
     /// Moves the backlog to another node when this one leaves its cluster.
     transfer: Option<Transfer>,
@@ -367,10 +372,10 @@ impl Sending for Running {
     }
 }
 
-/// What a receiver that is gone may still take: it may be on its way out.
+/// How long a removed backend is given to accept queued data. It may still be shutting down gracefully.
 const GONE_PATIENCE: Duration = Duration::from_secs(2);
 
-/// What the UI shows of a running component.
+/// Debug information for the UI.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     #[syntax(block)]

@@ -14,20 +14,20 @@ use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 
-/// Sends telemetry over gRPC.
+/// Sends traces, metrics and logs to a server using OTLP over gRPC.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How long a request may take.
+    /// Timeout of each export request.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
-    /// The receiver.
+    /// The server's address and the gRPC client settings.
     #[syntax(block, required)]
     pub client: Client,
-    /// What waits to be sent.
+    /// Settings of the queue that buffers telemetry until it is sent. Each signal has its own queue.
     #[syntax(block)]
     pub sending_queue: SendingQueue,
-    /// When requests are sent again.
+    /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
     /// Has no effect.
@@ -35,34 +35,35 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// The receiver.
+/// The server's address and the gRPC client settings.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Client {
-    /// Host and port; `http://` before them is for servers without TLS, `https://` for those with it.
+    /// Server address as `HOST:PORT`. The port defaults to 443. The prefix `http://` disables TLS and
+    /// `https://` enables it; without a prefix, TLS is used unless `tls` sets `insecure`.
     #[syntax(required)]
     pub endpoint: String,
-    /// How requests are packed: `gzip`, `snappy`, `zstd` or `none`. `zstd` takes the least
-    /// time.
+    /// Request compression: `gzip`, `snappy`, `zstd` or `none`. `zstd` is the fastest algorithm.
     #[syntax(default = Compression::Gzip)]
     pub compression: Compression,
-    /// Headers of every request. Their values are not shown, as some are keys.
+    /// Headers added to every request. The values are treated as secrets because they may contain
+    /// credentials.
     pub headers: BTreeMap<String, Secret>,
-    /// How to authenticate: the `handler` of an `otelcol.auth` component.
+    /// The `handler` export of an `otelcol.auth` component that authenticates the requests.
     pub auth: Option<Handler>,
-    /// Has no effect: requests wait in the queue for a server that is not ready.
+    /// Has no effect: requests stay in the queue until the server is ready.
     pub wait_for_ready: bool,
     /// Has no effect.
     #[syntax(default = "round_robin")]
     pub balancer_name: String,
-    /// What requests call the receiver, for proxies that go by it; by default, host and port of its address.
-    /// The certificate has to bear this name, unless `tls` has a `server_name`.
+    /// Overrides the `:authority` header, for proxies that route by it. Defaults to the host and port of the
+    /// endpoint. The server's certificate must match this name unless `tls` sets `server_name`.
     pub authority: String,
     /// Has no effect.
     pub read_buffer_size: ByteSize,
     /// Has no effect.
     #[syntax(default = ByteSize(512 << 10))]
     pub write_buffer_size: ByteSize,
-    /// TLS.
+    /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls: ClientTls,
     /// Has no effect.
@@ -70,7 +71,7 @@ pub struct Client {
     pub keepalive: Keepalive,
 }
 
-/// How connections are looked after.
+/// gRPC keepalive settings. They are accepted for compatibility and have no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Keepalive {
     /// Has no effect.
@@ -82,14 +83,14 @@ pub struct Keepalive {
 }
 
 impl Client {
-    /// The server, without a path. Without a port it is 443, as gRPC has it (`defaultPort` in grpc-go's
-    /// `internal/resolver/dns`).
+    /// Returns the server URL without a path. The port defaults to 443, as in gRPC (`defaultPort` in
+    /// grpc-go's `internal/resolver/dns`).
     pub(crate) fn server(&self) -> Result<HttpUrl, String> {
         let endpoint = self.endpoint.trim();
         let own_scheme = ["http://", "https://"].into_iter().find(|scheme| endpoint.starts_with(scheme));
         let place = match own_scheme {
             Some(scheme) => endpoint[scheme.len()..].split('/').next(),
-            // A name with another scheme is one of gRPC's: `dns:///host:4317`.
+            // Any other scheme is a gRPC resolver name, as in `dns:///host:4317`.
             None => endpoint.rsplit('/').next(),
         };
         let place = place.unwrap_or_default();
@@ -124,7 +125,7 @@ pub(super) fn check_authority(authority: &str) -> Result<(), String> {
     if is_right { Ok(()) } else { Err(format!("authority {authority:?} must be HOST or HOST:PORT")) }
 }
 
-/// See the module.
+/// The `otelcol.exporter.otlp` component.
 pub struct Grpc;
 
 impl Exporting for Grpc {
@@ -138,7 +139,7 @@ impl Exporting for Grpc {
     }
 }
 
-/// `validate` has seen that there is one.
+/// Builds the target for one signal. Returns `None` only for arguments that `validate` rejects.
 pub(super) fn target(
     client: &Client,
     kind: Kind,
@@ -154,7 +155,7 @@ pub(super) fn target(
             http.tls_config.server_name = authority.host().trim_matches(['[', ']']).to_owned();
         }
     }
-    // As grpc-go does. Calls need a tunnel, which proxies are asked for only with TLS.
+    // This follows grpc-go. gRPC needs a tunnel, and the client requests one from a proxy only for TLS.
     http.proxy.proxy_from_environment = url.starts_with("https://");
     Some(Target {
         kind,

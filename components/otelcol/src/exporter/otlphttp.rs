@@ -13,26 +13,26 @@ use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 
-/// Sends telemetry over HTTP.
+/// Sends traces, metrics and logs to a server using OTLP over HTTP.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Where traces go; by default, `/v1/traces` is added to the client's endpoint.
+    /// Full URL for traces. Defaults to the client's `endpoint` followed by `/v1/traces`.
     pub traces_endpoint: OptionalUrl,
-    /// The same for metrics and `/v1/metrics`.
+    /// Full URL for metrics. Defaults to the client's `endpoint` followed by `/v1/metrics`.
     pub metrics_endpoint: OptionalUrl,
-    /// The same for logs and `/v1/logs`.
+    /// Full URL for logs. Defaults to the client's `endpoint` followed by `/v1/logs`.
     pub logs_endpoint: OptionalUrl,
-    /// How requests are written: `proto` or `json`.
+    /// Encoding of request bodies: `proto` or `json`.
     #[syntax(default = Writing::Proto)]
     pub encoding: Writing,
-    /// The receiver.
+    /// The server's URL and the HTTP client settings.
     #[syntax(block, required)]
     pub client: Client,
-    /// What waits to be sent.
+    /// Settings of the queue that buffers telemetry until it is sent. Each signal has its own queue.
     #[syntax(block)]
     pub sending_queue: SendingQueue,
-    /// When requests are sent again.
+    /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
     /// Has no effect.
@@ -41,36 +41,38 @@ pub struct Arguments {
 }
 
 syntax::text_enum! {
-    /// How requests are written.
+    /// The encoding of request bodies.
     pub enum Writing {
-        /// As protobuf.
+        /// Binary protobuf.
         Proto = "proto",
-        /// As JSON.
+        /// JSON.
         Json = "json",
     }
 }
 
-/// The receiver.
+/// The server's URL and the HTTP client settings.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Client {
-    /// The beginning of the URLs that telemetry is sent to: `https://otlp.example.com:4318`.
+    /// Base URL of the server, such as `https://otlp.example.com:4318`. The signal's path is appended to it.
     #[syntax(required)]
     pub endpoint: OptionalUrl,
-    /// A proxy on the way; without one, `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` count.
+    /// URL of an HTTP proxy. If unset, the environment variables `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`
+    /// apply.
     pub proxy_url: net::ProxyUrl,
-    /// How requests are packed: `gzip`, `zlib`, `deflate`, `snappy`, `zstd` or `none`. `zstd` takes the least
-    /// time.
+    /// Request compression: `gzip`, `zlib`, `deflate`, `snappy`, `zstd` or `none`. `zstd` is the fastest
+    /// algorithm.
     #[syntax(default = Compression::Gzip)]
     pub compression: Compression,
-    /// How hard they are packed.
+    /// Sets the compression level. Without this block, the level is 1.
     #[syntax(block)]
     pub compression_params: Option<CompressionParams>,
-    /// How long a request may take.
+    /// Timeout of each export request.
     #[syntax(default = Duration::from_secs(30))]
     pub timeout: Duration,
-    /// Headers of every request. Their values are not shown, as some are keys.
+    /// Headers added to every request. The values are treated as secrets because they may contain
+    /// credentials.
     pub headers: BTreeMap<String, Secret>,
-    /// How to authenticate: the `handler` of an `otelcol.auth` component.
+    /// The `handler` export of an `otelcol.auth` component that authenticates the requests.
     pub auth: Option<Handler>,
     /// Has no effect.
     pub read_buffer_size: ByteSize,
@@ -82,7 +84,7 @@ pub struct Client {
     pub max_idle_conns: u64,
     /// Has no effect.
     pub max_idle_conns_per_host: u64,
-    /// Has no effect: `num_consumers` bounds them.
+    /// Has no effect: `num_consumers` limits the number of connections.
     pub max_conns_per_host: u64,
     /// Has no effect.
     #[syntax(default = Duration::from_secs(90))]
@@ -94,10 +96,10 @@ pub struct Client {
     /// Has no effect.
     #[syntax(default = Duration::from_secs(15))]
     pub http2_ping_timeout: Duration,
-    /// Has no effect: HTTP/2 is offered to servers with TLS.
+    /// Has no effect: HTTP/2 is always offered on TLS connections.
     #[syntax(default = true)]
     pub force_attempt_http2: bool,
-    /// TLS.
+    /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls: ClientTls,
     /// Has no effect.
@@ -105,24 +107,26 @@ pub struct Client {
     pub cookies: Cookies,
 }
 
-/// How hard requests are packed.
+/// Sets the compression level. Without this block, the level is 1.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct CompressionParams {
-    /// From 1, the quickest, to 9 for gzip and 22 for zstd; -1 for what is usual. By default 1.
+    /// Compression level, from 1 (fastest) to 9 for `gzip`, `zlib` and `deflate`, or to 22 for `zstd`. -1
+    /// selects the algorithm's standard level. Ignored for other algorithms.
     #[syntax(required)]
     pub level: i32,
 }
 
 impl Client {
-    /// What level there is for the compression.
+    /// Returns the compression level, or `None` if it is unset or the algorithm has no levels.
     ///
     /// # Errors
-    /// There is no such level, or the compression has none.
+    ///
+    /// Fails if the level is out of range for the algorithm.
     fn level(&self) -> Result<Option<i32>, String> {
         let Some(CompressionParams { level }) = &self.compression_params else { return Ok(None) };
         match (self.compression, level) {
             (Compression::Gzip | Compression::Zlib | Compression::Deflate, -1) => Ok(Some(6)),
-            // Those without compression, or with a part of it, would not be quicker.
+            // Levels 0 (no compression) and -2 (Huffman only) would not be faster than level 1.
             (Compression::Gzip | Compression::Zlib | Compression::Deflate, -2..=9) => {
                 Ok(Some((*level).max(1)))
             }
@@ -136,7 +140,7 @@ impl Client {
     }
 }
 
-/// Cookies.
+/// Cookie settings. They are accepted for compatibility and have no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Cookies {
     /// Has no effect.
@@ -166,7 +170,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.exporter.otlphttp` component.
 pub struct Http;
 
 impl Exporting for Http {
@@ -181,7 +185,7 @@ impl Exporting for Http {
 fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
     let client = &arguments.client;
     let (mut http, auth) = client.tls.http_client(client.auth.as_ref(), &client.headers).ok()?;
-    // As in OpenTelemetry's collector ("Proxy Support" in its `exporter/README.md`).
+    // This follows the OpenTelemetry Collector ("Proxy Support" in its `exporter/README.md`).
     let proxy_from_environment = client.proxy_url == net::ProxyUrl::default();
     http.proxy = ProxyConfig { proxy_url: client.proxy_url.clone(), proxy_from_environment, ..http.proxy };
     Some(Target {

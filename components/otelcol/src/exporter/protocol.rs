@@ -1,4 +1,5 @@
-//! OTLP as a protocol of the queue: requests made of what waits, over HTTP or gRPC.
+//! The OTLP protocol for the delivery queue: builds requests from queued telemetry and sends them over HTTP
+//! or gRPC.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,14 +18,15 @@ use super::metrics::{Backend, Metrics};
 use super::waiting::Waiting;
 use crate::rpc::Call;
 
-/// The codes that gRPC's clients give to calls without an answer (<https://grpc.io/docs/guides/status-codes/>).
+/// The status codes that gRPC clients assign to calls without a response
+/// (<https://grpc.io/docs/guides/status-codes/>).
 const DEADLINE_EXCEEDED: u16 = 4;
 const UNAVAILABLE: u16 = 14;
 
-/// How requests are written.
+/// The transport and encoding of requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
-    /// As calls of gRPC.
+    /// Protobuf over gRPC.
     Grpc,
     /// Protobuf over HTTP.
     Protobuf,
@@ -40,30 +42,30 @@ pub(super) struct Options {
     pub encoding: BodyEncoding,
     pub level: Option<i32>,
     pub timeout: Duration,
-    /// What requests call the receiver, if not as its address does.
+    /// The `Host` header, if it differs from the endpoint's address.
     pub host: Option<HeaderValue>,
-    /// Most items and bytes of a request.
+    /// The maximum number of items and bytes per request.
     pub largest: (usize, usize),
-    /// Bytes that may wait.
+    /// The queue capacity in bytes.
     pub capacity: u64,
 }
 
-/// What all shards of an endpoint share.
+/// The state that all shards of an endpoint share.
 pub(super) struct Sender {
     pub poster: Poster,
     pub endpoint: Arc<Endpoint<Waiting>>,
     pub metrics: Metrics,
-    /// If the receiver is one of several.
+    /// Per-backend metrics, present when load balancing.
     pub backend: Option<Backend>,
     pub options: Options,
 }
 
-/// A request as it goes out.
+/// An encoded request.
 pub(super) struct Request {
     headers: Box<str>,
     body: Result<Bytes, String>,
     items: usize,
-    /// Its size before compression.
+    /// The body size before compression.
     plain: usize,
 }
 
@@ -142,14 +144,14 @@ impl Protocol for Sender {
 }
 
 impl Sender {
-    /// The body of a request.
+    /// Encodes and compresses a request body.
     fn pack(&self, plain: Bytes) -> Result<Bytes, String> {
         let Options { form, encoding, level, kind, .. } = &self.options;
         let plain = if *form == Form::Json { otlp::to_json(*kind, &plain).into() } else { plain };
         if *form != Form::Grpc && *encoding == BodyEncoding::Http(Encoding::Identity) {
             return Ok(plain);
         }
-        // gRPC's frame: whether the message is packed, and its length.
+        // Reserve the gRPC frame header: the compression flag and the message length.
         let frame = if *form == Form::Grpc { 5 } else { 0 };
         let mut body = Vec::with_capacity(frame + plain.len());
         body.resize(frame, 0);
@@ -173,7 +175,7 @@ impl Sender {
         let sent = timeout(within, self.poster.post(headers, body)).await;
         if self.options.form == Form::Grpc {
             let (code, response) = match &sent {
-                // Less the frame of the message.
+                // Exclude the gRPC frame header from the size.
                 Ok(Ok(answer)) => {
                     (answer::code(answer).unwrap_or(UNAVAILABLE), answer.body.len().checked_sub(5))
                 }
@@ -191,7 +193,7 @@ impl Sender {
         }
     }
 
-    /// What may help where the other side speaks something else: ports 4317 and 4318 are often mixed up.
+    /// Returns a hint if the error suggests a protocol mismatch. Ports 4317 and 4318 are often confused.
     fn other_protocol(&self, error: &str) -> &'static str {
         let signs = ["invalid size", "invalid HTTP version", "unexpected message from connection"];
         match self.options.form {

@@ -1,4 +1,4 @@
-//! The blocks that say how an exporter waits, repeats and gives up.
+//! The queue, batch and retry settings of OTLP exporters.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,85 +11,88 @@ use syntax::Block;
 use super::waiting::Acknowledge;
 use crate::storage::Storage;
 
-/// What waits to be sent.
+/// Settings of the queue that buffers telemetry until it is sent.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "SendingQueue::validate")]
 pub struct SendingQueue {
-    /// Whether what came counts as safe before the receiver has it. If not, senders wait until it is
-    /// delivered or on disk.
+    /// Acknowledge telemetry as soon as it is queued. If `false`, clients wait until it is delivered or
+    /// written to disk.
     #[syntax(default = true)]
     pub enabled: bool,
-    /// Most requests at a time. Those with data points go one after the other, to arrive in order.
+    /// Maximum number of concurrent requests. Metrics are always sent one request at a time to preserve their
+    /// order.
     #[syntax(default = 10_usize)]
     pub num_consumers: usize,
-    /// With `sizer = "bytes"`, what may wait in memory, at least 128 MiB. Has no effect otherwise: what does
-    /// not fit into memory waits on disk.
+    /// With `sizer = "bytes"`, the queue's memory limit in bytes; values below 128 MiB are raised to 128 MiB.
+    /// Has no effect with other sizers. Data that does not fit in memory is queued on disk.
     #[syntax(default = 1000_u64)]
     pub queue_size: u64,
-    /// What `queue_size` counts: `requests`, `items` or `bytes`.
+    /// Unit of `queue_size`: `requests`, `items` or `bytes`.
     #[syntax(default = "requests")]
     pub sizer: String,
-    /// Whether senders wait while the queue is full, also if other exporters would take what comes.
+    /// Apply backpressure to clients while this queue is full, even if other exporters could accept the data.
     pub block_on_overflow: bool,
-    /// Whether senders wait until what came is delivered or on disk.
+    /// Make clients wait until their data is delivered or written to disk. If retries are disabled, they wait
+    /// for the server's response.
     pub wait_for_result: bool,
-    /// Whether senders are told only when what came is on disk or delivered: the `handler` of an
-    /// `otelcol.storage` component.
+    /// The `handler` export of an `otelcol.storage` component. If set, the queue is stored there, and clients
+    /// are acknowledged only after their data is written to disk or delivered.
     pub storage: Option<Storage>,
-    /// How requests fill.
+    /// Combines queued telemetry into larger requests. Without this block, data is sent as soon as possible.
     #[syntax(block)]
     pub batch: Option<Batch>,
-    /// What waits on disk while the receiver can't be reached. Not in Alloy.
+    /// Settings of the disk queue, which holds data while the server is unreachable. Not available in Alloy.
     #[syntax(block)]
     pub disk_queue: DiskQueue,
 }
 
-/// How requests fill.
+/// Combines queued telemetry into larger requests. Without this block, data is sent as soon as possible.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Batch::validate")]
 pub struct Batch {
-    /// How long a request waits to fill.
+    /// Maximum time to wait for a batch to reach `min_size`. Must be greater than 0.
     #[syntax(default = Duration::from_millis(200))]
     pub flush_timeout: Duration,
-    /// A request of this size does not wait.
+    /// Batch size that triggers sending before `flush_timeout`, in units of `sizer`.
     #[syntax(default = 2000_usize)]
     pub min_size: usize,
-    /// The largest request; 0 for 4 MiB.
+    /// Maximum size of a request, in units of `sizer`; larger batches are split. Must be at least `min_size`,
+    /// or 0 for a limit of 4 MiB.
     #[syntax(default = 3000_usize)]
     pub max_size: usize,
-    /// What sizes count: `items` or `bytes`.
+    /// Unit of `min_size` and `max_size`: `items` or `bytes`.
     #[syntax(default = "items")]
     pub sizer: String,
 }
 
-/// When a request is sent again.
+/// Retry settings for failed requests.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Retry::validate")]
 pub struct Retry {
-    /// Whether it is at all.
+    /// Retry failed requests. If `false`, the data of a failed request is dropped.
     #[syntax(default = true)]
     pub enabled: bool,
-    /// First pause.
+    /// Backoff before the first retry.
     #[syntax(default = Duration::from_secs(5))]
     pub initial_interval: Duration,
-    /// Has no effect: pauses are between half and all of the interval.
+    /// Has no effect: each backoff is a random value between 50% and 100% of the current interval.
     #[syntax(default = 0.5)]
     pub randomization_factor: f64,
-    /// Has no effect: the interval doubles.
+    /// Has no effect: the interval doubles after each retry. Must be greater than 1.
     #[syntax(default = 1.5)]
     pub multiplier: f64,
-    /// Longest pause.
+    /// Maximum backoff between retries.
     #[syntax(default = Duration::from_secs(30))]
     pub max_interval: Duration,
-    /// After how long a request is given up and dropped. At 0, the default here, never; Alloy's default is 5
-    /// minutes.
+    /// How long a request is retried before its data is dropped. The default of 0 retries indefinitely;
+    /// Alloy's default is 5 minutes.
     pub max_elapsed_time: Duration,
 }
 
-/// The largest request before it is packed: what gRPC's servers take by default, with room for what is around
-/// it (<https://pkg.go.dev/google.golang.org/grpc#MaxRecvMsgSize>).
+/// The maximum size of an uncompressed request: the default limit of gRPC servers, less a margin for framing
+/// (<https://pkg.go.dev/google.golang.org/grpc#MaxRecvMsgSize>).
 pub const MAX_REQUEST: usize = (4 << 20) - (64 << 10);
-/// What a span, data point or log record takes, where sizes are given in items.
+/// The assumed size in bytes of a span, data point or log record, for sizes that are configured in items.
 pub const ITEM: usize = 300;
 
 impl SendingQueue {
@@ -103,7 +106,7 @@ impl SendingQueue {
         }
     }
 
-    /// Whether senders wait for more than that it was taken.
+    /// Returns whether clients must wait for more than the data being queued.
     pub fn makes_wait(&self) -> bool {
         !self.enabled || self.wait_for_result || self.storage.is_some()
     }
@@ -119,7 +122,7 @@ impl SendingQueue {
         }
     }
 
-    /// Most items and bytes of a request.
+    /// Returns the maximum number of items and bytes per request.
     pub fn largest(&self) -> (usize, usize) {
         match &self.batch {
             Some(Batch { max_size: size @ 1.., sizer, .. }) if sizer == "items" => (*size, MAX_REQUEST),
@@ -128,12 +131,12 @@ impl SendingQueue {
         }
     }
 
-    /// Where the queue of an endpoint with this folder is.
+    /// Returns the queue directory for an endpoint whose default directory is `folder`.
     pub(super) fn place(&self, folder: &Path) -> PathBuf {
         self.storage.as_ref().map_or_else(|| folder.to_owned(), |storage| storage.place(folder))
     }
 
-    /// For the queue of one kind of telemetry.
+    /// Builds the queue configuration for one signal.
     pub fn config(&self, kind: Kind, url: &str, folder: &Path, retry: &Retry) -> Config {
         let (min, wait) = match &self.batch {
             Some(batch) if batch.sizer == "items" => {
@@ -149,9 +152,9 @@ impl SendingQueue {
             name: kind.name().into(),
             url: url.into(),
             queue: QueueConfig {
-                capacity: 1, // rows; memory is bounded in bytes
+                capacity: 1, // In rows; the memory limit is in bytes.
                 min_shards: 1,
-                // Data points have to arrive in order.
+                // Data points must arrive in order.
                 max_shards: if kind == Kind::Metrics { 1 } else { self.num_consumers.max(1) },
                 max_samples_per_send: min.clamp(1, MAX_REQUEST),
                 batch_send_deadline: wait.max(Duration::from_millis(1)),

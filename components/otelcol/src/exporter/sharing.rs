@@ -1,5 +1,7 @@
-//! What waits on disk for a receiver that is gone goes to the others. It stays there until they have it as
-//! safely as what senders bring, so that a crash meanwhile costs nothing.
+//! Redistributes the disk queue of a removed backend to the remaining backends.
+//!
+//! Records stay on disk until the other queues have acknowledged them like new data, so a crash during
+//! redistribution loses nothing.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -14,16 +16,17 @@ use super::route::Router;
 use super::waiting::Waiting;
 use crate::auth::headers::{FromOrigin, origin_of};
 
-/// What is read from disk at a time, and so the most that a crash repeats.
+/// The number of bytes read from disk at a time, and therefore the most that a crash can duplicate.
 const WINDOW: usize = 16 << 20;
-/// How long the queues of the others may take to write to disk: to make room, and to have it safe.
+/// How long to wait for the other queues to free capacity, and again to acknowledge the data. Both may
+/// require writing to disk.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Sends what is in the log of `target` to others; how much that was. Blocks.
+/// Redistributes the log of `target` and returns the number of items moved. Blocks the thread.
 pub(super) fn give_back(log: &mut Log<Waiting>, router: &Router, target: &Target) -> u64 {
     let mut returned = 0;
     log.rewind();
-    // What the others don't take stays for the next start, or for the receiver, which may come back.
+    // Data that the other queues do not accept stays on disk, for the next start or the backend's return.
     while finds_room(router, target.kind) {
         let read = log.read_left(WINDOW, &mut Losses::default(), |_| true);
         let (records, pieces): (Vec<u64>, Vec<Waiting>) = read.into_iter().unzip();
@@ -44,7 +47,7 @@ fn save(log: &mut Log<Waiting>) {
     }
 }
 
-/// Whether there is room for what a receiver has left, now or soon.
+/// Waits for all other queues to have capacity. Returns `false` on timeout.
 fn finds_room(router: &Router, kind: Kind) -> bool {
     let begun = Instant::now();
     while !router.has_room_everywhere(kind) {
@@ -56,11 +59,11 @@ fn finds_room(router: &Router, kind: Kind) -> bool {
     true
 }
 
-/// Whether the others have all of it.
+/// Routes `pieces` to the other backends and returns whether all of them were acknowledged.
 fn hand_over(router: &Router, kind: Kind, from: &[FromOrigin], pieces: &[Waiting]) -> bool {
     let (tell, told) = mpsc::channel();
     let receipt = Receipt::reporting(move |is_safe, rejection| {
-        // A queue that was full has not taken the data over.
+        // A 503 rejection means that a queue was full and did not accept the data.
         let is_taken = rejection.is_none_or(|rejection| rejection.status != 503);
         let _is_awaited = tell.send(is_safe && is_taken).is_ok();
     });
@@ -85,7 +88,7 @@ mod tests {
     use crate::auth::headers::Headers;
     use crate::auth::{Authenticate as _, of_origin};
 
-    /// A queue that has it safe or loses it, and notes the headers that it would be sent with.
+    /// A mock queue that acknowledges or loses telemetry, and records the headers that it would be sent with.
     struct Other {
         is_safe: bool,
         from: Vec<FromOrigin>,

@@ -1,8 +1,15 @@
-//! Telemetry that waits in an exporter's queue, and as a record on disk. A record stands by itself; numbers
-//! are little-endian:
+//! The payload of an exporter's queue, and its record format on disk.
 //!
-//! kind u8 = 6 │ record u64 │ source u64 │ time i64 │ items u32 │ length of the headers u32 │ headers,
-//! each as `name: value` with a line end │ an export request
+//! Each record is self-contained. Numbers are little-endian. The fields are, in order:
+//!
+//! - kind (`u8`, always 6)
+//! - record number (`u64`)
+//! - source (`u64`)
+//! - time (`i64`)
+//! - item count (`u32`)
+//! - length of the headers (`u32`)
+//! - headers, each as `name: value` followed by a newline
+//! - an OTLP export request
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,46 +23,46 @@ use parking_lot::Mutex;
 
 use super::queue::ITEM;
 
-/// 1 to 4 are records of metrics, 5 those of log lines.
+/// The record kind. Kinds 1 to 4 are used for metrics and 5 for log entries.
 const RECORD: u8 = 6;
-/// Bytes before the headers.
+/// The size of the fixed fields that precede the headers.
 const HEAD: usize = 1 + 3 * 8 + 2 * 4;
-/// Counted for every piece beside its bytes.
+/// The memory overhead accounted for each payload in addition to its data.
 const OVERHEAD: usize = 256;
 
 /// The source of all data points, which must arrive in order.
 pub(super) const ORDERED: u64 = 0;
 
-/// When senders are acknowledged.
+/// When clients are acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acknowledge {
-    /// When their data is in the queue.
+    /// When the data is queued.
     Queued,
-    /// When it is delivered or on disk.
+    /// When the data is delivered or written to disk.
     Stored,
-    /// When the receiver has responded. Without retries, a copy on disk is no guarantee.
+    /// When the server has responded. Without retries, a copy on disk does not guarantee delivery.
     Sent,
 }
 
-/// A piece of telemetry, at most as large as a request.
+/// Queued telemetry, no larger than one request.
 #[derive(Clone, Debug)]
 pub struct Waiting {
     pub(super) content: Arc<Content>,
-    /// Clones share them: they are settled once.
+    /// Shared between clones, so that each receipt is settled once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
     acknowledge: Acknowledge,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Content {
-    /// Whose order has to be kept.
+    /// The ordering key. Payloads with the same source are sent in order.
     pub source: u64,
-    /// When it came, milliseconds since the epoch.
+    /// The arrival time in milliseconds since the epoch.
     pub time: i64,
     pub items: u32,
-    /// Headers that requests with it have, each in a line.
+    /// The headers to send with this data, one per line.
     pub headers: Box<str>,
-    /// Pieces of an export request.
+    /// Fragments that form an export request when concatenated.
     pub parts: Vec<Bytes>,
 }
 
@@ -81,7 +88,7 @@ impl Waiting {
         Self { content: Arc::new(content), receipts: Arc::default(), acknowledge: Acknowledge::Queued }
     }
 
-    /// Bytes of the request that it makes.
+    /// Returns the size of the export request in bytes.
     pub(super) fn len(&self) -> usize {
         self.content.parts.iter().map(Bytes::len).sum()
     }
@@ -90,7 +97,7 @@ impl Waiting {
     pub fn telemetry(&self, kind: Kind) -> Telemetry {
         let mut all = Telemetry::empty(kind);
         for bytes in &self.content.parts {
-            // It was checked when it came.
+            // The data was validated when it was received.
             all.append(Telemetry::received(kind, bytes.clone()).unwrap_or_else(|_| Telemetry::empty(kind)));
         }
         all
@@ -123,7 +130,7 @@ impl Payload for Waiting {
         &self.content.headers
     }
 
-    /// Other forwarded headers may be credentials.
+    /// Only the tenant header is exposed, because other forwarded headers may be credentials.
     fn tenant(&self) -> Option<&str> {
         self.content.headers.lines().find_map(|line| line.strip_prefix("x-scope-orgid: "))
     }
@@ -165,7 +172,7 @@ impl Payload for Waiting {
     }
 }
 
-/// See the module.
+/// Encodes and decodes the record format described in the module documentation.
 #[derive(Default)]
 pub struct WaitingCodec;
 
@@ -198,7 +205,7 @@ impl Codec for WaitingCodec {
     }
 }
 
-/// The record's number, what it says of its content, and that.
+/// Splits a record into its number, its metadata and its export request.
 fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), Malformed> {
     if content.len() < HEAD || content.get_u8() != RECORD {
         return Err(Malformed);

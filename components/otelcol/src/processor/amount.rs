@@ -1,4 +1,4 @@
-//! What points of sums and histograms say, as far as it can be added up or taken away.
+//! Addition and subtraction of the values of sum and histogram data points.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +9,26 @@ use proto::write::{self, zigzag};
 /// Fields of `NumberDataPoint`.
 const DOUBLE: u32 = 4;
 const INT: u32 = 6;
-/// Of both kinds of histograms.
+/// Fields that both histogram types share.
 const COUNT: u32 = 4;
 const SUM: u32 = 5;
-/// Of `HistogramDataPoint`.
+/// Fields of `HistogramDataPoint`.
 const COUNTS: u32 = 6;
 const BOUNDS: u32 = 7;
 const EXTREMES: [u32; 2] = [11, 12];
-/// Of `ExponentialHistogramDataPoint`.
+/// Fields of `ExponentialHistogramDataPoint`.
 const SCALE: u32 = 6;
 const ZERO_COUNT: u32 = 7;
 const SIDES: [u32; 2] = [8, 9];
 const SCALED_EXTREMES: [u32; 2] = [12, 13];
 const ZERO_THRESHOLD: u32 = 14;
 
-/// A sum of histograms gets wider buckets rather than more on a side: the default of SDKs, and the limit of
-/// OpenTelemetry's collector (`processor/deltatocumulativeprocessor/internal/data/add.go`).
+/// The maximum number of buckets per side of an added histogram; beyond it, the scale is reduced. This is the
+/// SDK default and the limit in the OpenTelemetry Collector
+/// (`processor/deltatocumulativeprocessor/internal/data/add.go`).
 const MAX_BUCKETS: i64 = 160;
 
-/// See the module.
+/// The value of a data point.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Amount {
     Int(i64),
@@ -39,7 +40,7 @@ pub(super) enum Amount {
 pub(super) struct Histogram {
     count: u64,
     sum: Option<f64>,
-    /// The least and the greatest value.
+    /// The minimum and maximum.
     extremes: [Option<f64>; 2],
     buckets: Buckets,
 }
@@ -50,13 +51,13 @@ enum Buckets {
     Scaled { scale: i64, zero_threshold: u64, zero_count: u64, sides: [Side; 2] },
 }
 
-/// Counts above 0 by the index of their bucket.
+/// Non-zero counts by bucket index.
 type Side = BTreeMap<i64, u64>;
-/// Adds or takes away; none if that can't be done.
+/// Checked addition or subtraction.
 type Operation = fn(u64, u64) -> Option<u64>;
 
 impl Amount {
-    /// None of points without a value.
+    /// Reads the value of a data point. Returns `None` for summaries and for points without a value.
     pub fn of(entry: &Entry<'_>) -> Option<Self> {
         let item = &entry.item;
         let (buckets, extremes) = match entry.shape {
@@ -93,7 +94,7 @@ impl Amount {
         }
     }
 
-    /// Both together; none if they don't belong together.
+    /// Adds two values. Returns `None` if they are incompatible or the sum overflows.
     pub fn plus(&self, other: &Self) -> Option<Self> {
         match (self, other) {
             (Self::Int(one), Self::Int(other)) => one.checked_add(*other).map(Self::Int),
@@ -109,7 +110,7 @@ impl Amount {
         }
     }
 
-    /// What has come since `before`; none if it has begun anew.
+    /// Returns the increase since `before`, or `None` if the series was reset.
     pub fn since(&self, before: &Self) -> Option<Self> {
         match (self, before) {
             (Self::Int(now), Self::Int(before)) if now >= before => now.checked_sub(*before).map(Self::Int),
@@ -123,7 +124,7 @@ impl Amount {
 }
 
 impl Histogram {
-    /// With another one added or taken away, as `operation` and `sign` say, and without extremes.
+    /// Adds or subtracts `other`, depending on `operation` and `sign`. The result has no minimum or maximum.
     fn with(&self, other: &Self, operation: Operation, sign: f64) -> Option<Self> {
         Some(Self {
             count: operation(self.count, other.count)?,
@@ -159,7 +160,8 @@ impl Histogram {
 }
 
 impl Buckets {
-    /// Of two scales the result has that with the wider buckets.
+    /// Combines two sets of buckets. If their scales differ, the result has the lower scale (the wider
+    /// buckets).
     fn with(&self, other: &Self, operation: Operation) -> Option<Self> {
         match (self, other) {
             (Self::Bounded { counts, bounds }, Self::Bounded { counts: others, bounds: theirs })
@@ -184,7 +186,7 @@ impl Buckets {
         }
     }
 
-    /// Makes buckets wider until there are no more than [`MAX_BUCKETS`] on a side.
+    /// Reduces the scale until each side has at most [`MAX_BUCKETS`] buckets.
     fn limit(&mut self) -> Option<()> {
         let Self::Scaled { scale, sides, .. } = self else { return Some(()) };
         let fits = |side: &Side, steps: i64| {
@@ -199,7 +201,8 @@ impl Buckets {
     }
 }
 
-/// `into` with the counts of `side`, whose scale is higher by `steps`: each step makes one bucket of two.
+/// Merges `side` into `into`. The scale of `side` is higher by `steps`, and each step merges pairs of
+/// buckets.
 fn merged(mut into: Side, side: &Side, steps: i64, operation: Operation) -> Option<Side> {
     for (index, count) in side {
         let known = into.entry(index >> steps.min(63)).or_default();
@@ -213,7 +216,7 @@ fn range(side: &Side) -> Option<(i64, i64)> {
     side.keys().next().copied().zip(side.keys().next_back().copied())
 }
 
-/// Of the message `Buckets`: the first index, and the counts from there on.
+/// Reads a `Buckets` message, which holds an offset and the counts from that index on.
 fn read_side(buckets: &Message<'_>) -> Side {
     let first = i64::from(signed(buckets.number(1)) as i32);
     (first..).zip(buckets.varints(2)).filter(|(_, count)| *count > 0).collect()

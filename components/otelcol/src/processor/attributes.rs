@@ -1,5 +1,5 @@
-//! `otelcol.processor.attributes`: edits attributes of spans, log records and data points
-//! (`internal/coreinternal/attraction` of OpenTelemetry's collector).
+//! `otelcol.processor.attributes`: modifies the attributes of spans, log records and data points, following
+//! `internal/coreinternal/attraction` in the OpenTelemetry Collector.
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
@@ -11,20 +11,21 @@ use super::select::{Extract, Properties, Select};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Edits attributes.
+/// Inserts, updates, deletes, hashes, extracts or converts attributes of spans, log records and data points.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// What is done, in order.
+    /// An operation on an attribute. Repeat the block for more operations; they run in order.
     #[syntax(block)]
     pub action: Vec<Action>,
-    /// What is worked on; by default, everything.
+    /// Applies the actions only to matching items. Without this block, all items match. All configured
+    /// properties must match; within a list, one match is enough.
     #[syntax(block)]
     pub include: Option<Properties>,
-    /// What of it is left alone.
+    /// Exempts matching items from the actions, even if they match `include`.
     #[syntax(block)]
     pub exclude: Option<Properties>,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -32,26 +33,28 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// Something that is done to an attribute.
+/// An operation on an attribute. Repeat the block for more operations; they run in order.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Action::validate")]
 pub struct Action {
-    /// The attribute.
+    /// Key of the attribute. Required, except for `delete` and `hash` with a `pattern`.
     pub key: String,
-    /// Its value.
+    /// Value to set. `insert`, `update` and `upsert` require exactly one of `value`, `from_attribute` and
+    /// `from_context`.
     pub value: syntax::Value,
-    /// Of `extract`, a pattern with named groups that become attributes; of `delete` and `hash`, a pattern of
-    /// further attributes.
+    /// Regular expression. For `extract`, it is matched against the value, and each named group becomes an
+    /// attribute. For `delete` and `hash`, it selects additional attributes by key.
     pub pattern: String,
-    /// The attribute that has its value.
+    /// Key of another attribute to copy the value from.
     pub from_attribute: String,
-    /// What is known of the sender: `client.address`, `metadata.` and a header, or `auth.` and what
-    /// authentication has found out.
+    /// Request property to copy the value from: `client.address`, `metadata.HEADER` for a request header, or
+    /// `auth.NAME` for an authentication attribute.
     pub from_context: String,
-    /// Of `convert`: `string`, `int` or `double`.
+    /// Target type of `convert`: `string`, `int` or `double`.
     pub converted_type: String,
-    /// `insert` if it is not there, `update` if it is, `upsert` in any case, `delete`, `hash` with SHA-256,
-    /// `extract` others from it, or `convert` its type.
+    /// `insert` sets a missing attribute, `update` changes an existing one, and `upsert` does both. `delete`
+    /// removes the attribute, `hash` replaces its value with the SHA-256 hash, `extract` creates attributes
+    /// from `pattern`, and `convert` changes its type.
     #[syntax(required)]
     pub action: String,
 }
@@ -68,7 +71,7 @@ impl Action {
     }
 }
 
-/// Where a value comes from.
+/// The source of an attribute value.
 #[derive(Debug)]
 enum Source {
     Fixed(Value<'static>),
@@ -83,10 +86,11 @@ enum Type {
     Double,
 }
 
-/// An action as it runs.
+/// A compiled action.
 #[derive(Debug)]
 enum Does {
-    /// Whether it may be there, and whether it may not.
+    /// Sets an attribute. `there` allows overwriting an existing one, and `missing` allows inserting a new
+    /// one.
     Set {
         there: bool,
         missing: bool,
@@ -232,7 +236,7 @@ fn hashed(value: &Value<'_>) -> Value<'static> {
     otlp::hex(ring::digest::digest(&ring::digest::SHA256, &bytes).as_ref()).into()
 }
 
-/// None if it can't be converted; it stays as it is then.
+/// Converts a value. Returns `None` if that is impossible, in which case the attribute is left unchanged.
 fn converted(value: &Value<'_>, to: Type) -> Option<Value<'static>> {
     Some(match (to, value) {
         (Type::Text, value) => value.to_text().into_owned().into(),
@@ -246,7 +250,7 @@ fn converted(value: &Value<'_>, to: Type) -> Option<Value<'static>> {
     })
 }
 
-/// See the module.
+/// The `otelcol.processor.attributes` component.
 pub struct Attributes {
     select: Select,
     actions: Vec<Does>,

@@ -1,5 +1,4 @@
-//! `otelcol.processor.batch`: collects telemetry until there is enough of it, or it has waited for long
-//! enough.
+//! `otelcol.processor.batch`: batches telemetry by size and time.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +13,7 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
-/// Buckets of OpenTelemetry's collector (`processor/batchprocessor/metadata.yaml`).
+/// Histogram buckets, as in the OpenTelemetry Collector (`processor/batchprocessor/metadata.yaml`).
 const SIZES: &[f64] = &[
     10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2000.0, 3000.0, 4000.0, 5000.0, 6000.0,
     7000.0, 8000.0, 9000.0, 10_000.0, 20_000.0, 30_000.0, 50_000.0, 100_000.0,
@@ -61,27 +60,29 @@ const BYTES: &[f64] = &[
     9_000_000.0,
 ];
 
-/// Collects telemetry into batches.
+/// Groups spans, data points and log records into batches, which reduces the number of outgoing requests.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How long telemetry waits for more. At 0, not at all: it is only cut. Does not apply to a batch whose
-    /// sender waits for an exporter, as with `wait_for_result` or `storage`: that batch is sent immediately.
+    /// Maximum time to wait for a batch to fill. With 0, data is forwarded immediately and only split by
+    /// `send_batch_max_size`. A batch is also sent immediately if its client waits for an exporter, as with
+    /// `wait_for_result` or `storage`.
     #[syntax(default = Duration::from_millis(200))]
     pub timeout: Duration,
-    /// So many spans, data points or log records do not wait.
+    /// Number of spans, data points or log records that triggers sending a batch before `timeout`.
     #[syntax(default = 2000_usize)]
     pub send_batch_size: usize,
-    /// Larger batches are cut; 0 for no limit.
+    /// Maximum number of items in a batch; larger batches are split. Must be at least `send_batch_size`, or 0
+    /// for no limit.
     #[syntax(default = 3000_usize)]
     pub send_batch_max_size: usize,
-    /// Headers of the received requests: telemetry with other values is in other batches. The receiver needs
-    /// `include_metadata`.
+    /// Request headers to batch by. Each combination of their values gets its own batch. The receiver must
+    /// set `include_metadata`.
     pub metadata_keys: Vec<String>,
-    /// How many combinations of their values there may be; further ones share a batch.
+    /// Maximum number of distinct combinations of `metadata_keys` values. Further combinations share a batch.
     #[syntax(default = 1000_usize)]
     pub metadata_cardinality_limit: usize,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -100,7 +101,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.processor.batch` component.
 pub struct Batch {
     timeout: Duration,
     size: usize,
@@ -111,11 +112,11 @@ pub struct Batch {
     metrics: Metrics,
 }
 
-/// What waits to be a batch.
+/// A batch that is being filled.
 struct Pile {
     telemetry: Telemetry,
     items: usize,
-    /// The values of the headers that it goes by.
+    /// The values of `metadata_keys` for this batch.
     values: Vec<Box<str>>,
     since: Instant,
 }
@@ -167,7 +168,7 @@ impl Transform for Batch {
             self.add(&mut piles, kind, if waits { part } else { settled(part) }, &mut full);
         }
         if kind == Kind::Metrics {
-            // Under the lock, so that data points stay in order.
+            // Send while holding the lock, so that data points stay in order.
             return full.into_iter().for_each(|batch| self.send(batch, next));
         }
         drop(piles);
@@ -198,7 +199,7 @@ fn settled(part: Part) -> Part {
 }
 
 impl Batch {
-    /// Adds a part to its pile; what is enough for a batch goes to `full`.
+    /// Adds a part to its pending batch, and moves completed batches to `full`.
     fn add(&self, piles: &mut Vec<Pile>, kind: Kind, part: Part, full: &mut Vec<Telemetry>) {
         let values = self.values(part.origin.as_deref());
         let is_it = |pile: &Pile| pile.telemetry.kind() == kind && pile.values == values;
@@ -216,7 +217,7 @@ impl Batch {
             self.metrics.by_size.inc();
             return full.push(Telemetry::of(kind, part));
         }
-        // A sender that waits for its response sends nothing more, so the batch would only time out.
+        // A client that waits for its response sends no more data, so the batch would only time out.
         let sender_waits = part.receipt.is_wanted() && !part.receipt.is_kept();
         pile.items += part.items;
         pile.telemetry.push(part);
@@ -226,7 +227,7 @@ impl Batch {
         }
         let taken = std::mem::replace(&mut pile.telemetry, Telemetry::empty(kind));
         let mut batches = taken.split(self.max_size, usize::MAX);
-        // What is left of a large request waits for more.
+        // The remainder of a large request starts the next batch.
         pile.items = 0;
         pile.since = Instant::now();
         if let Some(last) = batches.pop_if(|last| !sender_waits && last.items() < self.size) {

@@ -1,23 +1,25 @@
-//! Consistent probability sampling: whether something is kept says a random number of 56 bits that all of its
-//! trace have, and a threshold that travels with it
+//! Consistent probability sampling
 //! (<https://opentelemetry.io/docs/specs/otel/trace/tracestate-probability-sampling/>).
+//!
+//! All items of a trace share a 56-bit randomness value. An item is kept if that value reaches the rejection
+//! threshold, which is then propagated with the item.
 
-/// Above every random number.
+/// A threshold above every randomness value, which rejects everything.
 pub const NEVER: u64 = 1 << 56;
 const DIGITS: i32 = 14;
 const STATE_LEN: usize = 512;
 
-/// What a span or log record says itself.
+/// The sampling state that a span or log record carries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Known {
-    /// Its random number.
+    /// The explicit randomness value.
     pub randomness: Option<u64>,
-    /// The threshold that it has passed.
+    /// The threshold that an earlier sampler applied.
     pub threshold: Option<u64>,
 }
 
 impl Known {
-    /// Reads both as they are written.
+    /// Parses both values from their hexadecimal encoding.
     pub fn read(randomness: Option<&str>, threshold: Option<&str>) -> Self {
         let hex = |text: &str| {
             let is_right = (1..=DIGITS as usize).contains(&text.len())
@@ -28,7 +30,7 @@ impl Known {
         Self { randomness, threshold: threshold.and_then(hex) }
     }
 
-    /// Reads the member `ot` of a `tracestate`.
+    /// Parses the `ot` member of a `tracestate`.
     pub fn of_state(state: &str) -> Self {
         let member = state.split(',').find_map(|member| member.trim().strip_prefix("ot="));
         let field =
@@ -36,7 +38,7 @@ impl Known {
         Self::read(field("rv"), field("th"))
     }
 
-    /// The same `tracestate` with these numbers; as it was if that made it too long.
+    /// Writes these values into a `tracestate`. Returns it unchanged if the result would be too long.
     pub fn into_state(self, state: &str) -> String {
         let (mut fields, mut others) = (Vec::new(), Vec::new());
         for member in state.split(',').map(str::trim).filter(|member| !member.is_empty()) {
@@ -59,33 +61,33 @@ impl Known {
     }
 }
 
-/// A threshold as it is written: without the zeros at its end.
+/// Encodes a threshold in hexadecimal without trailing zeros.
 pub fn short(threshold: u64) -> String {
     let digits = format!("{threshold:014x}");
     let digits = digits.trim_end_matches('0');
     if digits.is_empty() { "0".to_owned() } else { digits.to_owned() }
 }
 
-/// What share of all passes a threshold.
+/// Returns the sampling probability of a threshold.
 pub fn probability(threshold: u64) -> f64 {
     (NEVER - threshold.min(NEVER)) as f64 / NEVER as f64
 }
 
-/// The threshold that lets this share pass, rounded to so many digits that count.
+/// Returns the threshold for a probability, rounded to `digits` significant hexadecimal digits.
 pub fn threshold(probability: f64, digits: u32) -> u64 {
     if probability >= 1.0 {
         return 0;
     }
     let rejected = NEVER - ((probability * NEVER as f64).round() as u64).clamp(1, NEVER);
-    // Digits 0 and f at the beginning say little of shares that are close to everything or nothing.
+    // Leading `0` and `f` digits are not significant, so probabilities near 0 or 1 get extra digits.
     let leading = |share: f64| (-(share.log2().floor() as i32 + 1)).max(0) / 4;
     let digits = digits as i32 + leading(probability).max(leading(1.0 - probability));
     let shift = 4 * (DIGITS - digits.min(DIGITS));
     if shift == 0 { rejected } else { ((rejected + (1 << (shift - 1))) >> shift) << shift }
 }
 
-/// A random number made of anything, as this processor has always made it: 14 bits of FNV-1a decide
-/// (`sampler_mode.go` and `fnvhasher.go` of OpenTelemetry's `probabilisticsamplerprocessor`).
+/// Derives a randomness value from arbitrary bytes for the `hash_seed` mode, in which 14 bits of an FNV-1a
+/// hash decide (`sampler_mode.go` and `fnvhasher.go` in OpenTelemetry's `probabilisticsamplerprocessor`).
 pub fn hashed(bytes: &[u8], seed: u32) -> u64 {
     let step = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(16_777_619);
     let hash = seed.to_le_bytes().iter().chain(bytes).fold(2_166_136_261, step);
@@ -93,7 +95,7 @@ pub fn hashed(bytes: &[u8], seed: u32) -> u64 {
     ((0x3fff - low) << 42) | ((high ^ (high << 10)) << 14) | low
 }
 
-/// The last seven bytes of a trace ID.
+/// Returns the last seven bytes of a trace ID as a randomness value, unless the ID is all zeros.
 pub fn of_trace(id: &[u8]) -> Option<u64> {
     let last: [u8; 8] = id.last_chunk().copied()?;
     id.iter().any(|byte| *byte != 0).then(|| u64::from_be_bytes(last) & (NEVER - 1))
@@ -105,7 +107,8 @@ mod tests {
 
     #[test]
     fn thresholds_are_those_of_the_specification() {
-        // The table of "Converting sampling probability to threshold" and what `pkg/sampling` tests.
+        // Cases from the table "Converting sampling probability to threshold" and the tests of
+        // `pkg/sampling`.
         for (share, digits, written) in [
             (1.0, 4, "0"),
             (0.5, 4, "8"),

@@ -1,5 +1,4 @@
-//! `otelcol.processor.cumulativetodelta`: tells what has come since the last point, for receivers that want
-//! that.
+//! `otelcol.processor.cumulativetodelta`: converts cumulative metrics to delta temporality.
 
 use std::time::Duration;
 
@@ -17,34 +16,35 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
 syntax::text_enum! {
-    /// What becomes of the first point of a series.
+    /// How the first point of a series is handled.
     pub enum InitialValue {
-        /// It is told if the series is newer than this component.
+        /// Forward it if the series started after this component did.
         Auto = "auto",
-        /// It is told.
+        /// Always forward it.
         Keep = "keep",
-        /// It is not told.
+        /// Always drop it.
         Drop = "drop",
     }
 }
 
-/// Tells what has come since the last point.
+/// Converts monotonic sums, histograms and exponential histograms from cumulative to delta temporality, for
+/// backends that require deltas.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// After how long without points a series is forgotten; 0 for an hour.
+    /// How long a series may go without points before its state is removed. 0 means one hour.
     pub max_staleness: Duration,
-    /// What becomes of the first point of a series: `keep` or `drop`; `auto` keeps it if the series is newer
-    /// than this component.
+    /// How the first point of a series is handled: `keep` forwards it, `drop` discards it, and `auto`
+    /// forwards it only if the series started after this component did.
     #[syntax(default = InitialValue::Auto)]
     pub initial_value: InitialValue,
-    /// Which metrics are worked on; by default, all sums that only rise, and histograms.
+    /// Metrics to convert. Without this block, all monotonic sums and histograms are converted.
     #[syntax(block)]
     pub include: Metrics,
-    /// Which of them are not.
+    /// Metrics to leave unchanged, even if they match `include`.
     #[syntax(block)]
     pub exclude: Metrics,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -52,14 +52,15 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// Metrics by name and kind.
+/// Selects metrics by name and type.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Metrics {
-    /// Names, or patterns of them.
+    /// Metric names or regular expressions, depending on `match_type`. If empty, only the type is checked.
     pub metrics: Vec<String>,
-    /// `strict` for names, `regexp` for patterns.
+    /// `strict` for exact names or `regexp` for regular expressions. Required if `metrics` is set.
     pub match_type: String,
-    /// `sum`, `histogram` or `exponentialhistogram`.
+    /// Metric types to match: `sum`, `histogram` or `exponentialhistogram`. If empty, only the name is
+    /// checked.
     pub metric_types: Vec<String>,
 }
 
@@ -70,7 +71,7 @@ impl Arguments {
     }
 }
 
-/// Metrics as they are looked for.
+/// A compiled metric selector.
 struct Names {
     given: Metrics,
     patterns: Vec<Regex>,
@@ -93,7 +94,7 @@ impl Names {
         Ok(Self { given: given.clone(), patterns })
     }
 
-    /// `otherwise`: what an empty block means.
+    /// Returns whether a metric matches. An empty selector returns `otherwise`.
     fn fits(&self, name: &str, shape: Shape, otherwise: bool) -> bool {
         let kind = match shape {
             Shape::Histogram => "histogram",
@@ -111,7 +112,7 @@ impl Names {
     }
 }
 
-/// See the module.
+/// The `otelcol.processor.cumulativetodelta` component.
 pub struct CumulativeToDelta {
     include: Names,
     exclude: Names,
@@ -174,7 +175,7 @@ impl Transform for CumulativeToDelta {
 }
 
 impl CumulativeToDelta {
-    /// Whether there is something to tell.
+    /// Converts a point to a delta in place. Returns whether the point should be forwarded.
     fn tell(&self, entry: &mut Entry<'_>, streams: &mut Streams<(Amount, u64)>) -> bool {
         if !is_aggregated(entry, CUMULATIVE) {
             return true;
@@ -206,8 +207,8 @@ impl CumulativeToDelta {
                 entry.item.set(START, Some(Raw::Fixed64(from)));
                 true
             }
-            // What has begun anew since the last point tells what has come since then. Otherwise nobody
-            // knows.
+            // After a reset, the value is a valid delta only if the series restarted since the previous
+            // point.
             None => start >= from,
         }
     }

@@ -1,4 +1,4 @@
-//! `otelcol.processor.deltatocumulative`: adds deltas up, for receivers such as Prometheus.
+//! `otelcol.processor.deltatocumulative`: converts delta metrics to cumulative temporality.
 
 use std::time::Duration;
 
@@ -14,17 +14,19 @@ use super::streams::{CUMULATIVE, DELTA, MAX_STREAMS, START, Streams, TIME, is_ag
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Adds deltas up.
+/// Accumulates delta sums and histograms into cumulative ones, for backends such as Prometheus. Out-of-order
+/// points are dropped.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// After how long without points a series is forgotten.
+    /// How long a series may go without points before its state is removed. Must be greater than 0.
     #[syntax(default = Duration::from_secs(300))]
     pub max_stale: Duration,
-    /// How many series there may be, up to 5 million; points of others are dropped.
+    /// Maximum number of tracked series, capped at 5 million. Points of further series are dropped. Must be
+    /// greater than 0.
     #[syntax(default = i64::MAX)]
     pub max_streams: i64,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -41,14 +43,14 @@ impl Arguments {
     }
 }
 
-/// What came of a series so far.
+/// The accumulated state of a series.
 struct Sum {
     amount: Amount,
     start: u64,
     until: u64,
 }
 
-/// See the module.
+/// The `otelcol.processor.deltatocumulative` component.
 pub struct DeltaToCumulative {
     arguments: Arguments,
     streams: Mutex<Streams<Sum>>,
@@ -65,7 +67,8 @@ impl Transform for DeltaToCumulative {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        // Names of OpenTelemetry's collector (`processor/deltatocumulativeprocessor/metadata.yaml`).
+        // The names match the OpenTelemetry Collector's
+        // (`processor/deltatocumulativeprocessor/metadata.yaml`).
         let metrics = setup.metrics();
         let tracked = metrics.gauge("otelcol_deltatocumulative_streams_tracked", "number of streams tracked");
         let stale = i64::try_from(arguments.max_stale.as_secs()).unwrap_or(i64::MAX);
@@ -117,7 +120,7 @@ impl Transform for DeltaToCumulative {
                 if time <= sum.until {
                     return Err("delta.ErrOutOfOrder");
                 }
-                // Other bounds begin anew.
+                // An incompatible point, such as one with different bucket bounds, resets the series.
                 match sum.amount.plus(&delta) {
                     Some(both) => sum.amount = both,
                     None => *sum = Sum { amount: delta, start, until: time },

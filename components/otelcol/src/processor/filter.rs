@@ -1,4 +1,4 @@
-//! `otelcol.processor.filter`: drops telemetry for which a condition of OTTL holds.
+//! `otelcol.processor.filter`: drops telemetry that matches OTTL conditions.
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
@@ -11,33 +11,33 @@ use super::statements::{ErrorMode, Failures};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Drops telemetry for which a condition holds.
+/// Drops spans, span events, metrics, data points and log records that match OTTL conditions.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// What is done when a condition fails: `ignore` logs it and keeps the record, `silent` only keeps it,
-    /// `propagate` drops everything that came with it.
+    /// How errors in evaluating a condition are handled: `ignore` logs the error and continues, `silent`
+    /// continues without logging, and `propagate` drops the whole batch.
     #[syntax(default = ErrorMode::Ignore)]
     pub error_mode: ErrorMode,
-    /// Which spans and events go.
+    /// Conditions for dropping spans and span events.
     #[syntax(block)]
     pub traces: Traces,
-    /// Which metrics and data points go.
+    /// Conditions for dropping metrics and data points.
     #[syntax(block)]
     pub metrics: Metrics,
-    /// Which log records go.
+    /// Conditions for dropping log records.
     #[syntax(block)]
     pub logs: Logs,
-    /// The same for traces, for any context.
+    /// Conditions for dropping trace data in any context. Repeat the block for more contexts.
     #[syntax(block)]
     pub trace_conditions: Vec<InContext>,
-    /// The same for metrics.
+    /// Conditions for dropping metric data in any context. Repeat the block for more contexts.
     #[syntax(block)]
     pub metric_conditions: Vec<InContext>,
-    /// The same for logs.
+    /// Conditions for dropping log data in any context. Repeat the block for more contexts.
     #[syntax(block)]
     pub log_conditions: Vec<InContext>,
-    /// Where the rest goes.
+    /// The components that receive the telemetry that is not dropped.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -45,43 +45,43 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// Which spans and events go.
+/// Conditions for dropping spans and span events.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Traces {
-    /// Spans for which any of these holds.
+    /// OTTL conditions. A span is dropped if any of them is true.
     pub span: Vec<String>,
-    /// Events of spans.
+    /// OTTL conditions. A span event is dropped if any of them is true.
     pub spanevent: Vec<String>,
 }
 
-/// Which metrics and data points go.
+/// Conditions for dropping metrics and data points.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Metrics {
-    /// Metrics for which any of these holds.
+    /// OTTL conditions. A metric is dropped if any of them is true.
     pub metric: Vec<String>,
-    /// Data points.
+    /// OTTL conditions. A data point is dropped if any of them is true.
     pub datapoint: Vec<String>,
 }
 
-/// Which log records go.
+/// Conditions for dropping log records.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Logs {
-    /// Log records for which any of these holds.
+    /// OTTL conditions. A log record is dropped if any of them is true.
     pub log_record: Vec<String>,
 }
 
 /// Conditions for one context.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct InContext {
-    /// What goes: `resource`, `scope`, `span`, `spanevent`, `metric`, `datapoint` or `log`. By default, what
-    /// the names in the conditions begin with.
+    /// OTTL context, which determines what is dropped: `resource`, `scope`, `span`, `spanevent`, `metric`,
+    /// `datapoint` or `log`. If empty, it is inferred from the path prefixes in the conditions.
     pub context: String,
-    /// It goes if any of these holds.
+    /// OTTL conditions. An item is dropped if any of them is true.
     #[syntax(required)]
     pub conditions: Vec<String>,
 }
 
-/// Conditions that are asked together.
+/// Compiled conditions that are evaluated in one pass.
 struct Group {
     context: Context,
     conditions: Vec<(String, Condition)>,
@@ -92,7 +92,7 @@ impl Arguments {
         self.groups().map(drop)
     }
 
-    /// By kind of telemetry.
+    /// Compiles the conditions, indexed by signal.
     fn groups(&self) -> Result<[Vec<Group>; 3], String> {
         let short = |name: &str, context: Context, conditions: &[String]| {
             let conditions =
@@ -136,12 +136,12 @@ impl Group {
     }
 }
 
-/// See the module.
+/// The `otelcol.processor.filter` component.
 pub struct Filter {
     groups: [Vec<Group>; 3],
     mode: ErrorMode,
     failures: Failures,
-    /// By kind of telemetry.
+    /// Counters of dropped items, indexed by signal.
     filtered: Vec<IntCounter>,
 }
 
@@ -157,7 +157,7 @@ impl Transform for Filter {
             let help = format!("Number of {what} dropped by the filter processor");
             setup.metrics().counter(&format!("otelcol_processor_filter_{name}_filtered_total"), &help)
         };
-        // Names of OpenTelemetry's collector (`processor/filterprocessor/metadata.yaml`).
+        // The names match the OpenTelemetry Collector's (`processor/filterprocessor/metadata.yaml`).
         let names = [("spans", "spans"), ("datapoints", "metric data points"), ("logs", "logs")];
         Ok(Self {
             groups: arguments.groups().map_err(BuildError::new)?,
@@ -197,7 +197,7 @@ impl Transform for Filter {
             });
         }
         if !goes_on {
-            return Otlp::settle(telemetry); // sent again, it would fail again
+            return Otlp::settle(telemetry); // A retry would fail again.
         }
         self.filtered[kind as usize].inc_by((before - telemetry.items()) as u64);
         if !telemetry.is_empty() {

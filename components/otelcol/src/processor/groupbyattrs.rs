@@ -1,5 +1,5 @@
 //! `otelcol.processor.groupbyattrs`: moves attributes from spans, log records and data points to their
-//! resources, and puts together what has the same resource.
+//! resources, and merges equal resources.
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::Receipt;
@@ -10,12 +10,14 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Moves attributes to resources.
+/// Regroups spans, log records and data points by moving the selected attributes to the resource. Items with
+/// equal resources are merged under one resource.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The attributes. Without any, equal resources and scopes are put together and nothing else.
+    /// Keys of the attributes to move to the resource. If empty, the component only merges equal resources
+    /// and scopes.
     pub keys: Vec<String>,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -23,13 +25,13 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// See the module.
+/// The `otelcol.processor.groupbyattrs` component.
 pub struct GroupByAttrs {
     keys: Vec<String>,
 }
 
 impl GroupByAttrs {
-    /// One part of several with the same origin.
+    /// Regroups parts that have the same origin into one part.
     fn group(&self, kind: Kind, parts: Vec<Part>) -> Part {
         let mut gathered = Gather::new(kind);
         let mut copy = Telemetry::empty(kind);

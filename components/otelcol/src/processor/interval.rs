@@ -1,4 +1,4 @@
-//! `otelcol.processor.interval`: sends the last point of each series now and then.
+//! `otelcol.processor.interval`: periodically forwards the latest point of each series.
 
 use std::time::{Duration, Instant};
 
@@ -12,17 +12,17 @@ use super::streams::{CUMULATIVE, Streams, TIME, is_aggregated, only_rises};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output, flush};
 
-/// Sends the last point of each series now and then.
+/// Reduces the rate of data points by forwarding only the latest point of each series once per interval.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How often.
+    /// Interval at which the latest points are forwarded. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub interval: Duration,
-    /// What goes on at once.
+    /// Metric types that are forwarded immediately. Delta metrics and non-monotonic sums always are.
     #[syntax(block)]
     pub passthrough: Passthrough,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -30,12 +30,12 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// What goes on at once. Deltas and sums that fall always do.
+/// Metric types that are forwarded immediately. Delta metrics and non-monotonic sums always are.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Passthrough {
-    /// Whether gauges do.
+    /// Forward gauges immediately.
     pub gauge: bool,
-    /// Whether summaries do.
+    /// Forward summaries immediately.
     pub summary: bool,
 }
 
@@ -45,15 +45,15 @@ impl Arguments {
     }
 }
 
-/// A point with what is around it.
+/// The latest point of a series, with its enclosing messages.
 struct Last {
-    /// Resource, scope, metric, what its points have in common, and the point.
+    /// The encoded resource, scope, metric, data message (such as `Sum`) and point.
     messages: [Vec<u8>; 5],
     shape: Shape,
     time: u64,
 }
 
-/// See the module.
+/// The `otelcol.processor.interval` component.
 pub struct Interval {
     arguments: Arguments,
     state: Mutex<(Streams<Last>, Instant)>,
@@ -134,7 +134,7 @@ impl Interval {
     }
 }
 
-/// Whether the point was kept, or an earlier one is newer.
+/// Stores the point unless a newer one is already stored. Returns `false` if the series limit is reached.
 fn keep(streams: &mut Streams<Last>, entry: &Entry<'_>) -> bool {
     let time = entry.item.number(TIME);
     let last = || {

@@ -1,5 +1,6 @@
-//! `otelcol.processor.memory_limiter`: makes senders wait while the process has too much memory. Queues have
-//! bounds of their own here; this is one for everything together.
+//! `otelcol.processor.memory_limiter`: applies backpressure while the process uses too much memory.
+//!
+//! Each queue has its own limit. This component limits the process as a whole.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
@@ -13,25 +14,27 @@ use syntax::{Block, ByteSize};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// The part of the limit that is kept free for what is under way, unless `spike_limit` says otherwise.
+/// The default spike limit is the limit divided by this value.
 const SPIKE: u64 = 5;
 
-/// Makes senders wait while the process has too much memory.
+/// Limits the resident memory of the process. Above the soft limit (the hard limit minus the spike limit), it
+/// applies backpressure to clients. Above the hard limit, it drops telemetry.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Must be given; memory is looked at each second.
+    /// Must be greater than 0, but has no other effect: memory usage is checked every second.
     #[syntax(required)]
     pub check_interval: Duration,
-    /// Most memory of the process.
+    /// Hard limit for the resident memory of the process. Set exactly one of `limit` and `limit_percentage`.
     pub limit: ByteSize,
-    /// The part of it that is kept free for what is under way: a fifth by default.
+    /// Headroom below `limit` for data in flight. Must be less than `limit`. Defaults to 20% of the limit.
     pub spike_limit: ByteSize,
-    /// Most memory as a percentage of what the machine or the container has.
+    /// Hard limit as a percentage (1 to 100) of the container's memory limit or the machine's memory.
     pub limit_percentage: u64,
-    /// As `spike_limit`, in percent.
+    /// Headroom below `limit_percentage`, as a percentage of the same total. Defaults to 20% of the hard
+    /// limit.
     pub spike_limit_percentage: u64,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -58,7 +61,8 @@ impl Arguments {
         Err(message.to_owned())
     }
 
-    /// The memory from which on senders wait, and that from which on telemetry is dropped.
+    /// Returns the soft limit, which triggers backpressure, and the hard limit, above which telemetry is
+    /// dropped.
     fn limits(&self, total: u64) -> (u64, u64) {
         let (limit, spike) = match self.limit.0 {
             0 => (total / 100 * self.limit_percentage, total / 100 * self.spike_limit_percentage),
@@ -69,10 +73,10 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.processor.memory_limiter` component.
 pub struct MemoryLimiter {
     limits: (u64, u64),
-    /// 0 while there is memory, 1 while senders wait, 2 while telemetry is dropped.
+    /// 0 below the soft limit, 1 between the limits, 2 at or above the hard limit.
     state: AtomicU8,
     refused: [IntCounter; 3],
 }
@@ -133,14 +137,14 @@ impl Transform for MemoryLimiter {
     }
 }
 
-/// What the process has of the machine's memory, in bytes.
+/// Returns the resident memory of the process in bytes.
 fn used() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.split_whitespace().next());
     resident.and_then(|kibibytes| kibibytes.parse::<u64>().ok()).unwrap_or(0) << 10
 }
 
-/// What there is for it: the container's limit, or the machine's memory.
+/// Returns the available memory: the cgroup limit or the machine's memory, whichever is lower.
 fn total() -> u64 {
     let limit = |path: &str| std::fs::read_to_string(path).ok()?.trim().parse::<u64>().ok();
     let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! `otelcol.processor.*`: what telemetry passes through on its way.
+//! `otelcol.processor.*`: components that modify, filter or batch telemetry.
 
 mod amount;
 pub mod attributes;
@@ -27,7 +27,7 @@ use ottl::{Condition, Context, Scratch};
 use statements::{ErrorMode, Failures};
 use syntax::Number;
 
-/// The context with this name, if telemetry of this kind has it.
+/// Parses a context name and checks that it is valid for the signal.
 fn context(name: &str, kind: Kind) -> Result<Context, String> {
     let lower = name.to_ascii_lowercase();
     Context::named(&lower).filter(|context| context.is_in(kind)).ok_or_else(|| {
@@ -37,7 +37,7 @@ fn context(name: &str, kind: Kind) -> Result<Context, String> {
     })
 }
 
-/// Reads conditions, and keeps their texts for messages.
+/// Parses conditions and keeps their source text for error messages.
 pub(crate) fn conditions(texts: &[String], context: Context) -> Result<Vec<(String, Condition)>, String> {
     let read = |(at, text): (usize, &String)| {
         let condition =
@@ -47,7 +47,7 @@ pub(crate) fn conditions(texts: &[String], context: Context) -> Result<Vec<(Stri
     texts.iter().enumerate().map(read).collect()
 }
 
-/// Whether any of the conditions holds; `None` if everything has to go as one has failed.
+/// Returns whether any condition is true, or `None` if an error requires dropping the whole batch.
 pub(crate) fn any(
     conditions: &[(String, Condition)],
     entry: &Entry<'_>,
@@ -66,7 +66,7 @@ pub(crate) fn any(
     Some(false)
 }
 
-/// A value of the configuration as one of OpenTelemetry's.
+/// Converts a configuration value to an OTLP value.
 pub(crate) fn value(value: &syntax::Value) -> Result<otlp::Value<'static>, String> {
     use syntax::Value as Given;
     Ok(match value {

@@ -1,5 +1,5 @@
-//! `otelcol.processor.probabilistic_sampler`: keeps a share of spans and log records, and of a trace all or
-//! nothing.
+//! `otelcol.processor.probabilistic_sampler`: samples a percentage of spans and log records, with one
+//! decision per trace.
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::Consume as _;
@@ -18,53 +18,58 @@ const LOG_ATTRIBUTES: u32 = 6;
 const LOG_TRACE_ID: u32 = 9;
 
 syntax::text_enum! {
-    /// How it is decided.
+    /// The sampling mode.
     pub enum Mode {
-        /// The share is that of what comes.
+        /// Keeps the percentage of the incoming items.
         Proportional = "proportional",
-        /// The share is that of everything there was; what was sampled before counts.
+        /// Keeps the percentage of the original items, taking earlier sampling into account.
         Equalizing = "equalizing",
-        /// By a hash of the trace ID.
+        /// Decides by a seeded hash of the trace ID.
         HashSeed = "hash_seed",
     }
 }
 
 syntax::text_enum! {
-    /// What the hash of a log record is made of.
+    /// The input of the hash for log records.
     pub enum AttributeSource {
-        /// Its trace ID.
+        /// The trace ID.
         TraceId = "traceID",
-        /// An attribute.
+        /// The attribute named by `from_attribute`.
         Record = "record",
     }
 }
 
-/// Keeps a share.
+/// Keeps a percentage of spans and log records. The decision is based on the trace ID, so a trace is kept or
+/// dropped as a whole. Metrics pass through unchanged.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How it is decided: `proportional` keeps a share of what comes, `equalizing` one of everything there
-    /// was before others sampled, `hash_seed` one by a hash of the trace ID. By default `proportional`, but
-    /// `hash_seed` where there is a seed, and for log records with `attribute_source = "record"`.
+    /// Sampling mode. `proportional` keeps the percentage of incoming items. `equalizing` keeps the
+    /// percentage of the original items, taking earlier sampling into account. `hash_seed` decides by a
+    /// seeded hash of the trace ID. The default is `hash_seed` if `hash_seed` is set and for logs with
+    /// `attribute_source = "record"`, and `proportional` otherwise.
     pub mode: Option<Mode>,
-    /// The share that is kept, from 0 to 100.
+    /// Percentage of items to keep, from 0 to 100.
     pub sampling_percentage: f64,
-    /// Changes the hash, so that samplers one after the other decide differently.
+    /// Seed of the hash. Use different seeds for consecutive sampling tiers, so that their decisions are
+    /// independent.
     pub hash_seed: u32,
-    /// How many hexadecimal digits of the threshold count.
+    /// Number of significant hexadecimal digits in the sampling threshold, from 1 to 14.
     #[syntax(default = 4_u32)]
     pub sampling_precision: u32,
-    /// Whether what can't be decided, as it has no trace ID say, is dropped.
+    /// Drop items for which no decision is possible, for example because they have no trace ID. If `false`,
+    /// such items are kept.
     #[syntax(default = true)]
     pub fail_closed: bool,
-    /// What the hash of a log record is made of: `traceID`, or `record` for an attribute.
+    /// Input of the hash for log records: `traceID`, or `record` to use the attribute in `from_attribute`.
     #[syntax(default = AttributeSource::TraceId)]
     pub attribute_source: AttributeSource,
-    /// This attribute.
+    /// Log record attribute to hash. Required if `attribute_source` is `record`.
     pub from_attribute: String,
-    /// The attribute of log records with the least percentage at which they are kept.
+    /// Log record attribute that holds a sampling percentage for that record. It applies if it is higher than
+    /// `sampling_percentage`.
     pub sampling_priority: String,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -87,24 +92,24 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.processor.probabilistic_sampler` component.
 pub struct Sampler {
     arguments: Arguments,
-    /// How it is decided about traces and about logs, and what passes in the modes in which that is fixed.
+    /// The mode and the configured threshold, for traces and for logs.
     ways: [(Mode, u64); 2],
-    /// Whether they stayed, of traces and of logs.
+    /// Counters of dropped and kept items, for traces and for logs.
     counts: [[IntCounter; 2]; 2],
 }
 
 impl Sampler {
-    /// The random number of a span or log record.
+    /// Returns the randomness value of a span or log record.
     fn randomness(&self, kind: Kind, item: &Message<'_>, known: Known) -> Option<u64> {
         let Arguments { hash_seed, attribute_source, from_attribute, .. } = &self.arguments;
         let id = item.bytes(if kind == Kind::Traces { 1 } else { LOG_TRACE_ID });
         let by_hash = self.way(kind).0 == Mode::HashSeed;
         let by_trace = kind == Kind::Traces || *attribute_source == AttributeSource::TraceId || !by_hash;
         let of_trace = match by_hash {
-            // As ever, spans without an ID have that of zeros.
+            // As upstream, a missing trace ID is hashed as all zeros.
             true => Some(consistent::hashed(if id.is_empty() { &[0; 16] } else { &id }, *hash_seed)),
             false => known.randomness.or_else(|| consistent::of_trace(&id)),
         };
@@ -118,7 +123,7 @@ impl Sampler {
         })
     }
 
-    /// What has to be passed.
+    /// Returns the threshold that an item's randomness must reach.
     fn threshold(&self, kind: Kind, known: Known) -> u64 {
         let Arguments { sampling_percentage, sampling_precision, .. } = &self.arguments;
         let (mode, threshold) = self.way(kind);
@@ -135,7 +140,7 @@ impl Sampler {
         self.ways[usize::from(kind == Kind::Logs)]
     }
 
-    /// Whether it stays.
+    /// Returns whether an item is kept, and updates its sampling state if so.
     fn keeps(&self, kind: Kind, item: &mut Message<'_>) -> bool {
         let priority = if kind == Kind::Traces { priority(item) } else { None };
         if priority == Some(false) {
@@ -143,7 +148,7 @@ impl Sampler {
         }
         let known = known(kind, item);
         let randomness = self.randomness(kind, item, known);
-        // A span that others should have dropped says something wrong of itself.
+        // An item whose randomness is below its recorded threshold has an inconsistent state.
         let is_consistent = |randomness: &u64| known.threshold.is_none_or(|passed| passed <= *randomness);
         let by_hash = self.way(kind).0 == Mode::HashSeed;
         let decided = randomness.filter(|randomness| by_hash || is_consistent(randomness));
@@ -158,17 +163,18 @@ impl Sampler {
             threshold = threshold.min(self.least(item));
         }
         let stays = threshold <= randomness.unwrap_or(NEVER - 1);
-        // Upstream drops, by a hash, what others have sampled consistently; here, that only stays as it is.
+        // In hash mode, upstream drops items that were sampled consistently before. This implementation only
+        // leaves their sampling state unchanged.
         if stays && decided.is_some() && !(by_hash && known != Known::default()) {
             let randomness = if by_hash { randomness } else { known.randomness };
-            // It never says that more was let through than before.
+            // The recorded threshold never decreases.
             let threshold = known.threshold.unwrap_or(0).max(threshold);
             tell(kind, item, Known { randomness, threshold: Some(threshold) });
         }
         stays
     }
 
-    /// The threshold that a log record wants.
+    /// Returns the threshold from a log record's `sampling_priority` attribute.
     fn least(&self, record: &Message<'_>) -> u64 {
         let name = &self.arguments.sampling_priority;
         let percentage = match record.attribute(LOG_ATTRIBUTES, name).filter(|_| !name.is_empty()) {
@@ -184,7 +190,7 @@ impl Sampler {
     }
 }
 
-/// What a span's attribute `sampling.priority` asks for
+/// Returns the decision that a span's `sampling.priority` attribute forces, if any
 /// (<https://github.com/opentracing/specification/blob/main/semantic_conventions.md>).
 fn priority(span: &Message<'_>) -> Option<bool> {
     let number = match span.attribute(SPAN_ATTRIBUTES, "sampling.priority")? {
@@ -206,7 +212,7 @@ fn known(kind: Kind, item: &Message<'_>) -> Known {
     Known::read(text(&randomness).as_deref(), text(&threshold).as_deref())
 }
 
-/// Lets others know with what probability it has come here.
+/// Records the sampling state in the item, so that downstream consumers know its sampling probability.
 fn tell(kind: Kind, item: &mut Message<'_>, known: Known) {
     if kind == Kind::Traces {
         let state = item.text(TRACE_STATE).into_owned();
@@ -233,7 +239,8 @@ impl Transform for Sampler {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let share = (arguments.sampling_percentage / 100.0).min(1.0);
-        // In single precision, as ever: spans of a trace may meet samplers of both kinds.
+        // Use single precision, as upstream does: the spans of one trace may pass through both
+        // implementations.
         let buckets = (arguments.sampling_percentage.min(100.0) as f32 * 163.84) as u64;
         let way = |kind: Kind| {
             let has_attribute = kind == Kind::Logs && arguments.attribute_source == AttributeSource::Record;
@@ -246,7 +253,8 @@ impl Transform for Sampler {
             };
             (mode, threshold)
         };
-        // Names of OpenTelemetry's collector (`processor/probabilisticsamplerprocessor/metadata.yaml`).
+        // The names match the OpenTelemetry Collector's
+        // (`processor/probabilisticsamplerprocessor/metadata.yaml`).
         let count = |kind: &str| {
             let name = format!("otelcol_processor_probabilistic_sampler_count_{kind}_sampled_total");
             let help = format!("Count of {kind} that were sampled or not");

@@ -1,5 +1,5 @@
-//! The blocks `include` and `exclude`: which spans, log records and data points a processor works on
-//! (`internal/coreinternal/processor/filter*` of OpenTelemetry's collector).
+//! The `include` and `exclude` blocks, which select the spans, log records and data points that a processor
+//! modifies. They follow `internal/coreinternal/processor/filter*` in the OpenTelemetry Collector.
 
 use std::borrow::Cow;
 
@@ -9,43 +9,43 @@ use otlp::{Entry, Kind, Message, Value};
 use regex::Regex;
 use syntax::Block;
 
-/// What something must be like. All that is given must fit; of a list, one is enough.
+/// Properties that select items. All configured properties must match; within a list, one match is enough.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Properties::validate")]
 pub struct Properties {
-    /// How texts are compared: `strict` for equal ones, `regexp` for patterns, which may fit anywhere.
+    /// How strings are compared: `strict` for equality, or `regexp` for unanchored regular expressions.
     #[syntax(required)]
     pub match_type: String,
     /// Has no effect.
     #[syntax(block)]
     pub regexp: Option<RegexpConfig>,
-    /// Names of the service.
+    /// Values to match against the resource attribute `service.name`.
     pub services: Vec<String>,
-    /// Names of spans.
+    /// Values to match against the span name.
     pub span_names: Vec<String>,
-    /// Kinds of spans: `SPAN_KIND_SERVER` and so on.
+    /// Values to match against the span kind, such as `SPAN_KIND_SERVER`.
     pub span_kinds: Vec<String>,
-    /// Texts of log records.
+    /// Values to match against the log body.
     pub log_bodies: Vec<String>,
-    /// Severities of log records as texts.
+    /// Values to match against the severity text of a log record.
     pub log_severity_texts: Vec<String>,
-    /// Severities of log records as numbers.
+    /// Matches log records by minimum severity.
     #[syntax(block)]
     pub log_severity: Option<Severity>,
-    /// Names of metrics.
+    /// Values to match against the metric name.
     pub metric_names: Vec<String>,
-    /// Attributes, all of which must be there.
+    /// An attribute that the item must have. If the block is repeated, all must match.
     #[syntax(block)]
     pub attribute: Vec<Attribute>,
-    /// Attributes of the resource, all of which must be there.
+    /// An attribute that the resource must have. If the block is repeated, all must match.
     #[syntax(block)]
     pub resource: Vec<Attribute>,
-    /// Scopes.
+    /// An instrumentation scope to match. If the block is repeated, one match is enough.
     #[syntax(block)]
     pub library: Vec<Library>,
 }
 
-/// How patterns are kept.
+/// Regular expression cache settings. They are accepted for compatibility and have no effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct RegexpConfig {
     /// Has no effect.
@@ -54,34 +54,35 @@ pub struct RegexpConfig {
     pub cache_max_num_entries: u64,
 }
 
-/// An attribute.
+/// An attribute to match.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Attribute {
-    /// Its name.
+    /// Key of the attribute.
     #[syntax(required)]
     pub key: String,
-    /// Its value; by default, any.
+    /// Value to match. If unset, any value matches.
     pub value: syntax::Value,
 }
 
-/// A scope.
+/// An instrumentation scope to match.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Library {
-    /// Its name.
+    /// Name of the scope.
     #[syntax(required)]
     pub name: String,
-    /// Its version; by default, any.
+    /// Version of the scope. If unset, any version matches.
     pub version: Option<String>,
 }
 
-/// Severities of log records.
+/// Matches log records by minimum severity.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Severity::validate")]
 pub struct Severity {
-    /// The least one: `TRACE`, `DEBUG`, `INFO`, `WARN`, `ERROR`, `FATAL`, each also with 2, 3 or 4 behind it.
+    /// Lowest severity that matches: `TRACE`, `DEBUG`, `INFO`, `WARN`, `ERROR` or `FATAL`, optionally
+    /// followed by `2`, `3` or `4`.
     #[syntax(required)]
     pub min: String,
-    /// Whether records without a severity fit.
+    /// Also match log records that have no severity number.
     #[syntax(required)]
     pub match_undefined: bool,
 }
@@ -102,16 +103,16 @@ impl Properties {
     }
 }
 
-/// A pattern of the configuration, as Go reads it.
+/// Compiles a regular expression in Go (RE2) syntax.
 pub(crate) fn pattern(text: &str) -> Result<Regex, String> {
     re2::translate(text).and_then(|pattern| pattern.compile()).map_err(|error| format!("{text:?}: {error}"))
 }
 
-/// A pattern whose groups become attributes.
+/// A regular expression whose named groups become attributes.
 #[derive(Debug)]
 pub(super) struct Extract {
     pub pattern: Regex,
-    /// The names of the groups from 1 on.
+    /// The names of the capture groups, starting with group 1.
     pub names: Vec<Box<str>>,
 }
 
@@ -126,7 +127,7 @@ impl Extract {
     }
 }
 
-/// What is worked on: what `include` fits and `exclude` does not.
+/// Selects the entries that match `include` and do not match `exclude`.
 #[derive(Debug)]
 pub(crate) struct Select {
     include: Option<Matcher>,
@@ -141,7 +142,7 @@ impl Select {
         })
     }
 
-    /// Whether the entry is worked on.
+    /// Returns whether the entry is selected.
     pub fn takes(&self, entry: &Entry<'_>) -> bool {
         self.include.as_ref().is_none_or(|include| include.fits(entry))
             && !self.exclude.as_ref().is_some_and(|exclude| exclude.fits(entry))
@@ -163,7 +164,7 @@ impl Text {
     }
 }
 
-/// A value that an attribute must have; none for any.
+/// An attribute key and the value that it must match. `None` matches any value.
 type Wanted = (String, Option<Result<Value<'static>, Text>>);
 
 #[derive(Debug)]
@@ -258,7 +259,7 @@ impl Matcher {
     }
 }
 
-/// A span's kind as the configuration names it.
+/// Returns a span's kind as it is written in the configuration.
 fn kind_of(span: &Message<'_>) -> String {
     let kinds = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
     format!("SPAN_KIND_{}", kinds.get(span.number(6) as usize).unwrap_or(&"UNSPECIFIED"))

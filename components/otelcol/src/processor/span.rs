@@ -1,4 +1,4 @@
-//! `otelcol.processor.span`: names spans after their attributes and takes attributes out of their names.
+//! `otelcol.processor.span`: renames spans, extracts attributes from span names, and sets the span status.
 
 use std::fmt::Write as _;
 
@@ -18,23 +18,25 @@ const STATUS: u32 = 15;
 const STATUS_MESSAGE: u32 = 2;
 const STATUS_CODE: u32 = 3;
 
-/// Changes names and statuses of spans.
+/// Renames spans from their attributes, extracts attributes from span names, and sets the span status.
+/// Metrics and logs pass through unchanged.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// What is worked on; by default, everything.
+    /// Modifies only matching spans. Without this block, all spans match. All configured properties must
+    /// match; within a list, one match is enough.
     #[syntax(block)]
     pub include: Option<Properties>,
-    /// What of it is left alone.
+    /// Leaves matching spans unchanged, even if they match `include`.
     #[syntax(block)]
     pub exclude: Option<Properties>,
-    /// How spans are named.
+    /// Builds the span name from attributes, or extracts attributes from it.
     #[syntax(block)]
     pub name: Name,
-    /// The status that they get.
+    /// The status to set on the selected spans.
     #[syntax(block)]
     pub status: Option<Status>,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -42,38 +44,39 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// How spans are named.
+/// Builds the span name from attributes, or extracts attributes from it.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Name {
-    /// Attributes whose values become the name, in this order. A span that lacks one keeps its name.
+    /// Attributes whose values are joined, in this order, to form the new name. A span that lacks any of them
+    /// keeps its name.
     pub from_attributes: Vec<String>,
-    /// What stands between the values.
+    /// Separator between the values of `from_attributes`.
     pub separator: String,
-    /// What is taken out of the name.
+    /// Extracts attributes from the span name.
     #[syntax(block)]
     pub to_attributes: Option<ToAttributes>,
 }
 
-/// Attributes that are taken out of names.
+/// Extracts attributes from the span name.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ToAttributes {
-    /// Patterns with named groups. What a group fits becomes an attribute, and its name in braces takes its
-    /// place.
+    /// Regular expressions with named groups, applied in order. The text that a group matches becomes an
+    /// attribute, and is replaced in the span name by the group's name in braces.
     #[syntax(required)]
     pub rules: Vec<String>,
-    /// Whether the first pattern that fits is the last one that is tried.
+    /// Stop after the first rule that matches.
     pub break_after_match: bool,
-    /// Whether the name stays as it is.
+    /// Extract the attributes without changing the span name.
     pub keep_original_name: bool,
 }
 
-/// A status.
+/// The status to set on the selected spans.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Status {
-    /// `Ok`, `Error` or `Unset`.
+    /// Status code: `Ok`, `Error` or `Unset`.
     #[syntax(required)]
     pub code: String,
-    /// What went wrong, for `Error` alone.
+    /// Status message. Allowed only if `code` is `Error`.
     pub description: String,
 }
 
@@ -104,7 +107,7 @@ fn rules(given: Option<&ToAttributes>) -> Result<Vec<Extract>, String> {
     given.map_or(&[][..], |given| &given.rules).iter().map(rule).collect()
 }
 
-/// See the module.
+/// The `otelcol.processor.span` component.
 pub struct Span {
     select: Select,
     name: Name,
@@ -135,7 +138,7 @@ impl Span {
         }
     }
 
-    /// The name that its attributes give it.
+    /// Builds a name from `from_attributes`. Returns `None` if the list is empty or an attribute is missing.
     fn named(&self, span: &Message<'_>) -> Option<String> {
         let mut name = String::new();
         for (at, key) in self.name.from_attributes.iter().enumerate() {
@@ -144,7 +147,7 @@ impl Span {
                 Value::List(_) | Value::Map(_) | Value::Bytes(_) | Value::Empty => {
                     name.push_str("<unknown-attribute-type>")
                 }
-                // Without the exponent that JSON has.
+                // `to_text` would use JSON's exponent notation.
                 Value::Double(number) => drop(write!(name, "{number}")),
                 value => name.push_str(&value.to_text()),
             }
@@ -157,7 +160,7 @@ fn set_name(span: &mut Message<'_>, name: String) {
     span.set(NAME, Some(Raw::Bytes(name.into_bytes().into())));
 }
 
-/// Whether the rule fits.
+/// Applies an extraction rule to the span name. Returns whether it matched.
 fn take_out(span: &mut Message<'_>, rule: &Extract, keeps_name: bool) -> bool {
     let name = span.text(NAME).into_owned();
     let Some(found) = rule.pattern.captures(&name) else { return false };
@@ -165,7 +168,7 @@ fn take_out(span: &mut Message<'_>, rule: &Extract, keeps_name: bool) -> bool {
     for (group, key) in rule.names.iter().enumerate() {
         let part = found.get(group + 1);
         span.set_attribute(ATTRIBUTES, key, &part.map_or("", |part| part.as_str()).into());
-        // A group within another one is gone with that.
+        // A nested group has already been replaced with its outer group.
         if let Some(part) = part.filter(|part| part.start() >= from) {
             left.push_str(&name[from..part.start()]);
             let _infallible = write!(left, "{{{key}}}");

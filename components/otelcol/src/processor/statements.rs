@@ -1,4 +1,4 @@
-//! What happens when a statement or a condition of OTTL fails: the block `error_mode`.
+//! Error handling for OTTL statements and conditions (the `error_mode` argument).
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -9,26 +9,27 @@ use parking_lot::Mutex;
 use prometheus::IntCounter;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// One message for each in so many seconds: a wrong statement fails for every record.
+/// The minimum number of seconds between log messages for one statement. A faulty statement fails for every
+/// record.
 const SAID_EVERY: u64 = 60;
 
 syntax::text_enum! {
-    /// What is done when a statement fails.
+    /// How a failed statement is handled.
     pub enum ErrorMode {
-        /// It is logged, and the next one runs.
+        /// Log the error and continue with the next statement.
         Ignore = "ignore",
-        /// The next one runs.
+        /// Continue with the next statement without logging.
         Silent = "silent",
-        /// Everything that came with the record is dropped.
+        /// Drop the whole batch that contains the record.
         Propagate = "propagate",
     }
 }
 
-/// Counts failures and tells of some.
+/// Counts failures and logs them at a limited rate.
 pub struct Failures {
     id: String,
     counter: IntCounter,
-    /// When each statement was last told of, in seconds since the epoch.
+    /// When each statement's failure was last logged, in seconds since the epoch.
     said: Mutex<HashMap<u64, u64>>,
 }
 
@@ -40,7 +41,7 @@ impl Failures {
         Ok(Self { id: setup.id().to_owned(), counter, said: Mutex::default() })
     }
 
-    /// Notes a failure; whether all of the telemetry goes for it.
+    /// Records a failure. Returns whether the whole batch must be dropped.
     pub fn note(&self, mode: ErrorMode, text: &str, error: &RunError) -> bool {
         self.counter.inc();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());

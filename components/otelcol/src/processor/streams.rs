@@ -1,4 +1,4 @@
-//! Series of data points, for processors that remember the last point of each.
+//! Per-series state for processors that track data points.
 
 use std::time::Instant;
 
@@ -7,10 +7,10 @@ use otlp::{Entry, Shape};
 
 use crate::identity::attributes_hash;
 
-/// More series than one collector has.
+/// The upper limit on tracked series, more than one collector normally handles.
 pub(super) const MAX_STREAMS: usize = 5_000_000;
 
-/// Something that is remembered of each series.
+/// A map from series to their state and last use.
 pub(super) struct Streams<T>(HashMap<u128, (T, Instant)>);
 
 impl<T> Default for Streams<T> {
@@ -24,7 +24,8 @@ impl<T> Streams<T> {
         self.0.len()
     }
 
-    /// What is remembered of a series; nothing if there are too many.
+    /// Returns the state of a series, creating it if needed. Returns `None` if a new series would exceed the
+    /// limit.
     pub fn of(&mut self, entry: &Entry<'_>, max: usize, new: impl FnOnce() -> T) -> Option<&mut T> {
         let id = id(entry);
         if self.0.len() >= max.min(MAX_STREAMS) && !self.0.contains_key(&id) {
@@ -35,7 +36,7 @@ impl<T> Streams<T> {
         Some(value)
     }
 
-    /// Forgets those that were not seen for so long.
+    /// Removes the series that have not been seen for the duration `after`.
     pub fn forget(&mut self, after: std::time::Duration) {
         self.0.retain(|_, (_, used)| used.elapsed() < after);
     }
@@ -45,7 +46,7 @@ impl<T> Streams<T> {
     }
 }
 
-/// What makes a series: resource, scope, name, unit, kind of points, and their attributes.
+/// Hashes the identity of a series: resource, scope, metric name, unit, type and point attributes.
 fn id(entry: &Entry<'_>) -> u128 {
     let mut bytes = Vec::with_capacity(256);
     for (message, field) in [(&entry.resource, 1), (&entry.scope, 3), (&entry.item, entry.attributes())] {
@@ -59,27 +60,27 @@ fn id(entry: &Entry<'_>) -> u128 {
     xxhash_rust::xxh3::xxh3_128(&bytes)
 }
 
-/// Fields that points of all kinds have.
+/// Fields that all data point types share.
 pub(super) const START: u32 = 2;
 pub(super) const TIME: u32 = 3;
 
-/// How points are aggregated (`AggregationTemporality`).
+/// Values of `AggregationTemporality`.
 pub(super) const DELTA: u64 = 1;
 pub(super) const CUMULATIVE: u64 = 2;
 
-/// Whether a point came aggregated like this. Who changes that does so for all points of the metric, with the
-/// first one.
+/// Returns whether a point arrived with this temporality. A processor rewrites the metric's temporality at
+/// its first point, so a modified metric also counts as a match.
 pub(super) fn is_aggregated(entry: &Entry<'_>, how: u64) -> bool {
     entry.data.number(2) == how || entry.data.is_changed()
 }
 
-/// Whether a point says that its series has no value (`DataPointFlags`).
+/// Returns whether a point is flagged as having no recorded value (`DataPointFlags`).
 pub(super) fn has_no_value(entry: &Entry<'_>) -> bool {
     let field = if matches!(entry.shape, Shape::Histogram | Shape::Exponential) { 10 } else { 8 };
     entry.item.number(field) & 1 != 0
 }
 
-/// Whether a sum only rises; histograms always do.
+/// Returns whether a metric is monotonic. Histograms always are.
 pub(super) fn only_rises(entry: &Entry<'_>) -> bool {
     entry.shape != Shape::Sum || entry.data.number(3) != 0
 }

@@ -1,5 +1,5 @@
-//! `otelcol.processor.transform`: edits telemetry with statements of OTTL. The language is in the crate
-//! `ottl`.
+//! `otelcol.processor.transform`: modifies telemetry with OTTL statements. The `ottl` crate implements the
+//! language.
 
 use component::{BuildError, Fanout, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
@@ -11,27 +11,28 @@ use super::statements::{ErrorMode, Failures};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
-/// Edits telemetry with statements.
+/// Modifies traces, metrics and logs with statements in the OpenTelemetry Transformation Language (OTTL).
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// What is done when a statement fails: `ignore` logs it, `silent` does not, `propagate` drops everything
-    /// that came with the record.
+    /// How errors in a statement are handled: `ignore` logs the error and continues, `silent` continues
+    /// without logging, and `propagate` drops the whole batch.
     #[syntax(default = ErrorMode::Ignore)]
     pub error_mode: ErrorMode,
-    /// Statements whose names say what they work on, as `span.attributes`.
+    /// Statements whose context is inferred from their path prefixes, as in `span.attributes`. They run after
+    /// the blocks that have an explicit context.
     #[syntax(block)]
     pub statements: Statements,
-    /// Statements for traces.
+    /// A group of statements for traces. Repeat the block for more groups; they run in order.
     #[syntax(block)]
     pub trace_statements: Vec<InContext>,
-    /// Statements for metrics.
+    /// A group of statements for metrics. Repeat the block for more groups; they run in order.
     #[syntax(block)]
     pub metric_statements: Vec<InContext>,
-    /// Statements for logs.
+    /// A group of statements for logs. Repeat the block for more groups; they run in order.
     #[syntax(block)]
     pub log_statements: Vec<InContext>,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -39,29 +40,31 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// Statements whose names say what they work on.
+/// Statements whose context is inferred from their path prefixes, as in `span.attributes`. They run after the
+/// blocks that have an explicit context.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Statements {
-    /// For traces.
+    /// OTTL statements for traces.
     pub trace: Vec<String>,
-    /// For metrics.
+    /// OTTL statements for metrics.
     pub metric: Vec<String>,
-    /// For logs.
+    /// OTTL statements for logs.
     pub log: Vec<String>,
 }
 
 /// Statements for one context.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct InContext {
-    /// What they work on: `resource`, `scope`, `span`, `spanevent`, `metric`, `datapoint` or `log`.
+    /// OTTL context that the statements operate on: `resource`, `scope`, `span`, `spanevent`, `metric`,
+    /// `datapoint` or `log`.
     #[syntax(required)]
     pub context: String,
-    /// They run if any of these holds, or there is none.
+    /// OTTL conditions. The statements run for an item if any condition is true, or if the list is empty.
     pub conditions: Vec<String>,
-    /// What is done, in order.
+    /// OTTL statements, executed in order.
     #[syntax(required)]
     pub statements: Vec<String>,
-    /// As that of the component, for these alone.
+    /// Overrides the component's `error_mode` for this group.
     pub error_mode: Option<ErrorMode>,
 }
 
@@ -70,7 +73,7 @@ impl Arguments {
         self.groups().map(drop)
     }
 
-    /// By kind of telemetry.
+    /// Compiles the statement groups, indexed by signal.
     fn groups(&self) -> Result<[Vec<Group>; 3], String> {
         let of = |kind: Kind, blocks: &[InContext], flat: &[String]| {
             let name = |at: usize| match kind {
@@ -100,7 +103,7 @@ impl Arguments {
     }
 }
 
-/// Statements that run together.
+/// Compiled statements that run in one pass.
 struct Group {
     context: Context,
     conditions: Vec<(String, Condition)>,
@@ -130,7 +133,7 @@ impl Group {
         Ok(Self { context, conditions, statements: compiled, mode })
     }
 
-    /// Runs the statements on one record; false if everything has to go.
+    /// Runs the statements on one record. Returns `false` if the whole batch must be dropped.
     fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch, failures: &Failures) -> bool {
         match super::any(&self.conditions, entry, scratch, self.mode, failures) {
             Some(true) => {}
@@ -148,7 +151,7 @@ impl Group {
     }
 }
 
-/// See the module.
+/// The `otelcol.processor.transform` component.
 pub struct Transformed {
     groups: [Vec<Group>; 3],
     failures: Failures,
@@ -191,7 +194,7 @@ impl Transform for Transformed {
                 true
             });
             if !goes_on {
-                return Otlp::settle(telemetry); // sent again, it would fail again
+                return Otlp::settle(telemetry); // A retry would fail again.
             }
             if let Some(added) = scratch.take_added() {
                 telemetry.append(added);

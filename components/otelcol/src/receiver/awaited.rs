@@ -1,5 +1,7 @@
-//! Requests whose senders want to know that they are safe. One that was late comes again; it is known by its
-//! bytes then, waits for the same outcome, and is not handed on twice.
+//! Deduplicates retries of requests that wait for a durable acknowledgement.
+//!
+//! A client retries a request that timed out. The retry is recognised by a hash of its bytes and waits for
+//! the original's result, so the data is not forwarded twice.
 
 use std::time::{Duration, Instant};
 
@@ -8,12 +10,12 @@ use model::{Receipt, Rejection};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Senders have given up by then.
+/// The age after which a request may be evicted. Clients have stopped retrying by then.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(300);
-/// More are not remembered.
+/// The maximum number of tracked requests. Further requests are not deduplicated.
 const MAX_KNOWN: usize = 10_000;
 
-/// See the module.
+/// The pending requests, keyed by hash.
 #[derive(Default)]
 pub(super) struct Awaited(Mutex<HashMap<u64, Known>>);
 
@@ -23,7 +25,7 @@ type Known = (Instant, watch::Receiver<Option<Delivered>>);
 /// The result of a request. An error without a rejection means that the data was lost inside the pipeline.
 pub(super) type Delivered = Result<(), Option<Rejection>>;
 
-/// The outcome of a request.
+/// A handle for awaiting the result of a request.
 pub(super) struct Outcome<'a> {
     all: &'a Awaited,
     request: u64,
@@ -31,7 +33,8 @@ pub(super) struct Outcome<'a> {
 }
 
 impl Awaited {
-    /// The outcome of a request, with the receipt for what is in it if it is new.
+    /// Registers a request. Returns a handle for its result, and a receipt for its data unless it is a retry
+    /// of a pending or successful request.
     pub fn request(&self, request: u64) -> (Outcome<'_>, Option<Receipt>) {
         let mut known = self.0.lock();
         if let Some((_, told)) = known.get(&request)

@@ -1,16 +1,16 @@
-//! Which web pages may send: <https://fetch.spec.whatwg.org/#http-cors-protocol>.
+//! Cross-origin resource sharing (<https://fetch.spec.whatwg.org/#http-cors-protocol>).
 
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
 use net::server::{Reply, ReplyBody};
 
 use crate::server::Cors;
 
-/// What pages may send that ask for no more (the default of `cors.allowed_headers` in OpenTelemetry's
-/// collector), and what telemetry needs.
+/// The request headers that are always allowed: the default of `cors.allowed_headers` in the OpenTelemetry
+/// Collector, and those that telemetry requests need.
 const HEADERS: &str = "Accept, Content-Type, Content-Encoding, X-Requested-With";
 
 impl Cors {
-    /// The answer to a browser that asks before it sends.
+    /// Responds to a preflight request.
     pub(crate) fn preflight(&self, request: &HeaderMap) -> Reply {
         let mut reply = Response::new(ReplyBody::default());
         *reply.status_mut() = StatusCode::NO_CONTENT;
@@ -32,13 +32,13 @@ impl Cors {
         reply
     }
 
-    /// Lets the page read the answer, if it may.
+    /// Adds the CORS headers to a response if the origin is allowed.
     pub(crate) fn allow(&self, origin: &HeaderValue, answer: &mut HeaderMap) {
         if !self.allows(origin) {
             return;
         }
         answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-        // As OpenTelemetry's collector has it, but for those who are named only.
+        // Credentials are allowed as in the OpenTelemetry Collector, but not if `*` allows every origin.
         if !self.allowed_origins.iter().any(|allowed| allowed == "*") {
             answer.insert(header::ACCESS_CONTROL_ALLOW_CREDENTIALS, HeaderValue::from_static("true"));
         }
@@ -55,7 +55,7 @@ impl Cors {
     }
 }
 
-/// Whether an origin is like a pattern with one `*`.
+/// Matches an origin against a pattern with at most one `*`.
 pub(super) fn matches(pattern: &str, origin: &str) -> bool {
     match pattern.split_once('*') {
         None => pattern == origin,

@@ -1,5 +1,5 @@
-//! gRPC's unary calls over the HTTP/2 of every server: a frame around the message, and the outcome in headers
-//! after it (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
+//! Unary gRPC calls on top of the shared HTTP/2 server: a framed message, followed by the status in trailers
+//! (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
@@ -9,7 +9,7 @@ use net::server::{Reply, ReplyBody};
 use net::{BodyEncoding, Encoding};
 use proto::write;
 
-/// How a call ended.
+/// A gRPC status code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Code {
     Ok = 0,
@@ -23,7 +23,7 @@ pub(super) enum Code {
 }
 
 impl Code {
-    /// Returns the code for the HTTP status of a failure. A sender retries both or neither.
+    /// Maps the HTTP status of a failure to a code, so that clients retry either both or neither.
     pub const fn of_status(status: http::StatusCode) -> Self {
         match status.as_u16() {
             401 => Self::Unauthenticated,
@@ -37,19 +37,20 @@ impl Code {
     }
 }
 
-/// What senders are told to wait, in seconds.
+/// The retry delay suggested to clients, in seconds.
 const COME_AGAIN: u64 = 1;
 
-/// Whether a request is a call.
+/// Returns whether a request is a gRPC call.
 pub(super) fn is_call(headers: &HeaderMap) -> bool {
     let media = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
     media.starts_with("application/grpc")
 }
 
-/// The message of a call or of its answer, and how it is packed.
+/// Extracts the message and its compression from the body of a gRPC request or response.
 ///
 /// # Errors
-/// It is none.
+///
+/// Fails if the body is not exactly one framed message, or the encoding is unknown.
 pub(crate) fn message(headers: &HeaderMap, body: &Bytes) -> Result<(Bytes, BodyEncoding), String> {
     let encoding = headers.get("grpc-encoding").and_then(|value| value.to_str().ok()).unwrap_or("identity");
     let [is_packed, len @ ..] = *body.first_chunk::<5>().ok_or("the call has no message")?;
@@ -68,7 +69,7 @@ pub(crate) fn message(headers: &HeaderMap, body: &Bytes) -> Result<(Bytes, BodyE
     Ok((message, encoding))
 }
 
-/// How long the client waits for its answer.
+/// Parses the `grpc-timeout` header.
 pub(super) fn timeout(headers: &HeaderMap) -> Option<std::time::Duration> {
     let text = headers.get("grpc-timeout")?.to_str().ok()?;
     let (number, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -84,7 +85,7 @@ pub(super) fn timeout(headers: &HeaderMap) -> Option<std::time::Duration> {
     Some(std::time::Duration::from_nanos(number.parse::<u64>().ok()?.saturating_mul(nanos)))
 }
 
-/// The answer to a call: an empty message, or why it failed.
+/// Builds a gRPC response: an empty message on success, or the error status.
 pub(super) fn reply(code: Code, message: &str) -> Reply {
     let mut status = HeaderMap::new();
     status.insert("grpc-status", HeaderValue::from(code as u16));
@@ -116,7 +117,7 @@ fn escaped(message: &str) -> String {
     message.bytes().map(escape).collect()
 }
 
-/// A `google.rpc.Status` with a `RetryInfo`.
+/// Encodes a `google.rpc.Status` with a `RetryInfo` for the `grpc-status-details-bin` header.
 fn come_again(message: &str) -> String {
     let mut status = Vec::new();
     write::number(1, Code::Unavailable as u64, &mut status);

@@ -1,4 +1,4 @@
-//! `otelcol.receiver.jaeger`: takes spans of Jaeger's clients and agents.
+//! `otelcol.receiver.jaeger`: receives spans from Jaeger clients and agents.
 
 pub(super) mod protobuf;
 mod span;
@@ -26,14 +26,14 @@ use crate::output::DebugMetrics;
 use crate::server::{GrpcServer, HttpServer};
 use crate::{Consumer, Output};
 
-/// Takes spans of Jaeger's clients and agents.
+/// Receives spans from Jaeger clients and agents over gRPC or Thrift, and converts them to OTLP.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How they may come. Each protocol is there if it has a block.
+    /// The protocols to accept. A protocol is enabled if its block is present. At least one is required.
     #[syntax(block, required)]
     pub protocols: Protocols,
-    /// Where they go.
+    /// The components that receive the traces.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -41,41 +41,41 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// How spans may come.
+/// The protocols to accept. A protocol is enabled if its block is present. At least one is required.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Protocols {
-    /// gRPC, as agents send.
+    /// Accepts the Jaeger gRPC protocol, which agents use.
     #[syntax(block)]
     pub grpc: Option<Grpc>,
-    /// Thrift over HTTP.
+    /// Accepts Thrift over HTTP at `/api/traces`.
     #[syntax(block)]
     pub thrift_http: Option<ThriftHttp>,
-    /// Thrift's binary protocol in datagrams.
+    /// Accepts the Thrift binary protocol over UDP.
     #[syntax(block)]
     pub thrift_binary: Option<ThriftBinary>,
-    /// Thrift's compact protocol in datagrams, as most clients send.
+    /// Accepts the Thrift compact protocol over UDP, which most clients use.
     #[syntax(block)]
     pub thrift_compact: Option<ThriftCompact>,
 }
 
-/// The server for gRPC.
+/// Accepts the Jaeger gRPC protocol, which agents use.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Grpc {
-    /// Host and port to listen on.
+    /// Address to listen on, as `HOST:PORT`.
     #[syntax(default = "0.0.0.0:14250")]
     pub endpoint: String,
-    /// The server.
+    /// The gRPC server settings.
     #[syntax(squash)]
     pub server: GrpcServer,
 }
 
-/// The server for Thrift over HTTP.
+/// Accepts Thrift over HTTP at `/api/traces`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ThriftHttp {
-    /// Host and port to listen on.
+    /// Address to listen on, as `HOST:PORT`.
     #[syntax(default = "0.0.0.0:14268")]
     pub endpoint: String,
-    /// The server.
+    /// The HTTP server settings.
     #[syntax(squash)]
     pub server: HttpServer,
 }
@@ -85,30 +85,30 @@ macro_rules! datagrams {
         $(#[$doc])*
         #[derive(Block, Clone, Debug, PartialEq)]
         pub struct $name {
-            /// Host and port to listen on.
+            /// Address to listen on, as `HOST:PORT`.
             #[syntax(default = $address.to_owned())]
             pub endpoint: String,
-            /// Has no effect: datagrams are taken as they come.
+            /// Has no effect: datagrams are processed as they arrive.
             #[syntax(default = 1000_u64)]
             pub queue_size: u64,
-            /// Has no effect: the largest that there can be are taken.
+            /// Has no effect: datagrams of any valid size are accepted.
             #[syntax(default = ByteSize(65 << 10))]
             pub max_packet_size: ByteSize,
             /// Has no effect.
             #[syntax(default = 10_u64)]
             pub workers: u64,
-            /// Has no effect: the kernel keeps 1 MiB.
+            /// Has no effect: the socket's receive buffer is 1 MiB.
             pub socket_buffer_size: ByteSize,
         }
     };
 }
 
 datagrams! {
-    /// Thrift's binary protocol in datagrams.
+    /// Accepts the Thrift binary protocol over UDP.
     ThriftBinary "0.0.0.0:6832"
 }
 datagrams! {
-    /// Thrift's compact protocol in datagrams.
+    /// Accepts the Thrift compact protocol over UDP, which most clients use.
     ThriftCompact "0.0.0.0:6831"
 }
 
@@ -128,11 +128,11 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.receiver.jaeger` component.
 pub struct Jaeger {
     arguments: ArcSwap<Arguments>,
     door: Door,
-    /// Whether somebody was told of datagrams without spans.
+    /// Whether the warning about undecodable datagrams has been logged.
     told: AtomicBool,
 }
 
@@ -167,7 +167,7 @@ impl Push for Jaeger {
         let Protocols { grpc, thrift_http, .. } = &arguments.protocols;
         let grpc = grpc.as_ref().map(|grpc| grpc.server.config(&grpc.endpoint));
         let http = thrift_http.as_ref().map(|http| http.server.config(&http.endpoint));
-        grpc.into_iter().chain(http).flatten().collect() // `validate` has seen that they are right
+        grpc.into_iter().chain(http).flatten().collect() // Already validated.
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {

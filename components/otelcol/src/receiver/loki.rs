@@ -1,5 +1,6 @@
-//! `otelcol.receiver.loki`: makes log records of log lines. Labels become attributes, with a hint that makes
-//! labels of them again (`otelcol.exporter.loki`).
+//! `otelcol.receiver.loki`: converts Loki entries to OTLP log records.
+//!
+//! Labels become attributes, together with a hint that lets `otelcol.exporter.loki` restore them.
 
 use component::{Bridge, BuildError, Fanout, Receiver, Setup};
 use model::Labels;
@@ -11,10 +12,11 @@ use syntax::Block;
 
 use crate::{Consumer, Output};
 
-/// Makes log records of log lines.
+/// Receives log entries from `loki.*` components and converts them to OTLP log records. Labels and structured
+/// metadata become attributes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where they go.
+    /// The components that receive the log records.
     #[syntax(block, required)]
     pub output: Output,
 }
@@ -22,12 +24,12 @@ pub struct Arguments {
 /// Exports of `otelcol.receiver.loki`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes log lines.
+    /// Receiver to list in the `forward_to` argument of `loki.*` components.
     #[syntax(required)]
     pub receiver: Receiver<Logs>,
 }
 
-/// See the module.
+/// The `otelcol.receiver.loki` component.
 pub struct Loki;
 
 impl Bridge for Loki {
@@ -75,7 +77,7 @@ impl Bridge for Loki {
     }
 }
 
-/// A `LogRecord`; `labels` are attributes that are written already.
+/// Writes a `LogRecord`. `labels` holds already encoded attributes.
 fn record(entry: &Entry<'_>, labels: &[u8], metadata: Pairs<'_>, now: u64, out: &mut Vec<u8>) {
     let time = if entry.time == 0 { now } else { entry.time as u64 };
     write::fixed64(1, time, out);
@@ -85,14 +87,14 @@ fn record(entry: &Entry<'_>, labels: &[u8], metadata: Pairs<'_>, now: u64, out: 
     write::fixed64(11, now, out);
 }
 
-/// The labels of a stream as attributes of a record.
+/// Encodes the labels of a stream as log record attributes.
 fn attributes(labels: &Labels) -> Vec<u8> {
     let mut out = Vec::new();
     if let Some(path) = labels.get("filename") {
         attribute("log.file.path", path, &mut out);
         attribute("log.file.name", path.rsplit('/').next().unwrap_or_default(), &mut out);
     }
-    // Others are for components only.
+    // Labels that start with `__` are internal.
     let shown = || labels.iter().filter(|(name, _)| !name.starts_with("__"));
     let names: Vec<&str> = shown().map(|(name, _)| name).collect();
     if !names.is_empty() {

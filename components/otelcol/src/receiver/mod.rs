@@ -1,4 +1,4 @@
-//! `otelcol.receiver.*`: where telemetry comes from.
+//! `otelcol.receiver.*`: components that bring telemetry into a pipeline.
 
 mod awaited;
 mod cors;

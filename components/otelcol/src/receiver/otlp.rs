@@ -1,4 +1,5 @@
-//! `otelcol.receiver.otlp`: takes telemetry over gRPC and HTTP. The servers are those of every [`Push`].
+//! `otelcol.receiver.otlp`: receives OTLP over gRPC and HTTP, on the servers that every [`Push`] component
+//! uses.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -21,17 +22,18 @@ use crate::rpc::{Call, Calls};
 use crate::server::{GrpcServer, HttpServer};
 use crate::{Consumer, Output};
 
-/// Takes telemetry over gRPC and HTTP. Each of the two is there if it has a block.
+/// Receives traces, metrics and logs using OTLP over gRPC and HTTP. A protocol is enabled if its block is
+/// present. At least one is required.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The server for gRPC.
+    /// Enables the gRPC server.
     #[syntax(block)]
     pub grpc: Option<Grpc>,
-    /// The server for HTTP.
+    /// Enables the HTTP server, which accepts protobuf and JSON.
     #[syntax(block)]
     pub http: Option<Http>,
-    /// Where telemetry goes.
+    /// The components that receive the telemetry. Requests for a signal without any are rejected.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -39,33 +41,33 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// The server for gRPC.
+/// Enables the gRPC server.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Grpc {
-    /// Host and port to listen on.
+    /// Address to listen on, as `HOST:PORT`.
     #[syntax(default = "0.0.0.0:4317")]
     pub endpoint: String,
-    /// The server.
+    /// The gRPC server settings.
     #[syntax(squash)]
     pub server: GrpcServer,
 }
 
-/// The server for HTTP.
+/// Enables the HTTP server, which accepts protobuf and JSON.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Http {
-    /// Host and port to listen on.
+    /// Address to listen on, as `HOST:PORT`.
     #[syntax(default = "0.0.0.0:4318")]
     pub endpoint: String,
-    /// The server.
+    /// The HTTP server settings.
     #[syntax(squash)]
     pub server: HttpServer,
-    /// The path for traces.
+    /// URL path that accepts traces.
     #[syntax(default = "/v1/traces")]
     pub traces_url_path: String,
-    /// The path for metrics.
+    /// URL path that accepts metrics.
     #[syntax(default = "/v1/metrics")]
     pub metrics_url_path: String,
-    /// The path for logs.
+    /// URL path that accepts logs.
     #[syntax(default = "/v1/logs")]
     pub logs_url_path: String,
 }
@@ -89,7 +91,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.receiver.otlp` component.
 pub struct Receiver {
     arguments: ArcSwap<Arguments>,
     door: Door,
@@ -126,7 +128,7 @@ impl Push for Receiver {
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
         let grpc = arguments.grpc.as_ref().map(|grpc| grpc.server.config(&grpc.endpoint));
         let http = arguments.http.as_ref().map(|http| http.server.config(&http.endpoint));
-        grpc.into_iter().chain(http).flatten().collect() // `validate` has seen that they are right
+        grpc.into_iter().chain(http).flatten().collect() // Already validated.
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -165,13 +167,13 @@ impl Push for Receiver {
     }
 }
 
-/// What the UI shows of a running component.
+/// Debug information for the UI.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     pub(super) listening_on: String,
 }
 
-/// A call of gRPC.
+/// Handles a gRPC call.
 async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
     let kind = match request.uri().path() {
         "/opentelemetry.proto.collector.trace.v1.TraceService/Export" => Kind::Traces,
@@ -201,7 +203,7 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
     grpc::reply(code, &text)
 }
 
-/// A request over HTTP.
+/// Handles an HTTP request.
 async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
     let Some(http) = &arguments.http else {
         return endpoints::text(StatusCode::NOT_FOUND, "this receiver takes gRPC only; add a block http");
@@ -254,7 +256,7 @@ async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
     }
 }
 
-/// A `google.rpc.Status`.
+/// Encodes a `google.rpc.Status` as JSON or protobuf.
 fn rpc_status(is_json: bool, code: Code, message: &str) -> Vec<u8> {
     if is_json {
         return serde_json::json!({ "code": code as u16, "message": message }).to_string().into_bytes();

@@ -1,6 +1,7 @@
-//! `otelcol.receiver.prometheus`: makes data points of samples, as the specification says
-//! (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>). Job and instance
-//! become a resource; the series of a histogram become one point.
+//! `otelcol.receiver.prometheus`: converts Prometheus samples to OTLP data points, following the
+//! specification (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
+//!
+//! `job` and `instance` become the resource. The series of a histogram are merged into one point.
 
 mod points;
 
@@ -15,15 +16,16 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Output, names};
 use points::{Points, attribute};
 
-/// The scope of metrics that name none, as in Alloy.
+/// The scope of series without scope labels, as in Alloy.
 const SCOPE: [&str; 2] = ["otelcol/prometheusreceiver", env!("CARGO_PKG_VERSION")];
-/// Hosts that name no machine.
+/// Hosts that do not identify a machine, and therefore are not added to the resource.
 const ANYWHERE: [&str; 5] = ["", "localhost", "127.0.0.1", "0.0.0.0", "::1"];
 
-/// Makes data points of samples.
+/// Receives samples from `prometheus.*` components and converts them to OTLP metrics. The labels `job` and
+/// `instance` become the resource attributes `service.name` and `service.instance.id`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where they go.
+    /// The components that receive the metrics.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -34,12 +36,12 @@ pub struct Arguments {
 /// Exports of `otelcol.receiver.prometheus`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes metrics.
+    /// Receiver to list in the `forward_to` argument of `prometheus.*` components.
     #[syntax(required)]
     pub receiver: MetricsReceiver,
 }
 
-/// See the module.
+/// The `otelcol.receiver.prometheus` component.
 pub struct Prometheus;
 
 impl Bridge for Prometheus {
@@ -87,7 +89,7 @@ impl Bridge for Prometheus {
     }
 }
 
-/// A value with what belongs to it.
+/// A sample, with access to its histogram, exemplars and created timestamp.
 struct Sample<'a> {
     row: u32,
     /// Milliseconds since the epoch.
@@ -116,7 +118,7 @@ struct Family<'a> {
     points: Points<'a>,
 }
 
-/// Labels that are told elsewhere.
+/// Returns whether a label is internal or maps to the resource or scope, rather than to a point attribute.
 fn is_own(name: &str) -> bool {
     let scope = ["otel_scope_name", "otel_scope_version", "otel_scope_schema_url"];
     name.starts_with("__") || matches!(name, "job" | "instance") || scope.contains(&name)
@@ -137,7 +139,8 @@ impl<'a> Target<'a> {
             ["otel_scope_name", "otel_scope_version"].map(|label| series.get(label).unwrap_or_default());
         let metadata = series.metadata();
         let kind = metadata.map_or(MetricType::Unknown, |metadata| metadata.kind);
-        // The series of a histogram with buckets of its own have names beyond that of the metric.
+        // Classic histogram series have a suffix, so a series with the bare family name is a native
+        // histogram.
         let has_ended =
             kind == MetricType::Histogram && metadata.is_some_and(|metadata| *metadata.family == *name);
         let native = sample.details.and_then(|details| details.histogram(sample.row));
@@ -153,7 +156,7 @@ impl<'a> Target<'a> {
         };
         let is_merged = matches!(shape, Shape::Histogram | Shape::Summary);
         let family = metadata.filter(|_| is_merged).map_or(name, |metadata| &metadata.family);
-        // The series of a family stand together.
+        // The series of a family are adjacent, so search from the end.
         let same = |known: &Family<'_>| known.name == family && known.scope == scope && known.shape == shape;
         let at = self.families.iter().rposition(same).unwrap_or_else(|| {
             let (help, unit) = metadata.map_or(("", ""), |metadata| (&*metadata.help, &*metadata.unit));
@@ -164,9 +167,9 @@ impl<'a> Target<'a> {
         self.families[at].points.add(series, &name[family.len().min(name.len())..], sample);
     }
 
-    /// Writes a `ResourceMetrics`; how many points it has.
+    /// Writes a `ResourceMetrics` and returns its number of points.
     fn write(mut self, out: &mut Vec<u8>) -> usize {
-        self.families.sort_by_key(|family| family.scope); // stable
+        self.families.sort_by_key(|family| family.scope); // The sort is stable.
         let mut items = 0;
         if self.families.is_empty() {
             return 0;
@@ -207,7 +210,7 @@ impl<'a> Target<'a> {
 }
 
 impl Family<'_> {
-    /// Writes a `Metric`; how many points it has.
+    /// Writes a `Metric` and returns its number of points.
     fn write(&self, out: &mut Vec<u8>) -> usize {
         let mut items = 0;
         write::message(2, out, |out| {
@@ -243,7 +246,7 @@ mod tests {
     /// Name, type, labels and value.
     type Given<'a> = (&'a str, MetricType, &'a [(&'a str, &'a str)], f64);
 
-    /// The JSON of the metrics that a scrape becomes.
+    /// Converts the samples of one scrape and returns the metrics as JSON.
     fn metrics(samples: &[Given<'_>]) -> String {
         let mut layout = LayoutBuilder::default();
         for (name, kind, labels, _) in samples {

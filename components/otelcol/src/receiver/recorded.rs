@@ -1,4 +1,5 @@
-//! Requests that Python's SDK 1.21 sent through its exporters for Jaeger and Zipkin: two spans of one trace.
+//! Tests with requests recorded from the Jaeger and Zipkin exporters of the Python SDK 1.21. Each has two
+//! spans of one trace.
 
 use endpoints::Refusal;
 use otlp::{Kind, Telemetry, to_json};
@@ -14,7 +15,7 @@ fn read(telemetry: Result<Telemetry, Refusal>) -> Value {
     serde_json::from_str(&to_json(Kind::Traces, bytes)).unwrap()
 }
 
-/// `name=value` of all attributes.
+/// Returns all attributes as sorted `name=value` strings.
 fn attributes(of: &Value) -> Vec<String> {
     let pairs = of["attributes"].as_array().into_iter().flatten();
     let value = |pair: &Value| pair["value"].as_object().unwrap().values().next().unwrap().to_string();
@@ -45,7 +46,7 @@ fn spans_of_other_clients_mean_the_same() {
         let [child, root] = &scope["spans"].as_array().unwrap()[..] else { panic!("{name}: {traces}") };
         let of = |span: &Value| {
             let text = |field: &str| span[field].to_string().replace('"', "");
-            // The exporter for gRPC calculates in floating point.
+            // Round, because the gRPC exporter computes times in floating point.
             let micros = |field| (text(field).parse::<u64>().unwrap() + 500) / 1000 % 1_000_000;
             let times = [micros("startTimeUnixNano"), micros("endTimeUnixNano")];
             (["traceId", "spanId", "parentSpanId", "name", "kind"].map(text), times)

@@ -1,4 +1,4 @@
-//! Spans of other formats, written as OTLP.
+//! Encodes spans that were decoded from other formats as OTLP.
 
 use std::collections::BTreeMap;
 
@@ -20,10 +20,11 @@ pub(super) fn too_many_fields() -> Refusal {
     Refusal::Malformed(format!("a span has more than {MAX_PER_SPAN} tags, events or references"))
 }
 
-/// Most that a request may become: a span of few bytes there has at least fifty here.
+/// The maximum size of the converted spans of one request. A span of a few bytes takes at least fifty in
+/// OTLP.
 const LARGEST: usize = 64 << 20;
 
-/// Whether a protobuf message can be read to its end.
+/// Checks that the top-level fields of a protobuf message are well-formed.
 pub(super) fn check(content: &[u8]) -> Result<(), Refusal> {
     let mut rest = Reader::new(content);
     loop {
@@ -35,18 +36,18 @@ pub(super) fn check(content: &[u8]) -> Result<(), Refusal> {
     }
 }
 
-/// Takes an attribute out.
+/// Removes an attribute and returns its value.
 pub(super) fn take<'a>(attributes: &mut Attributes<'a>, name: &str) -> Option<Value<'a>> {
     let at = attributes.iter().position(|(known, _)| known == name)?;
     Some(attributes.remove(at).1)
 }
 
-/// The same as text; empty if it is not there.
+/// Removes an attribute and returns its value as a string, which is empty if the attribute is missing.
 pub(super) fn take_text(attributes: &mut Attributes<'_>, name: &str) -> String {
     take(attributes, name).map(|value| value.to_text().into_owned()).unwrap_or_default()
 }
 
-/// Spans by resource and scope.
+/// Encoded spans, grouped by resource and scope.
 pub(super) struct Spans {
     resources: BTreeMap<Vec<u8>, BTreeMap<Vec<u8>, Vec<u8>>>,
     items: usize,
@@ -57,13 +58,13 @@ pub(super) struct Spans {
 }
 
 impl Spans {
-    /// For the spans of a request of `size` bytes.
+    /// Creates a collection for the spans of a request of `size` bytes.
     pub fn new(size: usize) -> Self {
         let max_repeated = expansion::limit(size);
         Self { resources: BTreeMap::new(), items: 0, bytes: 0, repeated: 0, max_repeated }
     }
 
-    /// Adds one. `scope`: its name and version.
+    /// Adds a span. `scope` holds the scope's name and version.
     pub fn add(
         &mut self,
         resource: &Attributes<'_>,

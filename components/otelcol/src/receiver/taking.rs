@@ -1,5 +1,5 @@
-//! What receivers of requests have in common: who may send, room further down, unpacking, who waits to hear
-//! that all is safe, and counting.
+//! Request handling that receivers share: authentication, backpressure, decompression, durable
+//! acknowledgements and metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,19 +22,19 @@ use crate::auth::Handler;
 use crate::expansion;
 use crate::server::{GrpcServer, HttpServer};
 
-/// How long a sender that names no limit of its own waits to hear that its telemetry is safe: SDKs give up
-/// after 10 seconds.
+/// How long a request without a timeout of its own waits for a durable acknowledgement. SDKs time out after
+/// 10 seconds.
 const WAIT: Duration = Duration::from_secs(4);
 
-/// Headers that may differ when a request is sent again.
+/// Headers that may differ between retries of a request.
 const OF_AN_ATTEMPT: [&str; 5] = ["baggage", "grpc-timeout", "traceparent", "tracestate", "x-request-id"];
 
-/// As in Alloy, a sender is told that it sends in vain.
+/// The error message for a signal without consumers. As in Alloy, such requests are rejected.
 pub(super) fn nobody_gets(kind: Kind) -> String {
     format!("this receiver takes no {}: its block output names nobody for them", kind.name())
 }
 
-/// A receiver of requests.
+/// A receiver that serves requests.
 pub(super) trait Takes: Push<Signal = Otlp> {
     fn door(&self) -> &Door;
 
@@ -42,9 +42,9 @@ pub(super) trait Takes: Push<Signal = Otlp> {
     fn auth(arguments: &Self::Arguments) -> Vec<Option<Handler>>;
 }
 
-/// What such a receiver remembers.
+/// The state of a receiver that persists across requests.
 pub(super) struct Door {
-    /// By kind of telemetry.
+    /// Counters of accepted items, indexed by signal.
     accepted: [IntCounterVec; 3],
     refused: [IntCounterVec; 3],
     awaited: Awaited,
@@ -86,7 +86,7 @@ impl Door {
         self.ports.store(Port::all::<R>(arguments));
     }
 
-    /// Applies the authentication of the port that received the request, and returns the sender's attributes.
+    /// Applies the authentication of the port that received the request, and returns the client's attributes.
     fn authenticate(&self, request: &Request<RequestBody>) -> Result<Named, Fault> {
         let ports = self.ports.load();
         let port = request.extensions().get::<Listener>().and_then(|listener| {
@@ -100,7 +100,8 @@ impl Door {
         }
     }
 
-    /// Counts items as accepted or refused. Both series exist afterwards, so an alert sees the first refusal.
+    /// Counts items as accepted or rejected. Both series exist afterwards, so an alert sees the first
+    /// rejection.
     fn count(&self, kind: Kind, transport: &str, items: usize, is_accepted: bool) {
         for (counters, applies) in [(&self.accepted, is_accepted), (&self.refused, !is_accepted)] {
             let counter = counters[kind as usize].with_label_values(&[transport]);
@@ -108,7 +109,7 @@ impl Door {
         }
     }
 
-    /// Hands telemetry on that came without a request, if there is room.
+    /// Forwards telemetry that arrived in a datagram, or drops it if there is no capacity downstream.
     pub fn pass<R: Takes>(&self, intake: &Intake<R>, transport: &str, telemetry: Telemetry) {
         let (kind, items) = (telemetry.kind(), telemetry.items());
         let is_accepted = admit(intake, &telemetry).is_ok();
@@ -119,7 +120,7 @@ impl Door {
     }
 }
 
-/// Checks that the components downstream can take this telemetry.
+/// Checks that the downstream components can accept this telemetry.
 fn admit<R: Takes>(intake: &Intake<R>, telemetry: &Telemetry) -> Result<(), Refusal> {
     expansion::check(telemetry)?;
     let kind = telemetry.kind();
@@ -127,7 +128,7 @@ fn admit<R: Takes>(intake: &Intake<R>, telemetry: &Telemetry) -> Result<(), Refu
     intake.ask_for_room(kind).inspect_err(count)
 }
 
-/// Why nothing was taken.
+/// The reason why a request failed.
 pub(super) enum Fault {
     Unauthenticated(&'static str),
     Refused(Refusal),
@@ -157,7 +158,7 @@ impl Fault {
         }
     }
 
-    /// For gRPC and for HTTP.
+    /// Returns the gRPC code and the HTTP status.
     pub fn codes(&self) -> (Code, StatusCode) {
         match self {
             Self::Unauthenticated(_) => (Code::Unauthenticated, StatusCode::UNAUTHORIZED),
@@ -183,7 +184,7 @@ impl Fault {
     }
 }
 
-/// How a request came.
+/// The options of the transport on which a request arrived.
 pub(super) struct Way {
     transport: &'static str,
     max_bytes: usize,
@@ -207,7 +208,7 @@ impl Way {
         }
     }
 
-    /// Takes what is in a request; `read` makes telemetry of its body.
+    /// Handles an export request. `read` decodes the decompressed body.
     pub async fn take<R: Takes>(
         &self,
         intake: &Arc<Intake<R>>,
@@ -223,14 +224,13 @@ impl Way {
         let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
         let headers = if self.keeps_headers { kept(request.headers()) } else { Vec::new() };
         let origin = Arc::new(Origin { peer, headers, attributes });
-        // The body is read even without capacity downstream, because refused items are counted. The intake
-        // limits the memory of all bodies together.
-        // A frame of gRPC has five bytes more.
+        // The body is read even without capacity downstream, because rejected items are counted. The intake
+        // limits the total memory of all bodies. The gRPC frame header adds five bytes.
         let (parts, body) = intake.read(request, self.max_bytes.saturating_add(5)).await?;
         let max = self.max_bytes;
         let within = grpc::timeout(&parts.headers).map_or(WAIT, |timeout| timeout / 10 * 9);
-        // Who waits for an answer sends the same bytes again. Those of another kind, or from another
-        // tenant, are another request.
+        // A client that times out retries with the same bytes. The hash includes the signal, headers and
+        // identity, so that equal bodies of different signals or tenants are distinct requests.
         let hash = intake.next().is_durable(kind).then(|| {
             let headers = origin.headers.iter().filter(|(name, _)| !OF_AN_ATTEMPT.contains(&&**name));
             let whose = format!("{kind:?}{:?}{:?}", headers.collect::<Vec<_>>(), origin.attributes);
@@ -259,7 +259,7 @@ impl Way {
     ) -> Result<(), Fault> {
         admit(intake, &telemetry)?;
         if telemetry.items() == 0 {
-            return Ok(()); // SDKs look this way whether somebody is there
+            return Ok(()); // SDKs send empty requests to check connectivity.
         }
         let door = intake.push.door();
         let next = intake.next().clone();
@@ -281,7 +281,7 @@ impl Way {
     }
 }
 
-/// All headers. They stay in memory: exporters write down what they send on, nothing else.
+/// Copies all headers. They stay in memory: exporters persist only the headers that they forward.
 fn kept(headers: &HeaderMap) -> Named {
     headers
         .iter()

@@ -1,15 +1,15 @@
-//! Apache Thrift's binary and compact protocols, as far as Jaeger's clients need them
+//! A reader for the subset of Apache Thrift's binary and compact protocols that Jaeger clients use
 //! (<https://github.com/apache/thrift/tree/master/doc/specs>).
 
 use std::borrow::Cow;
 
-/// It is not Thrift, or ends too early.
+/// The input is not valid Thrift or is truncated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
 type Result<T> = std::result::Result<T, Malformed>;
 
-/// Nothing that is sent has more structs and lists in one another.
+/// The maximum nesting depth of structs and lists. Valid requests stay below it.
 const MAX_DEPTH: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,15 +18,15 @@ pub(super) enum Protocol {
     Compact,
 }
 
-/// What a value is.
+/// The wire type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Type {
-    /// In compact structs, the type says it.
+    /// In structs of the compact protocol, the type code also holds the value.
     Bool(Option<bool>),
     Byte,
     Double,
     Int,
-    /// An `i16` or `i32` of the binary protocol, with so many bytes.
+    /// An `i16` or `i32` of the binary protocol, with its size in bytes.
     Short(usize),
     Bytes,
     Struct,
@@ -34,7 +34,7 @@ pub(super) enum Type {
     List,
 }
 
-/// Reads values one after the other.
+/// Reads Thrift values sequentially.
 #[derive(Clone, Debug)]
 pub(super) struct Reader<'a> {
     protocol: Protocol,
@@ -57,7 +57,7 @@ impl<'a> Reader<'a> {
         Ok(self.take(1)?[0])
     }
 
-    /// A big-endian number.
+    /// Reads a signed big-endian integer of `len` bytes.
     fn fixed(&mut self, len: usize) -> Result<i64> {
         let bytes = self.take(len)?;
         let negative = bytes[0] & 0x80 != 0;
@@ -82,7 +82,7 @@ impl<'a> Reader<'a> {
         Ok((number >> 1) as i64 ^ -((number & 1) as i64))
     }
 
-    /// How many there are, or how long something is.
+    /// Reads an element count or byte length, which must not exceed the remaining input.
     fn length(&mut self) -> Result<usize> {
         let length = match self.protocol {
             Protocol::Binary => self.fixed(4)? as u64,
@@ -118,7 +118,7 @@ impl<'a> Reader<'a> {
         done
     }
 
-    /// Shows the fields of a struct to `see`, which reads or skips each.
+    /// Calls `see` for each field of a struct. `see` must read or skip the value.
     pub fn fields(&mut self, see: &mut dyn FnMut(&mut Self, i64, Type) -> Result<()>) -> Result<()> {
         self.deeper(|reader| {
             let mut number = 0;
@@ -144,7 +144,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Shows the values of a list or set.
+    /// Calls `see` for each element of a list or set.
     pub fn list(&mut self, see: &mut dyn FnMut(&mut Self, Type) -> Result<()>) -> Result<()> {
         let (code, count) = match self.protocol {
             Protocol::Binary => (self.byte()?, self.length()?),
@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
         };
         self.deeper(|reader| {
             for _ in 0..count {
-                // There, a bool has a byte of its own.
+                // In a list, each bool has its own byte.
                 let kind = match reader.type_of(code)? {
                     Type::Bool(_) => Type::Bool(None),
                     kind => kind,
@@ -167,7 +167,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// A whole number, or a bool as 0 or 1.
+    /// Reads an integer, or a bool as 0 or 1.
     pub fn int(&mut self, kind: Type) -> Result<i64> {
         match (kind, self.protocol) {
             (Type::Bool(Some(is_true)), _) => Ok(is_true.into()),
@@ -196,25 +196,25 @@ impl<'a> Reader<'a> {
         Ok(String::from_utf8_lossy(self.bytes()?))
     }
 
-    /// Passes over a value.
+    /// Skips a value.
     pub fn skip(&mut self, kind: Type) -> Result<()> {
         match kind {
             Type::Double => self.double().map(drop),
             Type::Bytes => self.bytes().map(drop),
             Type::Struct => self.fields(&mut |reader, _, kind| reader.skip(kind)),
             Type::List => self.list(&mut |reader, kind| reader.skip(kind)),
-            Type::Map => Err(Malformed), // Jaeger has none
+            Type::Map => Err(Malformed), // Jaeger uses no maps.
             kind => self.int(kind).map(drop),
         }
     }
 
-    /// The name of a call; its arguments, a struct, follow.
+    /// Reads a message header and returns the method name. The arguments follow as a struct.
     pub fn call(&mut self) -> Result<Cow<'a, str>> {
         match self.protocol {
             Protocol::Binary if self.rest.first().is_some_and(|first| first & 0x80 != 0) => {
-                self.take(4)?; // version and kind of message
+                self.take(4)?; // Version and message type.
                 let name = self.text()?;
-                self.take(4)?; // number
+                self.take(4)?; // Sequence ID.
                 Ok(name)
             }
             Protocol::Binary => {
@@ -226,7 +226,7 @@ impl<'a> Reader<'a> {
                 if self.byte()? != 0x82 {
                     return Err(Malformed);
                 }
-                self.byte()?; // kind of message and version
+                self.byte()?; // Message type and version.
                 self.varint()?;
                 self.text()
             }

@@ -1,4 +1,4 @@
-//! `otelcol.receiver.zipkin`: takes spans of Zipkin's clients, as JSON or protobuf.
+//! `otelcol.receiver.zipkin`: receives spans from Zipkin clients, as JSON or protobuf.
 
 pub(super) mod json;
 pub(super) mod protobuf;
@@ -22,19 +22,20 @@ use crate::output::DebugMetrics;
 use crate::server::HttpServer;
 use crate::{Consumer, Output};
 
-/// Takes spans of Zipkin's clients.
+/// Receives spans in the Zipkin v2 format, as JSON or protobuf, and converts them to OTLP. The v1 API is not
+/// supported.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Host and port to listen on.
+    /// Address to listen on, as `HOST:PORT`.
     #[syntax(default = "0.0.0.0:9411")]
     pub endpoint: String,
-    /// Whether tags that look like numbers, `true` or `false` become what they look like.
+    /// Convert tag values that parse as integers, floating-point numbers or booleans to those types.
     pub parse_string_tags: bool,
-    /// The server.
+    /// The HTTP server settings.
     #[syntax(squash)]
     pub server: HttpServer,
-    /// Where they go.
+    /// The components that receive the traces.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -48,7 +49,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `otelcol.receiver.zipkin` component.
 pub struct Zipkin {
     arguments: ArcSwap<Arguments>,
     door: Door,
@@ -79,7 +80,7 @@ impl Push for Zipkin {
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {
-        arguments.server.config(&arguments.endpoint).into_iter().collect() // `validate` has seen that it is right
+        arguments.server.config(&arguments.endpoint).into_iter().collect() // Already validated.
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -141,7 +142,7 @@ async fn post(intake: &Arc<Intake<Zipkin>>, arguments: &Arguments, request: Requ
         if is_protobuf { protobuf::request(&body, parses) } else { json::request(&body, parses) }
     });
     match taken.await {
-        // As <https://zipkin.io/zipkin-api/#/default/post_spans> has it.
+        // The API specifies status 202: <https://zipkin.io/zipkin-api/#/default/post_spans>.
         Ok(()) => {
             let mut reply = Response::new(ReplyBody::default());
             *reply.status_mut() = StatusCode::ACCEPTED;

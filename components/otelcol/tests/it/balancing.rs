@@ -1,4 +1,4 @@
-//! Traces among receivers that come and go.
+//! Tests of load balancing while backends are added and removed.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -45,7 +45,7 @@ impl Balancer {
         Self { input, control: instance.control, running, setup }
     }
 
-    /// A span of each trace.
+    /// Sends one span for each trace.
     fn send(&self) {
         let spans: Vec<String> = (1..=TRACES).map(|id| format!(r#"{{"traceId":"{id:032x}"}}"#)).collect();
         let json = format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{}]}}]}}]}}"#, spans.join(","));
@@ -59,20 +59,20 @@ impl Balancer {
     }
 }
 
-/// Waits for a span of each trace; the traces of each receiver.
+/// Waits until a span of every trace has arrived, and returns the trace IDs of each backend.
 async fn shares(receivers: &[Taking]) -> Vec<BTreeSet<Vec<u8>>> {
     until(|| receivers.iter().map(|taking| taking.collected.items()).sum::<usize>() == TRACES).await;
     receivers.iter().map(share).collect()
 }
 
-/// The traces that a receiver has got since it was last asked.
+/// Returns the trace IDs that a backend has received since the previous call.
 fn share(taking: &Taking) -> BTreeSet<Vec<u8>> {
     let all = taking.collected.take();
     let scopes = all.iter().flat_map(Telemetry::resources).flat_map(|resource| resource.scopes());
     scopes.flat_map(|scope| scope.items()).map(|span| span.bytes(1).into_owned()).collect()
 }
 
-/// Two that take nothing, and two that do.
+/// Returns two backends that reject all data and two that accept it.
 fn old_and_new() -> ([Taking; 2], [Taking; 2]) {
     let [old, new] = [(); 2].map(|()| [Taking::new(BOTH), Taking::new(BOTH)]);
     old.iter().for_each(|taking| taking.collected.queue().set_room(Room::Full));
@@ -120,7 +120,7 @@ async fn nothing_stays_behind_if_the_process_is_killed_while_it_shares_out() {
     balancer.stop().await;
     let (path, mut replaced) = (folder.path().to_owned(), arguments(&new));
     replaced.sending_queue = Some(syntax::decode_str("wait_for_result = true", &Scope::new()).unwrap());
-    // The end of a runtime ends its tasks wherever they are.
+    // Dropping the runtime cancels its tasks without cleanup, which simulates a crash.
     let killed = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         drop(runtime.block_on(Balancer::with(&path, replaced)));

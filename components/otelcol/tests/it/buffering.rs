@@ -1,4 +1,4 @@
-//! Processors and connectors that buffer data: large flushes, waiting senders and rejected requests.
+//! Tests of processors and connectors that buffer data: large flushes, waiting clients and rejected requests.
 
 use component::{Transform, Transformer};
 use model::Receipt;

@@ -1,4 +1,4 @@
-//! Connectors: traces come, metrics and lines go on.
+//! Tests of connectors, which derive metrics and logs from traces.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use testkit::CollectedTelemetry;
 
 use crate::stage::scope;
 
-/// What a connector makes of traces.
+/// Passes spans through a connector and returns its output as JSON.
 fn made<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans: &[(&str, Value)]) -> Value {
     let to: Consumer = Receiver::new("to");
     let collected = CollectedTelemetry::default();
@@ -51,7 +51,7 @@ fn span(id: &str, parent: &str, kind: u32, millis: u64) -> Value {
     })
 }
 
-/// Attributes as `name=value`, in order.
+/// Formats attributes as `name=value`, in order.
 fn attributes(of: &Value) -> String {
     let pairs = of["attributes"].as_array().into_iter().flatten();
     let text =

@@ -1,4 +1,4 @@
-//! Processors that edit: what comes, what is configured, what goes on; telemetry as OTLP's JSON.
+//! Tests of processors that modify telemetry. Input and output are OTLP/JSON.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ use testkit::CollectedTelemetry;
 
 use crate::stage::scope;
 
-/// What a processor makes of it; nothing if it drops everything.
+/// Passes one request through a processor. Returns an empty string if everything is dropped.
 fn edited<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, json: &str) -> String {
     edited_all::<T>(settings, kind, &[json])
 }
 
-/// What a processor makes of requests that come one after the other, until it stops.
+/// Passes several requests through a processor, stops it, and returns its combined output.
 fn edited_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests: &[&str]) -> String {
     let to: Consumer = Receiver::new("to");
     let collected = CollectedTelemetry::default();
@@ -55,7 +55,7 @@ fn edited_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requests:
     if all.is_empty() { String::new() } else { to_json(kind, &all) }
 }
 
-/// Spans with these fields, in one scope.
+/// Builds a request with these spans in one scope.
 fn spans(resource: &str, spans: &[&str]) -> String {
     format!(
         r#"{{"resourceSpans":[{{"resource":{{{resource}}},"scopeSpans":[{{"scope":{{"name":"s"}},"spans":[{{{}}}]}}]}}]}}"#,
@@ -70,7 +70,7 @@ fn logs(resource: &str, records: &[&str]) -> String {
     )
 }
 
-/// `"attributes"` with texts.
+/// Builds an `"attributes"` field with string values.
 fn attributes(pairs: &[(&str, &str)]) -> String {
     let pair =
         |(key, value): &(&str, &str)| format!(r#"{{"key":"{key}","value":{{"stringValue":"{value}"}}}}"#);
@@ -244,7 +244,7 @@ fn a_share_of_the_traces_stays() {
     let kept = |settings: &str| edited::<Sampler>(settings, Kind::Traces, &before).matches("traceId").count();
     assert_eq!(kept("sampling_percentage = 100"), 1000);
     assert_eq!(kept("sampling_percentage = 0"), 0);
-    assert_eq!(kept("sampling_percentage = 50\nmode = \"equalizing\""), 488); // of 1024 the upper 512, without 24
+    assert_eq!(kept("sampling_percentage = 50\nmode = \"equalizing\""), 488); // Upper 512 of 1024, minus 24.
     let by_hash = kept("sampling_percentage = 25\nhash_seed = 22\nmode = \"hash_seed\"");
     assert!((200..300).contains(&by_hash), "{by_hash}");
 
@@ -261,7 +261,7 @@ fn a_share_of_the_traces_stays() {
     assert!(state.contains(r#""traceState":"ot=th:e""#), "{state}");
 }
 
-/// A sum with the attribute `k`; `temporality`: 1 for deltas, 2 for what adds up.
+/// Builds a sum with the attribute `k`. `temporality` is 1 for delta and 2 for cumulative.
 fn sum(temporality: u32, k: &str, points: &[(u64, u64, &str)]) -> String {
     let point = |(start, time, value): &(u64, u64, &str)| {
         format!(
@@ -275,7 +275,7 @@ fn sum(temporality: u32, k: &str, points: &[(u64, u64, &str)]) -> String {
     ))
 }
 
-/// A histogram with one bound.
+/// Builds a histogram with one bucket bound.
 fn histogram(temporality: u32, points: &[(u64, u64, [u64; 2])]) -> String {
     let point = |(start, time, [low, high]): &(u64, u64, [u64; 2])| {
         let (count, sum) = (low + high, low + 10 * high);
@@ -295,7 +295,7 @@ fn metrics(metric: &str) -> String {
     )
 }
 
-/// The points of a result, however they are spread over requests.
+/// Returns the points of a result, regardless of how they are spread over requests.
 fn points(json: &str) -> Vec<(String, String, String)> {
     let all: serde_json::Value = serde_json::from_str(json).unwrap();
     let list = |value: &serde_json::Value, name: &str| value[name].as_array().cloned().unwrap_or_default();
@@ -332,7 +332,7 @@ fn deltas_add_up() {
         let requests: Vec<&str> = requests.iter().map(String::as_str).collect();
         points(&edited_all::<DeltaToCumulative>("", Kind::Metrics, &requests))
     };
-    // An old point is dropped; other attributes are another series.
+    // An out-of-order point is dropped. Different attributes form a separate series.
     let sums = [
         sum(1, "a", &[(10, 20, r#""asInt":"5""#), (20, 30, r#""asInt":"2""#)]),
         sum(1, "b", &[(20, 30, r#""asInt":"1""#)]),
@@ -359,7 +359,8 @@ fn the_order_of_a_resources_attributes_makes_no_other_series() {
     assert_eq!(points(&made), told(&[("2", "10", "5"), ("2", "10", "10")]));
 }
 
-/// What a processor makes of the second of two histograms, each given as scale, first index and counts.
+/// Passes two exponential histograms through a processor and describes the second result. Each is given as
+/// scale, offset and counts.
 fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[u64]); 2]) -> String {
     let request = |at: usize| {
         let (scale, offset, counts) = both[at];
@@ -390,7 +391,7 @@ fn second_of<T: Transform<Signal = Otlp>>(temporality: u32, both: [(i32, i32, &[
 fn histograms_with_a_scale_are_added_up_and_taken_apart() {
     let added = |both| second_of::<DeltaToCumulative>(1, both);
     assert_eq!(added([(3, -3, &[1, 2, 3]), (2, -1, &[4, 5])]), "scale 2, max Some(1.0), from -2 0:1 1:9 2:5");
-    // Far apart, they get wider buckets instead of more.
+    // Distant buckets reduce the scale instead of increasing the number of buckets.
     assert_eq!(added([(20, 8, &[1]), (20, 1008, &[1])]), "scale 17, max Some(1.0), from 1 0:1 125:1");
     let since = |both| second_of::<CumulativeToDelta>(2, both);
     assert_eq!(since([(3, -3, &[1, 2, 3]), (2, -2, &[1, 9, 5])]), "scale 2, max None, from -1 0:4 1:5");

@@ -1,4 +1,5 @@
-//! From an exporter to a receiver, in every form that requests have; and every answer of a receiver.
+//! End-to-end tests from an exporter to a receiver, covering every request encoding and every receiver
+//! response.
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ async fn all_kinds_arrive_in_every_form() {
     let [to_grpc, to_http] = taking.addresses()[..] else { panic!("two servers") };
     for compression in ["gzip", "zlib", "deflate", "snappy", "zstd", "none", ""] {
         let more = format!("compression = \"{compression}\"");
-        // gRPC's servers don't know all of them.
+        // gRPC does not support zlib and deflate.
         let to_server = if compression == "zlib" || compression == "deflate" { "" } else { &more };
         let (grpc, http) = (grpc(to_grpc, to_server), http(to_http, &more));
         for kind in Kind::ALL {
@@ -50,9 +51,9 @@ async fn json_arrives_too() {
 async fn what_is_too_large_for_the_receiver_comes_in_pieces() {
     let taking = Taking::new("grpc {\nendpoint = \"127.0.0.1:0\"\nmax_recv_msg_size = \"20KiB\" }");
     let sending = grpc(taking.addresses()[0], "compression = \"none\"");
-    sending.input.consume(telemetry(Kind::Traces, 5000)); // some 200 KB
+    sending.input.consume(telemetry(Kind::Traces, 5000)); // About 200 KB.
     until(|| taking.collected.items() == 5000).await;
-    // The sender hears of the last piece a moment later.
+    // The exporter counts the last request slightly later, when it gets the response.
     let is_counted = |line: &str| {
         line.starts_with("otelcol_exporter_sent_spans_total{data_type=\"traces\"") && line.ends_with("} 5000")
     };
@@ -73,7 +74,7 @@ async fn nothing_is_lost_while_the_receiver_has_no_room() {
     until(|| taking.collected.items() == 5).await;
 }
 
-/// Sends to the receiver as HTTP clients do; status, headers, body.
+/// Sends a POST request to the receiver. Returns the status, headers and body.
 async fn post(taking: &Taking, path: &str, headers: &[(&str, &str)], body: Bytes) -> (u16, HeaderMap, Bytes) {
     let address = taking.addresses()[0];
     let mut request = Request::post(format!("http://{address}{path}"));
@@ -143,7 +144,7 @@ async fn who_sends_in_vain_is_told() {
     assert_eq!((status, body.starts_with(b"this receiver takes no logs")), (404, true), "{body:?}");
 }
 
-/// gRPC's frame around a message.
+/// Wraps a message in a gRPC frame.
 fn framed(message: &[u8]) -> Bytes {
     let mut body = vec![0];
     body.extend_from_slice(&(message.len() as u32).to_be_bytes());
@@ -173,7 +174,7 @@ async fn calls_are_answered_as_the_protocol_says() {
     assert_eq!(value(&metrics, "rpc_server_duration_milliseconds_count{rpc_grpc_status_code=\"3\""), Some(2));
 }
 
-/// That of the first series whose line begins so.
+/// Returns the value of the first series whose line starts with `beginning`.
 fn value(metrics: &str, beginning: &str) -> Option<usize> {
     metrics.lines().find(|line| line.starts_with(beginning))?.rsplit(' ').next()?.parse().ok()
 }

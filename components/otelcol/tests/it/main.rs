@@ -1,6 +1,6 @@
-//! Components of the family over real sockets on loopback.
+//! Integration tests of the `otelcol` components over loopback sockets.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // A panic fails the test.
 
 mod authentication;
 mod balancing;

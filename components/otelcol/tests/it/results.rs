@@ -1,4 +1,4 @@
-//! What an exporter reports to senders and operators about the receiver's response.
+//! Tests of how an exporter reports the server's response to clients and operators.
 
 use http::Request;
 use http_body_util::Full;
@@ -10,8 +10,8 @@ use testkit::server::{Server, answer};
 
 use crate::stage::{Sending, Taking, client, request};
 
-/// Returns the status that a sender gets if the exporter has no retries and its receiver responds with
-/// `status` after `delay_ms`.
+/// Returns the status that a client gets if the exporter has no retries and its server responds with `status`
+/// after `delay_ms`.
 async fn status_for_sender(queue: &str, status: u16, delay_ms: u64) -> u16 {
     let backend = Server::start(move |_| {
         tokio::task::block_in_place(|| std::thread::sleep(std::time::Duration::from_millis(delay_ms)));

@@ -1,4 +1,4 @@
-//! What these tests share: receivers and exporters as they run, and telemetry to send.
+//! Shared test support: running receivers and exporters, and sample telemetry.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -16,7 +16,7 @@ use proto::opentelemetry as types;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedTelemetry;
 
-/// A receiver with the end of its way.
+/// A running receiver and the telemetry that it has forwarded.
 pub struct Taking {
     pub component: Pushing<receiver::otlp::Receiver>,
     pub collected: CollectedTelemetry,
@@ -28,11 +28,11 @@ pub fn scope(to: &Consumer) -> Scope {
     Scope::new().child().with("to", to.to_value())
 }
 
-/// Any port of this machine, for gRPC and HTTP.
+/// Enables gRPC and HTTP on ephemeral loopback ports.
 pub const BOTH: &str = "grpc { endpoint = \"127.0.0.1:0\" }\nhttp { endpoint = \"127.0.0.1:0\" }";
 
 impl Taking {
-    /// `more`: arguments, with an output if it is not to take everything.
+    /// Starts a receiver with the arguments in `more`. Without an `output` block, all signals are collected.
     pub fn new(more: &str) -> Self {
         let to = Receiver::<Otlp>::new("to");
         let collected = CollectedTelemetry::default();
@@ -49,13 +49,13 @@ impl Taking {
         Self { component, collected, setup, _to: to }
     }
 
-    /// Where it takes gRPC, and HTTP if there are two.
+    /// Returns the listen addresses, with gRPC first.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.component.addresses()
     }
 }
 
-/// An exporter at work.
+/// A running exporter.
 pub struct Sending<E: Exporting> {
     pub input: Consumer,
     _component: Writing<Export<E>>,
@@ -83,7 +83,7 @@ pub fn http(address: SocketAddr, more: &str) -> Sending<Http> {
     Sending::new(&format!("{client}\nretry_on_failure {{ initial_interval = \"10ms\" }}"))
 }
 
-/// An export request with so many items, each with a name of its own.
+/// Builds an export request with `items` uniquely named items.
 pub fn request(kind: Kind, items: usize) -> Bytes {
     let resource = Some(types::Resource {
         attributes: vec![pair("service.name", "shop")],
@@ -136,7 +136,7 @@ pub fn telemetry(kind: Kind, items: usize) -> Telemetry {
     Telemetry::received(kind, request(kind, items)).unwrap()
 }
 
-/// Waits until something is so.
+/// Waits until a condition is true.
 pub async fn until(is_so: impl Fn() -> bool) {
     for _ in 0..1000 {
         if is_so() {
@@ -147,7 +147,7 @@ pub async fn until(is_so: impl Fn() -> bool) {
     panic!("it did not come to that");
 }
 
-/// A client as SDKs have it.
+/// Builds an HTTP client with default settings, like that of an SDK.
 pub fn client(http2: Http2Use) -> Client {
     Client::new(&HttpClientConfig::default(), ClientOptions { http2, ..ClientOptions::default() }).unwrap()
 }

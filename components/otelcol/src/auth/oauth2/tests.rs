@@ -1,4 +1,4 @@
-//! What a token server on loopback is asked.
+//! Tests of the requests that a token server on loopback receives.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,7 +10,7 @@ use super::*;
 
 const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/net/src/google/test_key.pem");
 
-/// Sends two requests with these arguments; the address for tokens, and the form that it got.
+/// Sends two requests with these arguments. Returns the token URL and the form that the server received.
 async fn asked(arguments: &str) -> (String, Vec<(String, String)>) {
     let server = Server::start(|_| answer(200, r#"{"access_token":"t","expires_in":60}"#)).await;
     let url = server.url("/token");

@@ -1,4 +1,4 @@
-//! What the block takes.
+//! The arguments of `otelcol.connector.spanmetrics`.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::connector::dimensions::Dimension;
 use crate::output::DebugMetrics;
 
 syntax::text_enum! {
-    /// What points are about.
+    /// The aggregation temporality of generated metrics.
     pub enum Temporality {
-        /// All that was since the start.
+        /// Each point covers the time since the series started.
         Cumulative = "CUMULATIVE",
-        /// What was since the last one.
+        /// Each point covers the time since the previous flush.
         Delta = "DELTA",
     }
 }
 
 syntax::text_enum! {
-    /// In what durations are told.
+    /// The unit of the duration histogram.
     pub enum Unit {
         /// Milliseconds.
         Milliseconds = "ms",
@@ -30,57 +30,62 @@ syntax::text_enum! {
     }
 }
 
-/// Makes metrics of spans.
+/// Aggregates spans into request, error and duration (RED) metrics: a `calls` counter, a `duration` histogram
+/// and, optionally, an `events` counter. Resources without `service.name` are ignored.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Whether points are about all since the start (`CUMULATIVE`) or since the last one (`DELTA`).
+    /// `CUMULATIVE` reports totals since the series started. `DELTA` reports the change since the previous
+    /// flush.
     #[syntax(default = Temporality::Cumulative)]
     pub aggregation_temporality: Temporality,
-    /// So many series of a resource are told apart; 0 for 100000.
+    /// Maximum number of series per resource and metric. Further series are merged into one with the
+    /// attribute `otel.metric.overflow`. 0 means 100000.
     pub aggregation_cardinality_limit: usize,
     /// Has no effect.
     pub dimensions_cache_size: usize,
-    /// Which of `service.name`, `span.name`, `span.kind`, `status.code` and the dimensions series lack.
+    /// Dimensions to omit from the series: `service.name`, `span.name`, `span.kind`, `status.code` or the
+    /// name of a configured dimension.
     pub exclude_dimensions: Vec<String>,
     /// Has no effect.
     #[syntax(default = 1000_usize)]
     pub metric_timestamp_cache_size: usize,
-    /// After how long without spans the series of a resource end; never at 0.
+    /// How long a resource may go without spans before its series are removed. 0 disables expiry.
     pub metrics_expiration: Duration,
-    /// The same for each series.
+    /// How long a single series may go without spans before it is removed. 0 disables expiry.
     pub series_expiration: Duration,
-    /// How often metrics are sent.
+    /// Interval at which metrics are emitted. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub metrics_flush_interval: Duration,
-    /// What the names of the metrics begin with.
+    /// Prefix of the metric names, followed by a dot. If empty, the names have no prefix.
     #[syntax(default = "traces.span.metrics")]
     pub namespace: String,
-    /// How many resources are told apart; the one that was longest without spans goes.
+    /// Maximum number of tracked resources. When the limit is reached, the least recently used resource is
+    /// evicted.
     #[syntax(default = 1000_usize)]
     pub resource_metrics_cache_size: usize,
-    /// The attributes that tell resources apart; by default, all.
+    /// Resource attributes that identify a resource for aggregation. If empty, all attributes are used.
     pub resource_metrics_key_attributes: Vec<String>,
-    /// Scopes whose name and version are in the series.
+    /// Names of the instrumentation scopes whose name and version are added to the series.
     pub include_instrumentation_scope: Vec<String>,
-    /// Whether series say which collector has made them: a number that is another one after each start.
+    /// Add the attribute `collector.instance.id` to the series. The ID is random and changes on every start.
     pub include_collector_instance_id: bool,
-    /// How durations are told.
+    /// Settings of the duration histogram. Requires exactly one of the blocks `explicit` and `exponential`.
     #[syntax(block, required)]
     pub histogram: HistogramConfig,
-    /// Attributes that all series have.
+    /// A span or resource attribute to add to all metrics. Repeat the block for more attributes.
     #[syntax(block)]
     pub dimension: Vec<Dimension>,
-    /// Attributes that the number of calls has as well.
+    /// A span or resource attribute to add to the `calls` metric only.
     #[syntax(block)]
     pub calls_dimension: Vec<Dimension>,
-    /// Counting of events.
+    /// Settings of the `events` metric, which counts span events.
     #[syntax(block)]
     pub events: Events,
-    /// Traces as examples.
+    /// Settings for exemplars, which link data points to traces.
     #[syntax(block)]
     pub exemplars: Exemplars,
-    /// Where the metrics go.
+    /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -88,58 +93,58 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// How durations are told.
+/// Settings of the duration histogram. Requires exactly one of the blocks `explicit` and `exponential`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "HistogramConfig::validate")]
 pub struct HistogramConfig {
-    /// Whether they are not.
+    /// Do not emit the duration histogram.
     pub disable: bool,
-    /// In milliseconds (`ms`) or seconds (`s`).
+    /// Unit of durations: `ms` or `s`.
     #[syntax(default = Unit::Milliseconds)]
     pub unit: Unit,
-    /// Attributes that these series have as well.
+    /// A span or resource attribute to add to the duration histogram only.
     #[syntax(block)]
     pub dimension: Vec<Dimension>,
-    /// With bounds that follow the durations.
+    /// Use an exponential histogram, whose buckets adapt to the recorded durations.
     #[syntax(block)]
     pub exponential: Option<ExponentialConfig>,
-    /// With given bounds.
+    /// Use a histogram with fixed bucket bounds.
     #[syntax(block)]
     pub explicit: Option<ExplicitConfig>,
 }
 
-/// Bounds that follow the durations.
+/// Use an exponential histogram, whose buckets adapt to the recorded durations.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ExponentialConfig {
-    /// How many buckets there may be.
+    /// Maximum number of buckets. Must be greater than 0.
     #[syntax(default = 160_usize)]
     pub max_size: usize,
 }
 
-/// Given bounds.
+/// Use a histogram with fixed bucket bounds.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ExplicitConfig {
-    /// The bounds.
+    /// Upper bounds of the buckets, in ascending order.
     #[syntax(default = BUCKETS.map(Duration::from_millis).to_vec())]
     pub buckets: Vec<Duration>,
 }
 
-/// Counting of events.
+/// Settings of the `events` metric, which counts span events.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Events {
-    /// Whether they are counted.
+    /// Emit the `events` metric.
     pub enabled: bool,
-    /// Attributes of the event, the span or the resource that these series have.
+    /// An event, span or resource attribute to add to the `events` metric.
     #[syntax(block)]
     pub dimension: Vec<Dimension>,
 }
 
-/// Traces as examples.
+/// Settings for exemplars, which link data points to traces.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exemplars {
-    /// Whether points have some.
+    /// Attach exemplars to the data points of `calls` and `duration`.
     pub enabled: bool,
-    /// How many.
+    /// Maximum number of exemplars per data point and flush. 0 means no limit.
     #[syntax(default = 5_usize)]
     pub max_per_data_point: usize,
 }

@@ -1,4 +1,4 @@
-//! Receivers that are registered with AWS Cloud Map
+//! Discovers backends through AWS Cloud Map
 //! (<https://docs.aws.amazon.com/cloud-map/latest/api/API_DiscoverInstances.html>).
 
 use std::sync::Arc;
@@ -10,50 +10,53 @@ use serde_json::{Value, json};
 use syntax::Block;
 use tokio::sync::OnceCell;
 
-/// Where nothing says which region it is; as in OpenTelemetry's `resolver_aws_cloudmap.go`.
+/// The region to use if none is configured, as in OpenTelemetry's `resolver_aws_cloudmap.go`.
 const DEFAULT_REGION: &str = "us-east-1";
-/// The most that the API tells; unasked, it tells of 100.
+/// The maximum number of results that the API allows. Its default is 100.
 const MAX_RESULTS: u32 = 1000;
 
 syntax::text_enum! {
-    /// Which instances count.
+    /// Filters instances by health.
     pub enum HealthStatus {
-        /// Those that pass their checks.
+        /// Instances that pass their health checks.
         Healthy = "HEALTHY",
-        /// The others.
+        /// Instances that fail their health checks.
         Unhealthy = "UNHEALTHY",
-        /// All.
+        /// All instances.
         All = "ALL",
-        /// All, if none is healthy.
+        /// Healthy instances, or all instances if none is healthy.
         HealthyOrElseAll = "HEALTHY_OR_ELSE_ALL",
     }
 }
 
-/// The instances of a service. Region and credentials come from where AWS' tools find them.
+/// Discovers the instances of a service in AWS Cloud Map. The region and credentials come from the standard
+/// AWS sources.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct CloudMap {
-    /// The name of the namespace.
+    /// Name of the Cloud Map namespace.
     #[syntax(required)]
     pub namespace: String,
-    /// The name of the service.
+    /// Name of the Cloud Map service.
     #[syntax(required)]
     pub service_name: String,
-    /// Which instances count: `HEALTHY`, `UNHEALTHY`, `ALL` or `HEALTHY_OR_ELSE_ALL`.
+    /// Instances to use: `HEALTHY`, `UNHEALTHY`, `ALL`, or `HEALTHY_OR_ELSE_ALL`, which falls back to all
+    /// instances if none is healthy.
     #[syntax(default = HealthStatus::Healthy)]
     pub health_status: HealthStatus,
-    /// The port of all receivers; by default, the one that each is registered with.
+    /// Port of every backend. Defaults to each instance's `AWS_INSTANCE_PORT` attribute, then to 4317.
     pub port: Option<u16>,
-    /// The account that owns the namespace, if it is another one.
+    /// AWS account that owns the namespace, if it is shared from another account.
     pub owner_account: String,
-    /// How often it is asked.
+    /// Interval between Cloud Map queries. 0 selects the default.
     #[syntax(default = Duration::from_secs(30))]
     pub interval: Duration,
-    /// How long an answer may take.
+    /// Timeout of each query. 0 selects the default.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
 }
 
-/// The client and the address of the API, from the first question on: the client keeps its credentials.
+/// The API client and URL. They are created by the first query and reused, because the client caches its
+/// credentials.
 pub(super) type Api = Arc<OnceCell<(Client, String)>>;
 
 async fn api() -> Result<(Client, String), String> {
@@ -68,7 +71,7 @@ async fn api() -> Result<(Client, String), String> {
     Ok((client.map_err(|error| error.to_string())?, url))
 }
 
-/// The addresses of the instances.
+/// Returns the addresses of the service's instances.
 pub(super) async fn discover(config: CloudMap, known: Api) -> Result<Vec<String>, String> {
     let failed = |error: &dyn std::fmt::Display| {
         format!("Cloud Map: {}.{}: {error}", config.service_name, config.namespace)

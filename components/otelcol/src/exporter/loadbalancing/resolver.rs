@@ -1,4 +1,4 @@
-//! Which receivers there are.
+//! Backend discovery for `otelcol.exporter.loadbalancing`.
 
 use std::time::{Duration, Instant};
 
@@ -10,60 +10,63 @@ use tokio::task::JoinHandle;
 
 use super::cloud_map::{self, CloudMap};
 
-/// How receivers are found.
+/// How backends are discovered. Requires exactly one of the blocks `static`, `dns`, `kubernetes` and
+/// `aws_cloud_map`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ResolverConfig {
-    /// They are listed.
+    /// A fixed list of backends.
     #[syntax(block, name = "static")]
     pub listed: Option<Static>,
-    /// All addresses of a name.
+    /// Uses every IP address that a hostname resolves to as a backend.
     #[syntax(block)]
     pub dns: Option<Dns>,
-    /// The pods behind a service of Kubernetes.
+    /// Uses the pods behind a Kubernetes Service as backends.
     #[syntax(block)]
     pub kubernetes: Option<Kubernetes>,
-    /// The instances of a service in AWS Cloud Map.
+    /// Discovers the instances of a service in AWS Cloud Map. The region and credentials come from the
+    /// standard AWS sources.
     #[syntax(block)]
     pub aws_cloud_map: Option<CloudMap>,
 }
 
-/// A list of receivers.
+/// A fixed list of backends.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Static {
-    /// Host names or addresses, with a port or port 4317.
+    /// Backends as `HOST` or `HOST:PORT`. The port defaults to 4317. Must not be empty.
     #[syntax(required)]
     pub hostnames: Vec<String>,
 }
 
-/// All addresses of a name.
+/// Uses every IP address that a hostname resolves to as a backend.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Dns {
-    /// The name.
+    /// Hostname to resolve.
     #[syntax(required)]
     pub hostname: String,
-    /// The port of all receivers.
+    /// Port of every backend.
     #[syntax(default = "4317")]
     pub port: String,
-    /// How often it is asked.
+    /// Interval between DNS lookups. 0 selects the default.
     #[syntax(default = Duration::from_secs(5))]
     pub interval: Duration,
-    /// How long an answer may take.
+    /// Timeout of each lookup. 0 selects the default.
     #[syntax(default = Duration::from_secs(1))]
     pub timeout: Duration,
 }
 
-/// The pods behind a service.
+/// Uses the pods behind a Kubernetes Service as backends.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Kubernetes {
-    /// `NAME` or `NAME.NAMESPACE`.
+    /// The Service, as `NAME` or `NAME.NAMESPACE`. The namespace defaults to the collector's own.
     #[syntax(required)]
     pub service: String,
-    /// The ports of each.
+    /// Ports to send to. Each combination of pod and port is a backend.
     #[syntax(default = vec![4317_u16])]
     pub ports: Vec<u16>,
-    /// Whether they are reached by their names, as the pods of a StatefulSet have them.
+    /// Address pods by hostname instead of IP address. Pods without a hostname are skipped, so this suits a
+    /// StatefulSet.
     pub return_hostnames: bool,
-    /// Has no effect: changes are followed.
+    /// Has no effect: the Service's endpoints are watched continuously.
     #[syntax(default = Duration::from_secs(60))]
     pub timeout: Duration,
 }
@@ -99,14 +102,15 @@ impl ResolverConfig {
         Ok(())
     }
 
-    /// That of the service, if there is one; empty for the own one.
+    /// Returns the Service's namespace if the Kubernetes resolver is configured. An empty string means the
+    /// collector's own namespace.
     pub(super) fn namespace(&self) -> Option<String> {
         let service = &self.kubernetes.as_ref()?.service;
         Some(service.split('.').nth(1).unwrap_or_default().to_owned())
     }
 }
 
-/// Finds out which receivers there are.
+/// Discovers the backends.
 pub(super) struct Resolver {
     how: How,
     addresses: Vec<String>,
@@ -114,7 +118,7 @@ pub(super) struct Resolver {
     counted: Counted,
 }
 
-/// What resolvers count, by their kind (`metadata.yaml` of OpenTelemetry's `loadbalancingexporter`).
+/// Resolver metrics, labelled by resolver type (`metadata.yaml` in OpenTelemetry's `loadbalancingexporter`).
 #[derive(Clone)]
 pub(super) struct Counted {
     receivers: GaugeVec,
@@ -141,12 +145,12 @@ impl Counted {
     }
 }
 
-/// When a service was last asked, and the question that is open.
+/// Polling state: the time of the last query and the query in flight.
 #[derive(Default)]
 struct Asking(Option<Instant>, Option<JoinHandle<Found>>);
 
 impl Asking {
-    /// The next answer. Cancel-safe.
+    /// Waits for the result of the next query. Cancel-safe.
     async fn next<F>(&mut self, interval: Duration, ask: impl FnOnce() -> F) -> Found
     where
         F: Future<Output = Found> + Send + 'static,
@@ -154,7 +158,7 @@ impl Asking {
         if let Self(Some(asked), None) = self {
             tokio::time::sleep_until((*asked + interval).into()).await;
         }
-        // By itself, as whoever waits here has other things to do, too.
+        // The query runs in its own task because the caller drops this future to handle other events.
         let task = self.1.get_or_insert_with(|| tokio::spawn(ask()));
         let found = task.await.unwrap_or_else(|error| Err(error.to_string()));
         *self = Self(Some(Instant::now()), None);
@@ -162,7 +166,7 @@ impl Asking {
     }
 }
 
-/// As in OpenTelemetry's collector, a time of 0 stands for the default.
+/// Replaces a zero duration with the default, as the OpenTelemetry Collector does.
 fn or_default(time: &mut Duration, seconds: u64) {
     if time.is_zero() {
         *time = Duration::from_secs(seconds);
@@ -172,7 +176,7 @@ fn or_default(time: &mut Duration, seconds: u64) {
 type Found = Result<Vec<String>, String>;
 
 enum How {
-    /// Whether they were told.
+    /// The flag records whether the list has been returned.
     Listed(Static, bool),
     Dns(Dns, Asking),
     CloudMap(CloudMap, cloud_map::Api, Asking),
@@ -201,7 +205,7 @@ impl Resolver {
         Self { how, addresses: Vec::new(), trouble: None, counted }
     }
 
-    /// As metrics call it.
+    /// Returns the value of the `resolver` metric label.
     const fn name(&self) -> &'static str {
         match self.how {
             How::Listed(..) | How::Nothing => "static",
@@ -211,17 +215,17 @@ impl Resolver {
         }
     }
 
-    /// The receivers that were last found, in order.
+    /// Returns the most recently resolved backends, sorted.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
-    /// Why the last look has found none.
+    /// Returns the reason why the last resolution found no backends.
     pub fn trouble(&self) -> Option<String> {
         self.trouble.clone()
     }
 
-    /// Waits until there are others. Cancel-safe.
+    /// Waits until the set of backends changes. Cancel-safe.
     pub async fn changed(&mut self) {
         loop {
             let found = match &mut self.how {
@@ -250,7 +254,7 @@ impl Resolver {
             };
             let name = self.name();
             self.counted.looks.with_label_values(&[name, if found.is_ok() { "true" } else { "false" }]).inc();
-            // What was found before counts until something else is.
+            // A failed or empty resolution keeps the previous backends.
             match found {
                 Ok(mut found) if !found.is_empty() => {
                     self.trouble = None;

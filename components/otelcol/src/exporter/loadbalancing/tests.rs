@@ -1,4 +1,4 @@
-//! Finding receivers; sending to them is tested over sockets.
+//! Tests of backend discovery. The integration tests cover sending over sockets.
 
 use serde_json::json;
 use syntax::Scope;

@@ -1,16 +1,17 @@
-//! Histograms of OpenTelemetry as Prometheus' native ones: sparse buckets, whose counts are written as
-//! differences.
+//! Converts OpenTelemetry histograms to Prometheus native histograms, which have sparse, delta-encoded
+//! buckets.
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, ResetHint, Span};
 use otlp::Message;
 use proto::wire::signed;
 
-/// The threshold of the zero bucket where none is given (Prometheus' `defaultZeroThreshold` for OTLP).
+/// The default threshold of the zero bucket (Prometheus' `defaultZeroThreshold` for OTLP).
 const ZERO: f64 = 1e-128;
-/// Fewer empty buckets than this are written, as another span would take more.
+/// Gaps of fewer buckets than this are filled with empty buckets, because a new span would be larger.
 const GAP: i64 = 3;
 
-/// An `ExponentialHistogramDataPoint`; none if its buckets are wider than Prometheus has them.
+/// Converts an `ExponentialHistogramDataPoint`. Returns `None` if its buckets are wider than Prometheus
+/// supports.
 pub(super) fn of_scale(point: &Message<'_>) -> Option<Histogram> {
     let scale = signed(point.number(6)) as i32;
     let (least, most) = (*EXPONENTIAL_SCHEMAS.start(), *EXPONENTIAL_SCHEMAS.end());
@@ -21,7 +22,7 @@ pub(super) fn of_scale(point: &Message<'_>) -> Option<Histogram> {
     let side = |field| {
         let bytes = point.bytes(field);
         let buckets = Message::new(&bytes);
-        // Index 0 is the bucket above 1 there, and the one up to 1 here.
+        // Index 0 is the first bucket above 1 in OpenTelemetry, but the bucket that ends at 1 in Prometheus.
         let first = signed(buckets.number(1));
         let index = |at: usize| ((first + at as i64) >> narrower.min(63)) + 1;
         sparse(buckets.varints(2).into_iter().enumerate().map(|(at, count)| (index(at), count)))
@@ -40,7 +41,7 @@ pub(super) fn of_scale(point: &Message<'_>) -> Option<Histogram> {
     })
 }
 
-/// A `HistogramDataPoint`; none if its bounds and counts don't fit together.
+/// Converts a `HistogramDataPoint`. Returns `None` if the numbers of bounds and counts do not match.
 pub(super) fn of_bounds(point: &Message<'_>) -> Option<Histogram> {
     let (bounds, counts) = (point.doubles(7), point.longs(6));
     if bounds.len() + 1 != counts.len() {
@@ -60,7 +61,7 @@ pub(super) fn of_bounds(point: &Message<'_>) -> Option<Histogram> {
     })
 }
 
-/// Spans and differences of buckets, which come in order; several of one index are one.
+/// Encodes sorted buckets as spans and deltas. Buckets with the same index are merged.
 fn sparse(buckets: impl Iterator<Item = (i64, u64)>) -> (Box<[Span]>, Box<[i64]>) {
     let mut merged: Vec<(i64, i64)> = Vec::new();
     for (index, count) in buckets.filter(|(_, count)| *count > 0) {

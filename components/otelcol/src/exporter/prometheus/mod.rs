@@ -1,5 +1,5 @@
-//! `otelcol.exporter.prometheus`: makes samples of data points, as the specification says
-//! (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
+//! `otelcol.exporter.prometheus`: converts OTLP data points to Prometheus samples, following the
+//! specification (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
 
 mod histogram;
 mod rows;
@@ -24,58 +24,60 @@ use crate::{Consumer, Exports};
 use rows::{Resource, Rows};
 use series::Chunks;
 
-/// `target_info` is told so often: more would be several samples of one time where senders are many, less
-/// could look like an end (Prometheus looks back for 5 minutes).
+/// The interval between `target_info` samples. A shorter one would produce duplicate timestamps with many
+/// senders. A longer one could make the series stale (Prometheus looks back 5 minutes).
 const INFO_EVERY: Duration = Duration::from_secs(30);
 
 const UNSUPPORTED: &str = "data points are dropped that Prometheus has no form for: deltas, for which \
                            otelcol.processor.deltatocumulative can stand before this component, or histograms with very \
                            wide buckets";
 
-/// Makes samples of data points.
+/// Converts OTLP metrics to Prometheus samples and forwards them to `prometheus.*` components. Delta metrics
+/// are dropped; convert them first with `otelcol.processor.deltatocumulative`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the samples go.
+    /// Receivers to forward the samples to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
-    /// Whether there is a metric `target_info` with the attributes of the resource.
+    /// Emit a `target_info` metric that has the resource attributes as labels.
     #[syntax(default = true)]
     pub include_target_info: bool,
-    /// Whether there is a metric `otel_scope_info` for each scope.
+    /// Emit an `otel_scope_info` metric for each instrumentation scope.
     pub include_scope_info: bool,
-    /// Whether series have the labels `otel_scope_name` and `otel_scope_version`.
+    /// Add the labels `otel_scope_name` and `otel_scope_version` to every series.
     #[syntax(default = true)]
     pub include_scope_labels: bool,
-    /// Whether names get their unit, and counters `_total`, at the end.
+    /// Append the unit to metric names, and `_total` to the names of counters.
     #[syntax(default = true)]
     pub add_metric_suffixes: bool,
-    /// How long series are remembered that no longer come.
+    /// How long the labels of inactive series stay cached.
     #[syntax(default = Duration::from_secs(300))]
     pub gc_frequency: Duration,
-    /// Whether series have the attributes of their resource as labels.
+    /// Add all resource attributes as labels to every series.
     pub resource_to_telemetry_conversion: bool,
-    /// Whether type, unit and description go along.
+    /// Forward each metric's type, unit and description as metadata.
     pub honor_metadata: bool,
-    /// Whether `target_info` has `service_name` and so on, beside `job` and `instance`.
+    /// Keep `service_name`, `service_namespace` and `service_instance_id` on `target_info`, in addition to
+    /// `job` and `instance`.
     pub keep_identifying_resource_attributes: bool,
-    /// Whether the time at which counters began goes along.
+    /// Forward the start time of counters, histograms and summaries as their created timestamp.
     pub start_timestamp_zero_ingestion: bool,
-    /// Whether histograms with bounds become native ones.
+    /// Convert explicit-bucket histograms to native histograms with custom buckets.
     pub convert_classic_histograms_to_nhcb: bool,
     /// Has no effect.
     #[syntax(block)]
     pub debug_metrics: DebugMetrics,
 }
 
-/// See the module.
+/// The `otelcol.exporter.prometheus` component.
 pub struct Prometheus {
     arguments: Arguments,
     chunks: Chunks,
-    /// When `target_info` was last told, by resource.
+    /// When `target_info` was last emitted, by resource hash.
     told: Mutex<HashMap<u64, Instant>>,
     dropped: IntCounter,
     health: HealthCell,
-    /// How many that were at the last look.
+    /// The value of `dropped` at the previous tick.
     last_dropped: AtomicU64,
 }
 
@@ -133,7 +135,7 @@ impl Bridge for Prometheus {
 }
 
 impl Prometheus {
-    /// The samples of a resource.
+    /// Converts the metrics of one resource to a batch of samples.
     fn batch(&self, group: &Group<'_>) -> Option<Batch> {
         let resource = Resource::new(group.about(), &self.arguments);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);

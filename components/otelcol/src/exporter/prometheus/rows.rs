@@ -1,4 +1,4 @@
-//! Data points as rows of a batch: one for each series that Prometheus makes of a point.
+//! Converts data points to the rows of a batch, one row per resulting Prometheus series.
 
 use std::borrow::Cow;
 use std::rc::Rc;
@@ -12,14 +12,14 @@ use super::{Arguments, histogram};
 use crate::identity::attributes_hash;
 use crate::names;
 
-/// Data points that say nothing but that their series ends (`DataPointFlags`).
+/// The flag of a data point that has no value and marks its series as stale (`DataPointFlags`).
 const NO_VALUE: u64 = 1;
-/// Sums and histograms that add up (`AggregationTemporality`).
+/// Cumulative temporality (`AggregationTemporality`).
 const CUMULATIVE: u64 = 2;
 
-/// A sample, and what its labels are made of.
+/// A sample and the data from which its labels are built.
 pub(super) struct Row<'a> {
-    /// The same for the same series, however often it comes.
+    /// A hash that identifies the series across requests.
     pub identity: u64,
     of: Rc<Family<'a>>,
     attributes: Message<'a>,
@@ -30,14 +30,14 @@ pub(super) struct Row<'a> {
     /// Milliseconds since the epoch.
     pub time: i64,
     pub value: f64,
-    /// The series ends.
+    /// Whether the sample is a staleness marker.
     pub is_gone: bool,
     pub histogram: Option<Box<Histogram>>,
     pub exemplars: Vec<Exemplar>,
     pub created: Option<i64>,
 }
 
-/// What the series of a metric have in common.
+/// The name and labels that all series of a metric share.
 struct Family<'a> {
     name: String,
     labels: Rc<Vec<(Cow<'a, str>, String)>>,
@@ -51,7 +51,7 @@ impl Row<'_> {
         for (key, value) in self.attributes.attributes(self.attributes_field) {
             labels.set(&names::label(&key), &value.to_text());
         }
-        // What the resource says counts more, as in Alloy.
+        // Resource labels take precedence, as in Alloy.
         for (name, value) in self.of.labels.iter().filter(|(_, value)| !value.is_empty()) {
             labels.set(name, value);
         }
@@ -62,18 +62,18 @@ impl Row<'_> {
     }
 }
 
-/// A bucket's bound or a quantile, as Prometheus writes it.
+/// Formats a bucket bound or quantile as Prometheus does.
 fn bound(value: f64) -> String {
     if value.is_infinite() { "+Inf".to_owned() } else { value.to_string() }
 }
 
-/// What the series of a resource have in common.
+/// The data that all series of a resource share.
 pub(super) struct Resource<'a> {
     pub hash: u64,
     job: String,
     instance: String,
     attributes: Vec<(Cow<'a, str>, Value<'a>)>,
-    /// Labels of all series.
+    /// Labels added to every series.
     labels: Vec<(Cow<'a, str>, String)>,
 }
 
@@ -97,7 +97,7 @@ impl<'a> Resource<'a> {
         Self { hash: attributes_hash(&about, 1) as u64, job, instance, attributes, labels }
     }
 
-    /// Whether anything is known of it.
+    /// Returns whether the resource has any attributes.
     pub fn is_described(&self) -> bool {
         !self.attributes.is_empty()
     }
@@ -109,11 +109,11 @@ pub(super) struct Rows<'a, 'r> {
     resource: &'r Resource<'a>,
     now: i64,
     pub found: Vec<Row<'a>>,
-    /// Data points that could not become any.
+    /// The number of data points that could not be converted.
     pub dropped: u64,
 }
 
-/// Attributes that `job` and `instance` are made of.
+/// The attributes from which `job` and `instance` are derived.
 const IDENTIFYING: [&str; 3] = ["service.name", "service.namespace", "service.instance.id"];
 
 impl<'a, 'r> Rows<'a, 'r> {
@@ -121,7 +121,7 @@ impl<'a, 'r> Rows<'a, 'r> {
         Self { arguments, resource, now, found: Vec::new(), dropped: 0 }
     }
 
-    /// The metric `target_info`.
+    /// Adds the `target_info` row.
     pub fn target_info(&mut self) {
         let Resource { job, instance, attributes, hash, .. } = self.resource;
         let mut labels = vec![("job".into(), job.clone()), ("instance".into(), instance.clone())];
@@ -144,7 +144,7 @@ impl<'a, 'r> Rows<'a, 'r> {
         self.arguments.honor_metadata.then(|| metadata().shared())
     }
 
-    /// The samples of a scope.
+    /// Adds the rows of a scope.
     pub fn scope(&mut self, scope: &Group<'a>) {
         let about = scope.about();
         let (name, version) = (about.text(1).into_owned(), about.text(2).into_owned());
@@ -237,7 +237,7 @@ impl<'a, 'r> Rows<'a, 'r> {
         }
     }
 
-    /// A histogram with bounds as Prometheus' series.
+    /// Adds the `_sum`, `_count` and `_bucket` rows of an explicit-bucket histogram.
     fn buckets(&mut self, point: &Point<'a>) {
         let count = point.message.number(4) as f64;
         if let Some(sum) = point.message.double(5) {
@@ -345,7 +345,7 @@ impl<'a> Point<'a> {
     }
 }
 
-/// The exemplars of a point, which are in this field.
+/// Converts the exemplars in the given field of a point.
 fn exemplars(point: &Message<'_>, field: u32) -> Vec<Exemplar> {
     let mut found = Vec::new();
     point.each(&mut |number, value| {

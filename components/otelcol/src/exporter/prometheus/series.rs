@@ -1,5 +1,5 @@
-//! Series that are known: an SDK exports the same ones again and again, so their labels are made once, and
-//! whoever comes next knows them by the chunk that they are in.
+//! A cache of series. An SDK exports the same series repeatedly, so their labels are built once, and
+//! downstream components recognise them by their shared chunk.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,12 +11,12 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::rows::Row;
 
-/// Chunks by the identities of their series.
+/// Chunks, keyed by a hash of the identities of their series.
 #[derive(Default)]
 pub(super) struct Chunks(Mutex<HashMap<u64, (Arc<Chunk>, Instant)>>);
 
 impl Chunks {
-    /// The chunks of these rows, in order.
+    /// Returns the chunks for these rows, in order.
     pub fn of(&self, rows: &[Row<'_>]) -> Vec<Arc<Chunk>> {
         rows.chunks(MAX_CHUNK_SERIES).flat_map(|rows| self.known(rows)).collect()
     }
@@ -36,13 +36,13 @@ impl Chunks {
         chunks
     }
 
-    /// Forgets what was not used for so long.
+    /// Evicts the chunks that have not been used for the duration `unused`.
     pub fn sweep(&self, unused: Duration) {
         self.0.lock().retain(|_, (_, used)| used.elapsed() < unused);
     }
 }
 
-/// Usually one chunk; more if the series have unusually many labels.
+/// Builds the chunks for these rows: usually one, or more if the series have unusually many labels.
 fn made(rows: &[Row<'_>]) -> Vec<Arc<Chunk>> {
     let mut chunks = Vec::new();
     let mut open = ChunkBuilder::default();
@@ -50,7 +50,7 @@ fn made(rows: &[Row<'_>]) -> Vec<Arc<Chunk>> {
         let labels = row.labels();
         if open.push_with(labels.iter(), row.metadata.as_ref()).is_err() {
             chunks.push(Arc::new(open.finish()));
-            // More labels than a chunk takes can't come: requests are bounded.
+            // One series always fits into an empty chunk, because the request size is limited.
             let _ = open.push_with(labels.iter(), row.metadata.as_ref());
         }
     }

@@ -1,4 +1,4 @@
-//! What becomes of metrics, written as the exposition format has it.
+//! Tests of the metric conversion, with results in a notation similar to the exposition format.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use testkit::Collected;
 
 use super::*;
 
-/// The samples of a request, in lines.
+/// Converts a request and returns one line per sample.
 fn samples(arguments: &str, json: &str) -> Vec<String> {
     let collected = Collected::default();
     let to = MetricsReceiver::new("to");
@@ -19,7 +19,7 @@ fn samples(arguments: &str, json: &str) -> Vec<String> {
     let bridge = Prometheus::new(&arguments, &setup).unwrap();
     let next = Fanout::new(vec![to], &setup).unwrap();
     let bytes = from_json(Kind::Metrics, json.as_bytes()).unwrap();
-    // The second time all series are known.
+    // The second pass uses the cached series.
     for _ in 0..2 {
         bridge.convert(Telemetry::received(Kind::Metrics, bytes.clone().into()).unwrap(), &next);
     }
@@ -46,7 +46,7 @@ fn samples(arguments: &str, json: &str) -> Vec<String> {
     line(first)
 }
 
-/// A request with one metric of a shop.
+/// Builds a request with one metric from the service `shop`.
 fn request(metric: &str) -> String {
     let resource = r#"{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}},{"key":"host.name","value":{"stringValue":"a"}}]}"#;
     let scope = r#"{"name":"lib","version":"1"}"#;

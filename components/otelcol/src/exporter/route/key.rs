@@ -1,5 +1,8 @@
-//! What places telemetry on the ring: byte by byte what OpenTelemetry's collector takes (version 0.158,
-//! `exporter/loadbalancingexporter/*_exporter.go`, `internal/exp/metrics/identity`, `pkg/pdatautil/hash.go`).
+//! Routing keys for the hash ring.
+//!
+//! The keys are byte-for-byte identical to those of the OpenTelemetry Collector 0.158
+//! (`exporter/loadbalancingexporter/*_exporter.go`, `internal/exp/metrics/identity`,
+//! `pkg/pdatautil/hash.go`).
 
 use std::borrow::Cow;
 
@@ -7,23 +10,23 @@ use otlp::{Entry, Kind, Level, Message, Shape, Value};
 use xxhash_rust::xxh64::xxh64;
 
 syntax::text_enum! {
-    /// What stays together.
+    /// Determines which items are routed to the same backend.
     pub enum RoutingKey {
-        /// Traces, and logs of a trace; metrics by their service.
+        /// Routes spans and logs by trace ID, and metrics by service name.
         TraceId = "traceID",
-        /// What a service sends.
+        /// Routes by service name.
         Service = "service",
-        /// What a resource sends.
+        /// Routes by resource attributes.
         Resource = "resource",
-        /// Metrics of a name.
+        /// Routes metrics by name.
         Metric = "metric",
-        /// Data points of a series.
+        /// Routes data points by series identity.
         StreamId = "streamID",
     }
 }
 
 impl RoutingKey {
-    /// What has a key of its own.
+    /// Returns the level at which keys are computed for this signal.
     pub(super) fn level(self, kind: Kind) -> Level {
         match (self, kind) {
             (Self::TraceId, Kind::Traces | Kind::Logs) | (Self::StreamId, Kind::Metrics) => Level::Item,
@@ -32,13 +35,13 @@ impl RoutingKey {
         }
     }
 
-    /// The key of something at that level.
+    /// Returns the key of an entry at that level.
     pub(super) fn of<'a>(self, entry: &Entry<'a>) -> Cow<'a, [u8]> {
         let service = || entry.resource.attribute(1, "service.name").unwrap_or_default();
         let text = match (self, entry.kind) {
             (Self::TraceId, Kind::Traces) | (Self::Metric, Kind::Metrics) => return entry.item.bytes(1),
             (Self::TraceId, Kind::Logs) => match entry.item.bytes(9) {
-                // Those of no trace need not stay together.
+                // Logs without a trace ID are distributed randomly.
                 trace if trace.iter().all(|byte| *byte == 0) => rand::random::<u64>().to_string(),
                 trace => otlp::id(&trace),
             },
@@ -51,10 +54,10 @@ impl RoutingKey {
     }
 }
 
-/// The hash of a point's series.
+/// Hashes the identity of a data point's series.
 fn stream(entry: &Entry<'_>) -> u64 {
     let temporality = entry.data.number(2) as u8;
-    // The type as `pmetric.MetricType` counts, whether it only rises, and how it is aggregated.
+    // The type as numbered by `pmetric.MetricType`, the monotonic flag and the temporality.
     let form = match entry.shape {
         Shape::Gauge => [1, 0, 0],
         Shape::Sum => [2, u8::from(entry.data.number(3) != 0), temporality],
@@ -74,13 +77,13 @@ fn stream(entry: &Entry<'_>) -> u64 {
     ])
 }
 
-/// FNV-1a with 64 bits, as Go's `hash/fnv`.
+/// 64-bit FNV-1a, as in Go's `hash/fnv`.
 fn fnv(parts: &[&[u8]]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
     parts.iter().copied().flatten().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
-/// The hash of attributes, in whatever order they are.
+/// Hashes attributes independently of their order.
 fn digest(of: &Message<'_>, field: u32) -> [u8; 16] {
     let mut bytes = Vec::new();
     write_map(of.attributes(field), &mut bytes);

@@ -1,5 +1,4 @@
-//! Which of several receivers gets which telemetry: always the same one for a trace, so that it sees all of
-//! it.
+//! Routes telemetry to backends by consistent hashing, so that one backend receives all spans of a trace.
 
 mod key;
 mod ring;
@@ -16,12 +15,12 @@ use ring::Ring;
 
 type Way = Arc<dyn Consume<Otlp>>;
 
-/// The name of the endpoint that sends a kind of telemetry to a receiver.
+/// Returns the name of the endpoint that sends one signal to one backend.
 pub fn endpoint_name(kind: Kind, address: &str) -> String {
     format!("{}-{address}", kind.name())
 }
 
-/// The receivers, and the ways to them.
+/// The hash ring of backends and the consumers that feed their queues.
 #[derive(Default)]
 pub struct Router(ArcSwap<State>);
 
@@ -33,8 +32,8 @@ struct State {
 }
 
 impl Router {
-    /// Takes up receivers and the ways to them, by the names of their endpoints, in one step: with only some
-    /// of them on the ring, traces would be torn apart.
+    /// Replaces the backends and their consumers, which are looked up by endpoint name. The swap is atomic
+    /// because a partially filled ring would split traces across backends.
     pub fn set(&self, key: RoutingKey, addresses: &[String], ways: &[(&str, Way)]) {
         let ways: BTreeMap<&str, &Way> = ways.iter().map(|(name, way)| (*name, way)).collect();
         let pairs = addresses.iter().flat_map(|address| Kind::ALL.map(|kind| (address.as_str(), kind)));
@@ -47,12 +46,12 @@ impl Router {
         self.0.store(Arc::new(State { key: Some(key), ways, ring }));
     }
 
-    /// Whether there is such a receiver.
+    /// Returns whether `address` is a current backend.
     pub fn has(&self, address: &str) -> bool {
         self.0.load().ways.keys().any(|(other, _)| **other == *address)
     }
 
-    /// Whether there are receivers, and the queue of each has room.
+    /// Returns whether there is at least one backend and every backend's queue has capacity.
     pub fn has_room_everywhere(&self, kind: Kind) -> bool {
         let mut has_room = true;
         self.queues(kind, &mut |queue| has_room &= queue.room() == Room::Free);
@@ -60,7 +59,7 @@ impl Router {
     }
 }
 
-/// Telemetry by receiver.
+/// Splits telemetry by backend.
 fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, Telemetry)> {
     let level = key.level(telemetry.kind());
     let mut owners: Vec<&Arc<str>> = Vec::new();
@@ -81,7 +80,7 @@ fn split(telemetry: Telemetry, key: RoutingKey, ring: &Ring) -> Vec<(Arc<str>, T
         ((*owner).clone(), share)
     };
     let shares = all.iter().map(share).collect();
-    Otlp::settle(telemetry); // its parts are in the shares
+    Otlp::settle(telemetry); // The shares now carry its parts.
     shares
 }
 

@@ -1,17 +1,19 @@
-//! Receivers on a ring, at the places where OpenTelemetry's collector has them (version 0.158,
-//! `exporter/loadbalancingexporter/consistent_hashing.go`): while a tier of collectors is replaced, old and
-//! new ones must send a trace to the same place.
+//! The consistent hash ring.
+//!
+//! Positions match those of the OpenTelemetry Collector 0.158
+//! (`exporter/loadbalancingexporter/consistent_hashing.go`). While a tier of collectors is being replaced,
+//! old and new collectors must route a trace to the same backend.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const POSITIONS: u32 = 131_071;
-/// Of each receiver.
+/// The number of points on the ring per backend.
 const POINTS: u32 = 200;
-/// A point whose position is taken gets the next free one among so many, or none.
+/// The number of consecutive positions probed on a collision. If all are occupied, the point is skipped.
 const TRIES: u32 = 10;
 
-/// Receivers by position.
+/// Backends, sorted by position.
 #[derive(Debug, Default)]
 pub(super) struct Ring(Vec<(u32, Arc<str>)>);
 
@@ -39,7 +41,7 @@ impl Ring {
         self.0.is_empty()
     }
 
-    /// The receiver at or behind the position of a key.
+    /// Returns the first backend at or after the key's position, wrapping around.
     pub fn of(&self, key: &[u8]) -> Option<&Arc<str>> {
         let position = crc32fast::hash(key) % POSITIONS;
         let at = self.0.partition_point(|(other, _)| *other < position);

@@ -1,5 +1,5 @@
-//! Who gets what. The answers of OpenTelemetry's collector were recorded with version 0.158: its exporter
-//! `loadbalancing` got the requests below, and sent to the same addresses.
+//! Routing tests. The expected results were recorded from the OpenTelemetry Collector 0.158, whose
+//! `loadbalancing` exporter received the requests below and used the same backend addresses.
 
 use serde_json::{Value, json};
 use testkit::CollectedTelemetry;
@@ -8,7 +8,7 @@ use super::*;
 
 const ITEMS: u64 = 60;
 
-/// Items that differ in everything that a key is made of; their time is their number.
+/// Builds items that differ in every field used by a routing key. Each item's timestamp is its number.
 fn request(kind: Kind) -> Telemetry {
     let pair = |key: &str, value: Value| json!({"key": key, "value": value});
     let resource = |number: u64| {
@@ -38,7 +38,8 @@ fn request(kind: Kind) -> Telemetry {
     Telemetry::received(kind, otlp::from_json(kind, json.as_bytes()).unwrap().into()).unwrap()
 }
 
-/// For each item the letter of the receiver that gets it, of so many.
+/// Routes the request over `receivers` backends and returns one letter per item, which identifies its
+/// backend.
 fn owners(key: RoutingKey, kind: Kind, receivers: u8) -> String {
     let addresses: Vec<String> = (0..receivers).map(|at| format!("127.0.0.{}:14317", at + 1)).collect();
     let ends: Vec<CollectedTelemetry> = addresses.iter().map(|_| CollectedTelemetry::default()).collect();

@@ -1,4 +1,4 @@
-//! What the block takes.
+//! The arguments of `otelcol.processor.k8sattributes`.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::Output;
 use crate::output::DebugMetrics;
 
 syntax::text_enum! {
-    /// Who asks the API server.
+    /// How the component authenticates to the Kubernetes API server.
     pub enum AuthType {
         /// The pod's service account.
         ServiceAccount = "serviceAccount",
@@ -20,39 +20,44 @@ syntax::text_enum! {
     }
 }
 
-/// Says of telemetry which pod it comes from.
+/// Identifies the Kubernetes pod that telemetry comes from, and adds the metadata of the pod, its workload,
+/// namespace and node as resource attributes. Existing attributes are not overwritten.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Who asks the API server: `serviceAccount` of the pod, or the user of `kubeConfig`.
+    /// Credentials for the API server: `serviceAccount` uses the pod's service account, and `kubeConfig` uses
+    /// the kubeconfig file.
     #[syntax(default = AuthType::ServiceAccount)]
     pub auth_type: AuthType,
-    /// Whether nothing but the sender's address is noted, as `k8s.pod.ip`, for a collector further on.
+    /// Only add the client's IP address as `k8s.pod.ip`, without contacting the API server. A downstream
+    /// collector can then add the metadata.
     pub passthrough: bool,
-    /// Has no effect: senders always wait for the pods when the collector starts.
+    /// Has no effect: at startup, clients always wait until the pods are listed or the timeout expires.
     pub wait_for_metadata: bool,
-    /// How long senders wait for the pods when the collector starts.
+    /// Maximum time that clients wait at startup for the pods to be listed. After it, telemetry is forwarded
+    /// without pod metadata until they are.
     #[syntax(default = Duration::from_secs(10))]
     pub wait_for_metadata_timeout: Duration,
-    /// Has no effect: changes are followed.
+    /// Has no effect: objects are watched continuously.
     #[syntax(default = Duration::from_secs(300))]
     pub watch_sync_period: Duration,
-    /// How long a pod that is gone is known, as its last telemetry may still be under way.
+    /// How long the metadata of a deleted pod is kept, for telemetry that is still in transit.
     #[syntax(default = Duration::from_secs(120))]
     pub pod_delete_grace_period: Duration,
-    /// What is said of pods.
+    /// The metadata to add as resource attributes.
     #[syntax(block)]
     pub extract: Extract,
-    /// Which pods are known.
+    /// Restricts which pods are watched.
     #[syntax(block)]
     pub filter: Filter,
-    /// By what a pod is found; by default, by its address.
+    /// A rule that matches telemetry to a pod. Rules are tried in order, and all sources of a rule must
+    /// match. Without rules, pods are matched by IP address.
     #[syntax(block)]
     pub pod_association: Vec<Association>,
-    /// Of which pods nothing is said.
+    /// Pods whose metadata is never added.
     #[syntax(block)]
     pub exclude: Exclude,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -60,101 +65,107 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// What is said of pods.
+/// The metadata to add as resource attributes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Extract {
-    /// The attributes, of those that the collector can find out.
+    /// Attributes to add. Supported are `k8s.pod.` followed by `name`, `uid`, `ip`, `hostname` or
+    /// `start_time`; `k8s.KIND.name` and `k8s.KIND.uid` for `node`, `deployment`, `replicaset`,
+    /// `statefulset`, `daemonset`, `job` and `cronjob`; `k8s.namespace.name`, `k8s.cluster.uid`,
+    /// `k8s.container.name` and `container.id`; `container.image.` followed by `name`, `tag`, `tags` or
+    /// `repo_digests`; and `service.` followed by `name`, `namespace`, `version` or `instance.id`.
     #[syntax(default = ["container.image.name", "container.image.tag", "k8s.deployment.name", "k8s.namespace.name", "k8s.node.name", "k8s.pod.name", "k8s.pod.start_time", "k8s.pod.uid"].map(str::to_owned).to_vec())]
     pub metadata: Vec<String>,
-    /// Annotations that become attributes.
+    /// An annotation to copy to a resource attribute. Repeat the block for more annotations.
     #[syntax(block)]
     pub annotation: Vec<Field>,
-    /// Labels that become attributes.
+    /// A label to copy to a resource attribute. Repeat the block for more labels.
     #[syntax(block)]
     pub label: Vec<Field>,
-    /// Whether annotations `resource.opentelemetry.io/NAME` become attributes `NAME`.
+    /// Copy each pod annotation `resource.opentelemetry.io/NAME` to the attribute `NAME`.
     pub otel_annotations: bool,
-    /// Whether the name of a Deployment is read from that of its ReplicaSet. Otherwise, ReplicaSets are
-    /// watched.
+    /// Derive the Deployment's name from the ReplicaSet's name. If `false`, ReplicaSets are watched to look
+    /// it up.
     #[syntax(default = true)]
     pub deployment_name_from_replicaset: bool,
 }
 
-/// Labels or annotations that become attributes.
+/// Selects labels or annotations to copy to attributes.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Field {
-    /// The attribute; with `key_regex`, it may refer to groups. By default, `k8s.pod.labels.KEY` and the
-    /// like.
+    /// Name of the attribute. With `key_regex`, it may reference capture groups such as `$1`. Defaults to a
+    /// name such as `k8s.pod.labels.KEY` or `k8s.deployment.annotation.KEY`.
     pub tag_name: String,
-    /// The name.
+    /// Key of the label or annotation. Mutually exclusive with `key_regex`.
     pub key: String,
-    /// A pattern that whole names must fit, instead.
+    /// Regular expression that selects labels or annotations. It must match the whole key.
     pub key_regex: String,
-    /// Whose: `pod`, `namespace`, `node`, `deployment`, `statefulset`, `daemonset`, `job` or
+    /// Object to read from: `pod`, `namespace`, `node`, `deployment`, `statefulset`, `daemonset`, `job` or
     /// `replicaset`.
     #[syntax(default = "pod".to_owned())]
     pub from: String,
 }
 
-/// Which pods are known.
+/// Restricts which pods are watched.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Filter {
-    /// Those of a node.
+    /// Watch only the pods on this node.
     pub node: String,
-    /// Those of a namespace.
+    /// Watch only the pods in this namespace.
     pub namespace: String,
-    /// Those with these fields.
+    /// A field selector that watched pods must match. Repeat the block for more selectors.
     #[syntax(block)]
     pub field: Vec<Condition>,
-    /// Those with these labels.
+    /// A label selector that watched pods must match. Repeat the block for more selectors.
     #[syntax(block)]
     pub label: Vec<Condition>,
 }
 
-/// What a field or label must be.
+/// A field or label selector.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Condition {
-    /// Its name.
+    /// Name of the field or label.
     #[syntax(required)]
     pub key: String,
-    /// Its value.
+    /// Value to compare with.
     #[syntax(required)]
     pub value: String,
-    /// `equals` or `not-equals`; of labels also `exists` and `does-not-exist`.
+    /// Operator: `equals` or `not-equals`, and for labels also `exists` or `does-not-exist`.
     #[syntax(default = "equals".to_owned())]
     pub op: String,
 }
 
-/// By what a pod is found: all of it must fit.
+/// A rule that matches telemetry to a pod. Rules are tried in order, and all sources of a rule must match.
+/// Without rules, pods are matched by IP address.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Association {
-    /// What must fit.
+    /// A value that identifies the pod. If the block is repeated, all values must match.
     #[syntax(block, required)]
     pub source: Vec<Source>,
 }
 
-/// Something by which a pod is found.
+/// A value that identifies the pod. If the block is repeated, all values must match.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Source {
-    /// `connection` for the sender's address, or `resource_attribute`.
+    /// `connection` uses the client's IP address. `resource_attribute` uses the attribute in `name`.
     #[syntax(required)]
     pub from: String,
-    /// The attribute.
+    /// Key of the resource attribute, such as `k8s.pod.uid`. Required for `resource_attribute`.
     pub name: String,
 }
 
-/// Of which pods nothing is said.
+/// Pods whose metadata is never added.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exclude {
-    /// Patterns of names.
+    /// A pod to exclude. Repeat the block for more pods. The default is `jaeger-agent` and
+    /// `jaeger-collector`.
     #[syntax(block, default = ["jaeger-agent", "jaeger-collector"].map(|name| Excluded { name: name.to_owned() }).to_vec())]
     pub pod: Vec<Excluded>,
 }
 
-/// A pod of which nothing is said.
+/// A pod to exclude.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Excluded {
-    /// A pattern of its name.
+    /// Regular expression that is matched against the pod's name.
     #[syntax(required)]
     pub name: String,
 }
@@ -208,7 +219,7 @@ impl Field {
 }
 
 impl Filter {
-    /// As the API server takes it.
+    /// Converts the filter to an API server query.
     pub(super) fn query(&self) -> Result<Query, String> {
         let condition = |Condition { key, value, op }: &Condition, is_label: bool| match &**op {
             "" | "equals" => Ok(format!("{key}={value}")),

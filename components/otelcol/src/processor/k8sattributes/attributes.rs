@@ -1,5 +1,6 @@
-//! What is said of a pod (`processor/k8sattributesprocessor/internal/kube/client.go` of OpenTelemetry's
-//! collector, and <https://opentelemetry.io/docs/specs/semconv/non-normative/k8s-attributes/>).
+//! Derives resource attributes from a pod, following
+//! `processor/k8sattributesprocessor/internal/kube/client.go` in the OpenTelemetry Collector and
+//! <https://opentelemetry.io/docs/specs/semconv/non-normative/k8s-attributes/>.
 
 use kubernetes::object::{Container, Controller, Meta, Pod, key};
 use model::labels::Pairs;
@@ -9,7 +10,7 @@ use super::arguments::{Extract, Field};
 use super::related::Related;
 use crate::processor::select::pattern;
 
-/// All that can be asked for.
+/// The allowed values of `extract > metadata`.
 pub(super) const METADATA: &[&str] = &[
     "container.id",
     "container.image.name",
@@ -43,14 +44,14 @@ pub(super) const METADATA: &[&str] = &[
     "service.namespace",
     "service.version",
 ];
-/// Those that are lists; here, of one text.
+/// Attributes of list type. They are set to a list with one string.
 pub(super) const LISTS: [&str; 2] = ["container.image.repo_digests", "container.image.tags"];
 const OTEL_ANNOTATION: &str = "resource.opentelemetry.io/";
 
-/// Names and values.
+/// Attribute keys and values.
 pub(super) type Found = Vec<(String, String)>;
 
-/// What is to be said.
+/// The compiled `extract` block.
 pub(super) struct Rules {
     wanted: Vec<String>,
     labels: Vec<Taken>,
@@ -59,11 +60,11 @@ pub(super) struct Rules {
     deployment_from_name: bool,
 }
 
-/// A label or annotation that becomes an attribute.
+/// A rule that copies labels or annotations to attributes.
 struct Taken {
     from: String,
     key: Result<String, Regex>,
-    /// Empty for the usual name.
+    /// The attribute name, or empty for the default name.
     attribute: String,
 }
 
@@ -83,9 +84,9 @@ impl Taken {
         }
     }
 
-    /// `what`: `labels` or `annotations`.
+    /// Copies the matching pairs to `found`. `what` is `labels` or `annotations`.
     fn take(&self, pairs: &Pairs, what: &str, found: &mut Found) {
-        // Workloads came later, with names in the singular.
+        // Workload attributes were specified later and use the singular form.
         let is_old = ["pod", "namespace", "node"].contains(&&*self.from);
         let what = if is_old { what } else { what.trim_end_matches('s') };
         let usual = |key: &str| format!("k8s.{}.{what}.{key}", self.from);
@@ -122,7 +123,7 @@ impl Rules {
         self.wanted.iter().any(|wanted| wanted == name)
     }
 
-    /// The kinds of objects beside pods that are needed.
+    /// Returns the kinds of objects, other than pods, that must be watched.
     pub fn kinds(&self) -> Vec<&'static str> {
         let of_fields =
             |kind: &str| self.labels.iter().chain(&self.annotations).any(|taken| taken.from == kind);
@@ -140,7 +141,7 @@ impl Rules {
         super::related::KINDS.iter().copied().filter(needs).collect()
     }
 
-    /// What is said of a pod.
+    /// Returns the attributes of a pod.
     pub fn of_pod(&self, pod: &Pod, related: &Related) -> Found {
         let meta = &pod.metadata;
         let mut found = Found::new();
@@ -180,7 +181,7 @@ impl Rules {
         found
     }
 
-    /// An attribute of what looks after the pod.
+    /// Returns an attribute of the pod's controller, or of that controller's owner.
     fn owner(&self, name: &str, pod: &Meta, owner: &Controller, related: &Related) -> String {
         let above_it = key(&pod.namespace, &owner.name);
         let above = |kind: &str, of: fn(&Controller) -> String| {
@@ -210,7 +211,7 @@ impl Rules {
         }
     }
 
-    /// The service that a pod belongs to.
+    /// Returns the pod's `service.name`.
     fn service(&self, pod: &Pod, related: &Related) -> String {
         let labels = &pod.metadata.labels;
         let label = labels.get("app.kubernetes.io/instance").or_else(|| labels.get("app.kubernetes.io/name"));
@@ -223,7 +224,7 @@ impl Rules {
         label.map(str::to_owned).or_else(owner).unwrap_or_else(|| pod.metadata.name.to_string())
     }
 
-    /// Labels and annotations of the pod and of what it belongs to.
+    /// Adds the labels and annotations of the pod and its related objects.
     fn labels(&self, pod: &Pod, related: &Related, found: &mut Found) {
         let meta = &pod.metadata;
         for (taken, is_label) in self.taken().filter(|(taken, _)| taken.from == "pod") {
@@ -242,7 +243,8 @@ impl Rules {
         self.related_labels(&name, related, found);
     }
 
-    /// What is said of telemetry whose pod was not found, by what it says itself.
+    /// Returns the attributes for telemetry whose pod was not found, based on the attributes that it already
+    /// has.
     pub fn without_pod(&self, known: &dyn Fn(&str) -> String, related: &Related) -> Found {
         let mut found = Found::new();
         self.related_labels(&|kind| known(&format!("k8s.{kind}.name")), related, &mut found);
@@ -257,7 +259,8 @@ impl Rules {
         found
     }
 
-    /// Labels and annotations of namespace, node and workload, whose names `name` knows by their kind.
+    /// Adds the labels and annotations of the namespace, node and workload. `name` maps a kind to the
+    /// object's name.
     fn related_labels(&self, name: &dyn Fn(&str) -> String, related: &Related, found: &mut Found) {
         let namespace = name("namespace");
         for (taken, is_label) in self.taken().filter(|(taken, _)| taken.from != "pod") {
@@ -269,7 +272,7 @@ impl Rules {
         }
     }
 
-    /// Labels and annotations that become attributes, and whether they are labels.
+    /// Iterates over the label and annotation rules. The flag is `true` for labels.
     fn taken(&self) -> impl Iterator<Item = (&Taken, bool)> {
         let annotations = self.annotations.iter().map(|taken| (taken, false));
         self.labels.iter().map(|taken| (taken, true)).chain(annotations)
@@ -280,7 +283,7 @@ impl Rules {
         owner.map(|owner| self.owner("k8s.deployment.name", pod, owner, related)).unwrap_or_default()
     }
 
-    /// What is said of a container. `known` are the attributes that the telemetry has.
+    /// Adds the container attributes. `known` looks up an existing attribute of the telemetry.
     pub fn of_container(&self, pod: &Pod, known: &dyn Fn(&str) -> String, found: &mut Found) {
         let containers = || pod.spec.containers.iter().chain(&pod.spec.init_containers);
         let statuses = || pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
@@ -317,30 +320,30 @@ impl Rules {
     }
 }
 
-/// The image of a container with its digest; nothing if it was not pulled from a registry.
+/// Returns the image name with its digest, or an empty string if the image was not pulled from a registry.
 fn repo_digest(image_id: &str) -> &str {
     let name = image_id.trim_start_matches("docker-pullable://");
     if name.contains('@') { name } else { "" }
 }
 
-/// `containerd://abc` is `abc`.
+/// Strips the runtime prefix: `containerd://abc` becomes `abc`.
 pub(super) fn short_id(id: &str) -> &str {
     id.split_once("://").map_or(id, |(_, id)| id)
 }
 
-/// `web` of `web-5d4f8c7b9d`: the hash of the pod template has ten characters of a few that form no words
-/// (`k8s.io/apimachinery/pkg/util/rand`), or less.
+/// Strips the pod template hash from a ReplicaSet name: `web-5d4f8c7b9d` becomes `web`. The hash has up to
+/// ten characters from a restricted alphabet (`k8s.io/apimachinery/pkg/util/rand`).
 fn deployment(replica_set: &str) -> &str {
     replica_set.rsplit_once('-').map_or("", |(name, _)| name)
 }
 
-/// `clean` of `clean-28391820`: a Job's name ends with the minute for which it was made.
+/// Strips the scheduled minute from a Job name: `clean-28391820` becomes `clean`.
 fn cron_job(job: &str) -> &str {
     let is_minute = |end: &str| !end.is_empty() && end.bytes().all(|digit| digit.is_ascii_digit());
     job.rsplit_once('-').filter(|(_, end)| is_minute(end)).map_or("", |(name, _)| name)
 }
 
-/// Repository and tag of an image.
+/// Returns the repository and tag of a container's image.
 fn image(container: &Container) -> (&str, &str) {
     let name = container.image.split_once('@').map_or(&*container.image, |(name, _)| name);
     match name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')) {
@@ -350,7 +353,7 @@ fn image(container: &Container) -> (&str, &str) {
     }
 }
 
-/// `1.2`, `sha256:…` or `1.2@sha256:…`, as the conventions have it.
+/// Returns `service.version` as the semantic conventions define it: `1.2`, `sha256:…` or `1.2@sha256:…`.
 fn version(container: &Container) -> String {
     let digest = container.image.split_once('@').map(|(_, digest)| digest);
     let tag = Some(image(container).1)

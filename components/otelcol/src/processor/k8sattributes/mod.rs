@@ -1,5 +1,6 @@
-//! `otelcol.processor.k8sattributes`: says of telemetry which pod, workload and node it comes from. Objects
-//! come from the watches that all components share.
+//! `otelcol.processor.k8sattributes`: adds pod, workload and node metadata to telemetry.
+//!
+//! Objects come from the watches that all components share.
 
 mod arguments;
 mod attributes;
@@ -25,21 +26,21 @@ use attributes::Rules;
 use pods::{Finding, Pods};
 use related::Related;
 
-/// How long the API server may take for its first answer before that is said.
+/// How long the initial listing may take before the component reports itself unhealthy.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// See the module.
+/// The `otelcol.processor.k8sattributes` component.
 pub struct K8sAttributes {
     arguments: Arguments,
     access: Access,
     rules: Rules,
     finding: Finding,
     views: RwLock<Option<Views>>,
-    /// None until all pods are known.
+    /// The pod index, or `None` until all pods are listed.
     known: ArcSwap<Option<Pods>>,
     began: Instant,
     health: component::HealthCell,
-    /// Resources of which the pod was found, and was not.
+    /// Counters of successful and failed pod lookups.
     found: [IntCounter; 2],
 }
 
@@ -101,7 +102,7 @@ impl Transform for K8sAttributes {
         next.consume(telemetry);
     }
 
-    /// Looks at the pods again if they have changed.
+    /// Rebuilds the pod index if the watched objects have changed.
     fn release(&self, _: bool, _: &Fanout<Otlp>) {
         if self.arguments.passthrough {
             return;
@@ -124,7 +125,7 @@ impl Transform for K8sAttributes {
         }
     }
 
-    /// What came before the pods are known would go on without attributes.
+    /// Applies backpressure until the pods are listed, because earlier telemetry would lack the attributes.
     fn room(&self) -> Room {
         let is_ready = self.arguments.passthrough || self.known.load().is_some() || self.is_late();
         if is_ready { Room::Free } else { Room::Blocked }
@@ -134,7 +135,7 @@ impl Transform for K8sAttributes {
 impl K8sAttributes {
     fn with(arguments: &Arguments, access: Access, setup: &Setup) -> Result<Self, BuildError> {
         let excluded = arguments.exclude.pod.iter().map(|excluded| pattern(&excluded.name));
-        // Name of OpenTelemetry's collector (`processor/k8sattributesprocessor/metadata.yaml`).
+        // The name matches the OpenTelemetry Collector's (`processor/k8sattributesprocessor/metadata.yaml`).
         let counters = setup.metrics().counters(
             "otelcol_otelcol_k8s_pod_association_total",
             "Number of resources whose pod was looked for",
@@ -159,7 +160,7 @@ impl K8sAttributes {
     }
 
     fn begin(&self) -> Views {
-        let query = self.arguments.filter.query().unwrap_or_default(); // was read before
+        let query = self.arguments.filter.query().unwrap_or_default(); // Already validated.
         let related = Related::new(&self.rules.kinds(), &self.access, &query.namespace);
         Views { pods: Watches::shared().view(&self.access, query), related }
     }
@@ -197,7 +198,7 @@ impl K8sAttributes {
     }
 }
 
-/// What is there stays, unless it is empty.
+/// Sets a resource attribute, unless it already has a non-empty value.
 fn add(entry: &mut Entry<'_>, name: &str, value: &str) {
     let is_there = entry.resource.attribute(1, name).is_some_and(|known| !known.to_text().is_empty());
     if !is_there && !value.is_empty() {

@@ -1,4 +1,4 @@
-//! Finding the pod that telemetry comes from.
+//! Matches telemetry to the pod that sent it.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -13,17 +13,17 @@ use regex::Regex;
 use super::arguments::{Association, Source};
 use super::attributes::short_id;
 
-/// Pods by what identifies them, for each association.
+/// An index of pods by their identifying values, with one map per association rule.
 #[derive(Default)]
 pub(super) struct Pods {
     found: Vec<HashMap<String, Arc<Pod>>>,
-    /// Those that were there at the last look.
+    /// The pods that existed when the index was built, by UID.
     all: HashMap<Box<str>, Arc<Pod>>,
-    /// Those that are gone, and since when.
+    /// Deleted pods within their grace period, with the time when the deletion was noticed.
     gone: Vec<(Instant, Arc<Pod>)>,
 }
 
-/// How pods are told from others.
+/// The rules for matching telemetry to pods.
 pub(super) struct Finding {
     pub associations: Vec<Association>,
     pub excluded: Vec<Regex>,
@@ -31,7 +31,7 @@ pub(super) struct Finding {
 }
 
 impl Finding {
-    /// The pods as they are now.
+    /// Builds the index from the current pods and the previous index.
     pub fn look(
         &self,
         objects: &Objects<Pod>,
@@ -47,7 +47,7 @@ impl Finding {
         );
         gone.retain(|(since, _)| now - *since < self.grace);
         let mut pods = Pods { found: vec![HashMap::new(); self.associations.len().max(1)], all, gone };
-        // Those that are there count more, and of several the newest.
+        // Later insertions win: existing pods take precedence over deleted ones, and newer over older.
         let mut order: Vec<&Arc<Pod>> = pods.all.values().collect();
         order.sort_by(|one, other| one.metadata.created.cmp(&other.metadata.created));
         for pod in pods.gone.iter().map(|(_, pod)| pod).chain(order) {
@@ -70,7 +70,7 @@ impl Finding {
             || self.excluded.iter().any(|name| name.is_match(&pod.metadata.name))
     }
 
-    /// The pod that telemetry comes from.
+    /// Returns the pod that an entry comes from.
     pub fn find(&self, pods: &Pods, entry: &Entry<'_>) -> Option<Arc<Pod>> {
         if self.associations.is_empty() {
             return pods.found.first()?.get(&sender(entry)?).cloned();
@@ -83,12 +83,12 @@ impl Finding {
     }
 }
 
-/// The address of a pod that others don't have as well.
+/// Returns the pod's IP address, unless the pod uses the host network and so shares its address.
 fn address(pod: &Pod) -> Option<String> {
     (!pod.status.pod_ip.is_empty() && !pod.spec.host_network).then(|| pod.status.pod_ip.to_string())
 }
 
-/// What telemetry of a pod says of itself; several if a container says so.
+/// Returns the index keys of a pod for one rule. A rule on `container.id` yields one key per container.
 fn keys(association: &Association, pod: &Pod, attribute: &dyn Fn(&Pod, &str) -> String) -> Vec<String> {
     let mut keys = vec![String::new()];
     for (at, source) in association.source.iter().enumerate() {
@@ -113,7 +113,7 @@ fn keys(association: &Association, pod: &Pod, attribute: &dyn Fn(&Pod, &str) -> 
     keys
 }
 
-/// What telemetry says for a source.
+/// Returns the entry's value for an association source.
 fn said(entry: &Entry<'_>, source: &Source) -> Option<String> {
     match &*source.from {
         "connection" => peer(entry),
@@ -135,7 +135,7 @@ fn peer(entry: &Entry<'_>) -> Option<String> {
     entry.origin.and_then(|origin| origin.peer).map(|peer| peer.to_string())
 }
 
-/// The address of the pod that has sent it, as far as it tells.
+/// Returns the IP address of the sending pod, from the resource attributes or the connection.
 pub(super) fn sender(entry: &Entry<'_>) -> Option<String> {
     let host = || text(entry, "host.name").filter(|host| host.parse::<IpAddr>().is_ok());
     text(entry, "k8s.pod.ip").or_else(|| text(entry, "ip")).or_else(|| peer(entry)).or_else(host)

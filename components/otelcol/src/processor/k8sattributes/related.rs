@@ -1,4 +1,4 @@
-//! Objects that pods belong to, where somebody asks after them.
+//! Watches of the objects that pods belong to. Only the kinds that the configuration needs are watched.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use kubernetes::object::{
 };
 use kubernetes::{Access, News, Query, View, Watched, Watches};
 
-/// What there may be.
+/// The kinds that can be watched.
 pub(super) const KINDS: [&str; 7] =
     ["namespace", "node", "replicaset", "deployment", "statefulset", "daemonset", "job"];
 
@@ -16,7 +16,7 @@ pub(super) const KINDS: [&str; 7] =
 #[derive(Default)]
 pub(super) struct Related(BTreeMap<&'static str, Box<dyn Find>>);
 
-/// A view, whatever it is of.
+/// A view with its object type erased.
 trait Find: Send + Sync {
     fn find(&self, key: &str, see: &mut dyn FnMut(&Meta));
     fn is_complete(&self) -> bool;
@@ -39,7 +39,7 @@ impl<O: Object> Find for View<O> {
     }
 }
 
-/// Where the API has a kind.
+/// Returns the API resource of a kind.
 pub(super) fn resource(kind: &str) -> Resource {
     match kind {
         "namespace" => Namespace::RESOURCE,
@@ -53,7 +53,7 @@ pub(super) fn resource(kind: &str) -> Resource {
 }
 
 impl Related {
-    /// Begins to watch these kinds; those that lie in namespaces only in this one, if it is not empty.
+    /// Starts watching `kinds`. If `namespace` is not empty, namespaced kinds are restricted to it.
     pub fn new(kinds: &[&'static str], access: &Access, namespace: &str) -> Self {
         fn view<O: Object>(access: &Access, namespace: &str) -> Box<dyn Find> {
             let query = Query { namespace: namespace.to_owned(), ..Query::default() };
@@ -74,14 +74,14 @@ impl Related {
         Self(kinds.iter().map(begin).collect())
     }
 
-    /// Something of an object; nothing if it is not known.
+    /// Applies `of` to an object's metadata. Returns the default value if the object is unknown.
     pub fn with<T: Default>(&self, kind: &str, key: &str, of: impl Fn(&Meta) -> T) -> T {
         let mut found = T::default();
         self.see(kind, key, &mut |meta| found = of(meta));
         found
     }
 
-    /// Shows an object, if it is known.
+    /// Calls `see` with an object's metadata, if the object is known.
     pub fn see(&self, kind: &str, key: &str, see: &mut dyn FnMut(&Meta)) {
         if let Some(view) = self.0.get(kind) {
             view.find(key, see);

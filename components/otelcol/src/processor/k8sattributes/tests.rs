@@ -1,4 +1,4 @@
-//! Against the stand-in for Kubernetes' API server.
+//! Tests against a mock Kubernetes API server.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -43,7 +43,7 @@ impl Stage {
         stage
     }
 
-    /// The resource's attributes after telemetry with these has passed.
+    /// Processes telemetry with these attributes and returns the resulting resource attributes.
     fn pass(&self, attributes: &[(&str, &str)], peer: &str) -> Value {
         let attributes: Vec<Value> = attributes
             .iter()
@@ -96,7 +96,7 @@ async fn telemetry_gets_the_attributes_of_its_pod() {
         stage.pass(&[("k8s.pod.ip", "10.0.0.1"), ("k8s.node.name", "mine")], "10.0.0.9")["k8s.node.name"],
         "mine"
     );
-    // One that is gone is known for a while, and its address is another one's.
+    // A deleted pod is still matched during the grace period, next to a new pod.
     server.delete("pods", "shop", "web-1");
     server.apply(pod("web-2", "10.0.0.2"));
     until("the change", || {

@@ -1,4 +1,4 @@
-//! What the block takes.
+//! The arguments of `otelcol.processor.resourcedetection`.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use crate::Output;
 use crate::output::DebugMetrics;
 
 syntax::text_enum! {
-    /// Where something is known of this machine.
+    /// A source of information about the host.
     pub enum Detector {
         /// The environment variable `OTEL_RESOURCE_ATTRIBUTES`.
         Env = "env",
         /// The operating system.
         System = "system",
-        /// The environment variable with the name of the Kubernetes node.
+        /// The environment variable that holds the Kubernetes node name.
         KubernetesNode = "kubernetes_node",
         /// Amazon EC2.
         Ec2 = "ec2",
@@ -23,99 +23,103 @@ syntax::text_enum! {
         Gcp = "gcp",
         /// Azure.
         Azure = "azure",
-        /// Akamai: not detected.
+        /// Akamai. Not supported.
         Akamai = "akamai",
-        /// Azure's Kubernetes service.
+        /// Azure Kubernetes Service.
         Aks = "aks",
-        /// Alibaba Cloud: not detected.
+        /// Alibaba Cloud. Not supported.
         AlibabaEcs = "alibaba_ecs",
-        /// Consul: not detected.
+        /// Consul. Not supported.
         Consul = "consul",
-        /// DigitalOcean: not detected.
+        /// DigitalOcean. Not supported.
         Digitalocean = "digitalocean",
         /// Docker.
         Docker = "docker",
-        /// Dynatrace: not detected.
+        /// Dynatrace. Not supported.
         Dynatrace = "dynatrace",
         /// Amazon ECS.
         Ecs = "ecs",
         /// Amazon EKS.
         Eks = "eks",
-        /// Amazon Elastic Beanstalk: not detected.
+        /// AWS Elastic Beanstalk. Not supported.
         Elasticbeanstalk = "elasticbeanstalk",
-        /// Heroku: not detected.
+        /// Heroku. Not supported.
         Heroku = "heroku",
-        /// Hetzner: not detected.
+        /// Hetzner. Not supported.
         Hetzner = "hetzner",
-        /// kubeadm: not detected.
+        /// kubeadm. Not supported.
         Kubeadm = "kubeadm",
-        /// AWS Lambda: not detected.
+        /// AWS Lambda. Not supported.
         Lambda = "lambda",
-        /// OpenStack Nova: not detected.
+        /// OpenStack Nova. Not supported.
         Nova = "nova",
-        /// OpenShift: not detected.
+        /// OpenShift. Not supported.
         Openshift = "openshift",
-        /// Oracle Cloud: not detected.
+        /// Oracle Cloud. Not supported.
         Oraclecloud = "oraclecloud",
-        /// Scaleway: not detected.
+        /// Scaleway. Not supported.
         Scaleway = "scaleway",
-        /// Tencent Cloud: not detected.
+        /// Tencent Cloud. Not supported.
         TencentCvm = "tencent_cvm",
-        /// UpCloud: not detected.
+        /// UpCloud. Not supported.
         Upcloud = "upcloud",
-        /// Vultr: not detected.
+        /// Vultr. Not supported.
         Vultr = "vultr",
     }
 }
 
-/// Says of telemetry on which machine it was collected.
+/// Detects information about the collector's host or cloud platform at startup, and adds it to telemetry as
+/// resource attributes.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Who is asked: `env`, `system`, `docker`, `kubernetes_node`, `eks`, `ecs`, `ec2`, `gcp`, `aks`,
-    /// `azure`. What several know, the first one says. Other detectors of Alloy are accepted, but find
-    /// nothing.
+    /// Detectors to run: `env`, `system`, `docker`, `kubernetes_node`, `eks`, `ecs`, `ec2`, `gcp`, `aks` or
+    /// `azure`. If several detect the same attribute, the first wins. Alloy's other detectors are accepted,
+    /// but count as failed detectors.
     #[syntax(default = vec![Detector::Env])]
     pub detectors: Vec<Detector>,
-    /// Whether what telemetry says itself is replaced.
+    /// Overwrite resource attributes that the telemetry already has.
     #[syntax(name = "override", default = true)]
     pub replaces: bool,
-    /// How long they may take.
+    /// Timeout of each detector. It also limits how long clients wait for detection at startup.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
-    /// Whether the component is unhealthy while a cloud does not answer.
+    /// If a detector fails, report the component as unhealthy and retry detection every minute. No attributes
+    /// are added until all detectors succeed.
     pub fail_on_missing_metadata: bool,
-    /// Settings of `system`.
+    /// Settings of the `system` detector, which reads information from the operating system.
     #[syntax(block)]
     pub system: System,
-    /// Settings of `kubernetes_node`.
+    /// Settings of the `kubernetes_node` detector, which reads the node name from the environment.
     #[syntax(block)]
     pub kubernetes_node: KubernetesNode,
-    /// Settings of `ec2`.
+    /// Settings of the `ec2` detector, which queries the Amazon EC2 instance metadata service.
     #[syntax(block)]
     pub ec2: Ec2,
-    /// Settings of `gcp`.
+    /// Settings of the `gcp` detector, which queries the Google Cloud metadata server.
     #[syntax(block)]
     pub gcp: Gcp,
-    /// Settings of `azure`.
+    /// Settings of the `azure` detector, which queries the Azure Instance Metadata Service.
     #[syntax(block)]
     pub azure: Azure,
-    /// Settings of `docker`.
+    /// Settings of the `docker` detector, which queries the Docker daemon for `host.name` and `os.type`.
     #[syntax(block)]
     pub docker: Platform,
-    /// Settings of `ecs`.
+    /// Settings of the `ecs` detector, which queries the Amazon ECS task metadata endpoint.
     #[syntax(block)]
     pub ecs: Platform,
-    /// Settings of `eks`.
+    /// Settings of the `eks` detector for Amazon EKS. By default it adds `cloud.provider` and
+    /// `cloud.platform`.
     #[syntax(block)]
     pub eks: Platform,
-    /// Settings of `aks`.
+    /// Settings of the `aks` detector for Azure AKS. By default it adds `cloud.provider` and
+    /// `cloud.platform`.
     #[syntax(block)]
     pub aks: Platform,
-    /// Settings of detectors that find nothing.
+    /// Settings of unsupported detectors.
     #[syntax(squash)]
     pub others: Others,
-    /// Where it goes.
+    /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -123,15 +127,15 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// Settings of `system`.
+/// Settings of the `system` detector, which reads information from the operating system.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "System::validate")]
 pub struct System {
-    /// Where the machine's name comes from, the first that has one: `os`, or `dns`, `cname` and `lookup`,
-    /// which all look into `/etc/hosts` for a name with a domain.
+    /// Sources of `host.name`, tried in order. `os` uses the kernel's hostname. `dns`, `cname` and `lookup`
+    /// all search `/etc/hosts` for its fully qualified name.
     #[syntax(default = ["dns", "os"].map(str::to_owned).to_vec())]
     pub hostname_sources: Vec<String>,
-    /// Which attributes are told.
+    /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
     pub resource_attributes: SystemAttributes,
 }
@@ -148,80 +152,81 @@ impl System {
     }
 }
 
-/// Settings of `kubernetes_node`.
+/// Settings of the `kubernetes_node` detector, which reads the node name from the environment.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct KubernetesNode {
-    /// Has no effect: the API server is not asked.
+    /// Has no effect: the detector does not contact the API server.
     #[syntax(default = "none")]
     pub auth_type: String,
     /// Has no effect.
     pub context: String,
-    /// The environment variable with the node's name.
+    /// Name of the environment variable that holds the node name.
     #[syntax(default = "K8S_NODE_NAME")]
     pub node_from_env_var: String,
-    /// Which attributes are told.
+    /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
     pub resource_attributes: NodeAttributes,
 }
 
-/// Settings of `ec2`.
+/// Settings of the `ec2` detector, which queries the Amazon EC2 instance metadata service.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Ec2 {
-    /// Patterns of tags that become attributes `ec2.tag.NAME`. The machine must allow its metadata to have
-    /// them.
+    /// Regular expressions for the instance tags to add as `ec2.tag.NAME`. The instance must allow access to
+    /// tags in its metadata.
     pub tags: Vec<String>,
-    /// Has no effect: tags always come from the machine's metadata.
+    /// Has no effect: tags are always read from the instance metadata.
     pub tags_from_imds: bool,
     /// Has no effect.
     pub max_attempts: i64,
     /// Has no effect.
     pub max_backoff: Duration,
-    /// Whether the component is unhealthy while the metadata can't be had.
+    /// Same as the top-level `fail_on_missing_metadata`: if any detector fails, report the component as
+    /// unhealthy and retry.
     pub fail_on_missing_metadata: bool,
-    /// Which attributes are told.
+    /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
     pub resource_attributes: Ec2Attributes,
 }
 
-/// Settings of `gcp`.
+/// Settings of the `gcp` detector, which queries the Google Cloud metadata server.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Gcp {
-    /// Which attributes are told.
+    /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
     pub resource_attributes: GcpAttributes,
 }
 
-/// Settings of `azure`.
+/// Settings of the `azure` detector, which queries the Azure Instance Metadata Service.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Azure {
-    /// Patterns of tags that become attributes `azure.tag.NAME`.
+    /// Regular expressions for the VM tags to add as `azure.tag.NAME`.
     pub tags: Vec<String>,
-    /// Which attributes are told.
+    /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
     pub resource_attributes: AzureAttributes,
 }
 
-/// Settings of what runs containers.
+/// Settings of a container platform detector.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Platform {
-    /// Has no effect; that of the component has.
+    /// Has no effect: use the top-level `fail_on_missing_metadata`.
     pub fail_on_missing_metadata: bool,
     /// Has no effect.
     pub node_from_env_var: String,
-    /// Which attributes are told.
+    /// Enables or disables individual resource attributes, with one block per attribute.
     #[syntax(block)]
     pub resource_attributes: Attributes,
 }
 
-/// Whether an attribute is told.
+/// Enables or disables one resource attribute.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Switch {
-    /// Whether it is.
+    /// Add this attribute to the resource if the detector finds a value for it.
     #[syntax(required)]
     pub enabled: bool,
 }
 
-/// Blocks for attributes, and whether they are told by default.
+/// Defines `resource_attributes` blocks. Each entry gives an attribute and whether it is enabled by default.
 macro_rules! attributes {
     ($($(#[$doc:meta])* $name:ident { $($field:ident = $text:literal $told:literal,)+ })+) => {$(
         $(#[$doc])*
@@ -246,7 +251,7 @@ macro_rules! attributes {
 }
 
 attributes! {
-    /// What `system` knows.
+    /// The attributes of the `system` detector.
     SystemAttributes {
         host_arch = "host.arch" false,
         host_cpu_cache_l2_size = "host.cpu.cache.l2.size" false,
@@ -266,12 +271,12 @@ attributes! {
         os_type = "os.type" true,
         os_version = "os.version" false,
     }
-    /// What `kubernetes_node` knows.
+    /// The attributes of the `kubernetes_node` detector.
     NodeAttributes {
         k8s_node_name = "k8s.node.name" true,
         k8s_node_uid = "k8s.node.uid" true,
     }
-    /// What `ec2` knows.
+    /// The attributes of the `ec2` detector.
     Ec2Attributes {
         cloud_account_id = "cloud.account.id" true,
         cloud_availability_zone = "cloud.availability_zone" true,
@@ -283,7 +288,7 @@ attributes! {
         host_name = "host.name" true,
         host_type = "host.type" true,
     }
-    /// What `gcp` knows.
+    /// The attributes of the `gcp` detector.
     GcpAttributes {
         cloud_account_id = "cloud.account.id" true,
         cloud_availability_zone = "cloud.availability_zone" true,
@@ -306,7 +311,7 @@ attributes! {
         host_type = "host.type" true,
         k8s_cluster_name = "k8s.cluster.name" true,
     }
-    /// What `azure` knows.
+    /// The attributes of the `azure` detector.
     AzureAttributes {
         azure_resourcegroup_name = "azure.resourcegroup.name" true,
         azure_vm_name = "azure.vm.name" true,

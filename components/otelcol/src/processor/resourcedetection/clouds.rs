@@ -1,4 +1,4 @@
-//! What clouds tell a machine of itself, at an address that only it reaches.
+//! Detectors that query the instance metadata services of cloud providers.
 
 use std::time::Duration;
 
@@ -13,21 +13,21 @@ use super::Found;
 use super::arguments::{Azure, Ec2, Gcp};
 use crate::processor::select::pattern;
 
-/// On a machine of another kind nobody answers.
+/// The timeout is short because the metadata address does not respond outside the cloud.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// What is told takes some kilobytes.
+/// The response size limit. Typical responses have a few kilobytes.
 pub(super) const MAX_ANSWER: usize = 1 << 20;
 
-/// Asks a cloud.
+/// A client for a metadata service.
 pub(super) struct Metadata {
     client: Client,
-    /// `http://169.254.169.254`
+    /// The base URL, such as `http://169.254.169.254`.
     base: String,
 }
 
 impl Metadata {
     pub fn new(base: &str) -> Result<Self, String> {
-        // Link-local addresses are behind no proxy.
+        // No proxy is configured, because link-local addresses must be reached directly.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let options = ClientOptions { connect_timeout: CONNECT_TIMEOUT, ..ClientOptions::default() };
         let client = Client::new(&http, options).map_err(|error| error.to_string())?;
@@ -93,7 +93,7 @@ impl Metadata {
         let (zone, kind) = (last("zone"), last("machineType"));
         let region = zone.rsplit_once('-').map_or("", |(region, _)| region);
         let cluster = text(&instance["attributes"], "cluster-name");
-        // `projects/1/zones/a/instanceGroupManagers/b`, or `regions`
+        // The format is `projects/1/zones/a/instanceGroupManagers/b`, or the same with `regions`
         // (https://cloud.google.com/compute/docs/instance-groups/getting-info-about-migs).
         let creator: Vec<&str> = text(&instance["attributes"], "created-by").split('/').collect();
         let (group, group_zone, group_region) = match creator[..] {
@@ -127,14 +127,14 @@ impl Metadata {
         json(&self.ask(Method::GET, path, ("metadata", "true")).await?)
     }
 
-    /// What is known of that machine.
+    /// Detects the attributes of an Azure virtual machine.
     pub async fn azure(&self, settings: &Azure) -> Result<Found, String> {
         let machine = self.azure_machine().await?;
-        // In a scale set the machine is `set_0` and its host `set000000`.
+        // In a scale set, the VM name (`set_0`) differs from the hostname (`set000000`).
         let host = Some(text(&machine["osProfile"], "computerName")).filter(|host| !host.is_empty());
         let names = [
             ("cloud.provider", "azure"),
-            // With a dot, as in the semantic conventions 1.40 that Alloy's detector follows.
+            // The value has a dot, as in semantic conventions 1.40, which Alloy's detector follows.
             ("cloud.platform", "azure.vm"),
             ("cloud.region", text(&machine, "location")),
             ("cloud.account.id", text(&machine, "subscriptionId")),
@@ -165,7 +165,7 @@ pub(super) fn text<'a>(object: &'a Json, name: &str) -> &'a str {
     object[name].as_str().unwrap_or_default()
 }
 
-/// What is wanted and not empty.
+/// Returns the attributes that are enabled and have a value.
 pub(super) fn told(names: &[(&str, &str)], wants: impl Fn(&str) -> bool) -> Found {
     let told = names.iter().filter(|(name, value)| wants(name) && !value.is_empty() && *value != "null");
     told.map(|(name, value)| ((*name).to_owned(), Value::from((*value).to_owned()))).collect()

@@ -1,4 +1,4 @@
-//! `otelcol.processor.resourcedetection`: says of telemetry on which machine it was collected.
+//! `otelcol.processor.resourcedetection`: adds information about the collector's host to telemetry.
 
 mod arguments;
 mod clouds;
@@ -20,18 +20,18 @@ pub use arguments::Arguments;
 use arguments::Detector;
 use clouds::Metadata;
 
-/// Where Amazon and Azure answer.
+/// The address of the AWS and Azure metadata services.
 const LINK_LOCAL: &str = "http://169.254.169.254";
 const GOOGLE: &str = "http://metadata.google.internal";
-/// Where Docker Engine listens unless `DOCKER_HOST` says otherwise.
+/// The Docker Engine address to use if `DOCKER_HOST` is not set.
 const DOCKER: &str = "unix:///var/run/docker.sock";
-/// A cloud that did not answer is asked again.
+/// The delay before a failed detection is retried.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// Names and values.
+/// Attribute keys and values.
 type Found = Vec<(String, Value<'static>)>;
 
-/// See the module.
+/// The `otelcol.processor.resourcedetection` component.
 pub struct ResourceDetection {
     arguments: Arguments,
     found: Arc<OnceLock<Found>>,
@@ -40,7 +40,7 @@ pub struct ResourceDetection {
     health: HealthCell,
 }
 
-/// Ends with the component.
+/// The detection task, which is aborted when the component is dropped.
 struct Asking(JoinHandle<()>);
 
 impl Drop for Asking {
@@ -87,7 +87,7 @@ impl Transform for ResourceDetection {
         }));
     }
 
-    /// Begins to ask.
+    /// Starts detection on the first call.
     fn release(&self, _: bool, _: &Fanout<Otlp>) {
         self.asking.get_or_init(|| {
             let (arguments, found, health) =
@@ -99,14 +99,15 @@ impl Transform for ResourceDetection {
         });
     }
 
-    /// What comes first has the attributes, too.
+    /// Applies backpressure until detection finishes or times out, so that early telemetry gets the
+    /// attributes.
     fn room(&self) -> Room {
         let is_ready = self.found.get().is_some() || self.began.elapsed() > self.arguments.timeout;
         if is_ready { Room::Free } else { Room::Blocked }
     }
 }
 
-/// Asks all detectors. One that does not answer is asked again if that is worth waiting for.
+/// Runs all detectors. If one fails and `fail_on_missing_metadata` is set, retries until all succeed.
 async fn detect(arguments: &Arguments, link_local: &str, google: &str, health: &HealthCell) -> Found {
     loop {
         let (mut found, mut failures) = (Found::new(), Vec::new());

@@ -1,5 +1,7 @@
-//! Detectors of Alloy that are not here: their settings are accepted, so that a configuration need not
-//! change. What they would tell, others tell too.
+//! Settings of the Alloy detectors that are not implemented.
+//!
+//! The blocks are accepted so that existing configurations load. Other detectors, such as `env`, can supply
+//! the same attributes.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +10,14 @@ use syntax::{Block, Secret};
 use super::arguments::Switch;
 use crate::client::ClientTls;
 
-/// Blocks that have no effect.
+/// Defines the blocks of the unsupported detectors.
 macro_rules! others {
     ($($name:ident)+) => {
-        /// Settings of detectors that find nothing.
+        /// Settings of unsupported detectors.
         #[derive(Block, Clone, Debug, Default, PartialEq)]
         pub struct Others {
             $(
-                /// Has no effect.
+                /// Has no effect: this detector is not supported.
                 #[syntax(block)]
                 pub $name: Option<Other>,
             )+
@@ -27,7 +29,7 @@ others! {
     akamai alibaba_ecs consul digitalocean dynatrace elasticbeanstalk heroku hetzner kubeadm lambda nova openshift oraclecloud scaleway tencent_cvm upcloud vultr
 }
 
-/// What any of them takes. None of it has an effect.
+/// The union of the arguments of all unsupported detectors. None has an effect.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Other {
     /// Has no effect.
@@ -62,7 +64,7 @@ pub struct Other {
 
 macro_rules! attributes {
     ($($field:ident = $text:literal)+) => {
-        /// What any of them tells.
+        /// The union of the attributes of the container platform detectors and the unsupported detectors.
         #[derive(Block, Clone, Debug, Default, PartialEq)]
         pub struct Attributes {
             $(
@@ -73,7 +75,7 @@ macro_rules! attributes {
         }
 
         impl Attributes {
-            /// Whether an attribute is told, if that is set.
+            /// Returns whether an attribute is enabled, or `None` if it is not configured.
             pub(super) fn tells(&self, name: &str) -> Option<bool> {
                 match name {
                     $($text => self.$field.as_ref().map(|switch| switch.enabled),)+

@@ -1,5 +1,6 @@
-//! What runs containers: Docker, Amazon's ECS and EKS, Azure's AKS. Each tells what Alloy's detector does; on
-//! another platform, nothing.
+//! Detectors for container platforms: Docker, Amazon ECS and EKS, and Azure AKS.
+//!
+//! Each produces the same attributes as Alloy's detector, and none on other platforms.
 
 use std::sync::Arc;
 
@@ -14,23 +15,24 @@ use super::Found;
 use super::arguments::{Ec2, Platform};
 use super::clouds::{MAX_ANSWER, Metadata, json, text, told};
 
-/// In the version of each API server of EKS: `v1.33.5-eks-113cf36`.
+/// A substring of the version of every EKS API server, as in `v1.33.5-eks-113cf36`.
 const EKS: &str = "-eks-";
-/// The tag of EKS' machines with the cluster's name.
+/// The instance tag that holds the EKS cluster name.
 const EKS_TAG: &str = "aws:eks:cluster-name";
 const ACCEPT: (&str, &str) = ("accept", "application/json");
 
 impl Platform {
-    /// Whether an attribute is told. On EKS and AKS only the platform is, unless more is asked for.
+    /// Returns whether an attribute is enabled. Unconfigured attributes are enabled if they are in
+    /// `by_default`.
     fn tells(&self, name: &str, by_default: &[&str]) -> bool {
         self.resource_attributes.tells(name).unwrap_or_else(|| by_default.contains(&name))
     }
 }
 
-/// What is told by default on EKS and AKS.
+/// The attributes that are enabled by default on EKS and AKS.
 const OF_CLUSTER: [&str; 2] = ["cloud.provider", "cloud.platform"];
 
-/// The machine that containers run on.
+/// Detects the attributes of the Docker host.
 pub(super) async fn docker(host: &str, settings: &Platform) -> Result<Found, String> {
     let info = Engine::new(host, &HttpClientConfig::default())?.info().await?;
     let names = [("host.name", &*info.name), ("os.type", &*info.os_type)];
@@ -42,7 +44,7 @@ pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<Found, St
     let metadata = Metadata::new(endpoint)?;
     let task = json(&metadata.ask(Method::GET, "/task", ACCEPT).await?)?;
     let own = json(&metadata.ask(Method::GET, "", ACCEPT).await?)?;
-    // arn:aws:ecs:REGION:ACCOUNT:task/CLUSTER/ID; older ones have no cluster.
+    // The format is arn:aws:ecs:REGION:ACCOUNT:task/CLUSTER/ID. Older ARNs omit the cluster.
     let arn = text(&task, "TaskARN");
     let mut parts = arn.split(':').skip(3);
     let (region, account) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
@@ -69,7 +71,7 @@ pub(super) async fn ecs(endpoint: &str, settings: &Platform) -> Result<Found, St
     Ok(found)
 }
 
-/// Where the other containers of a task log to.
+/// Returns the CloudWatch log groups and streams of the task's other containers.
 fn logs(task: &Json, own: &str, account: &str) -> Found {
     let mut lists: [(&str, Vec<Value<'static>>); 4] =
         ["aws.log.group.names", "aws.log.group.arns", "aws.log.stream.names", "aws.log.stream.arns"]
@@ -92,7 +94,7 @@ fn logs(task: &Json, own: &str, account: &str) -> Found {
     found.map(|(name, list)| (name.to_owned(), Value::List(list))).collect()
 }
 
-/// A cluster of Amazon's, known by the version of its API server.
+/// Detects an EKS cluster by the version of its API server.
 pub(super) async fn eks(api: &Arc<Api>, machine: &str, settings: &Platform) -> Result<Found, String> {
     let answer = api.get(&["version"], &[], ACCEPT.1).await.map_err(|refusal| refusal.to_string())?;
     let answer = read_body(answer, MAX_ANSWER).await.map_err(|error| error.to_string())?;
@@ -114,7 +116,7 @@ pub(super) async fn eks(api: &Arc<Api>, machine: &str, settings: &Platform) -> R
     Ok(found)
 }
 
-/// A cluster of Azure's: Kubernetes on one of its machines.
+/// Detects an AKS cluster, that is, Kubernetes on an Azure virtual machine.
 pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<Found, String> {
     let machine = Metadata::new(machine)?.azure_machine().await?;
     let names = [
@@ -125,7 +127,8 @@ pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<Found, Str
     Ok(told(&names, |name| settings.tells(name, &OF_CLUSTER)))
 }
 
-/// The machines are in a group `MC_GROUP_CLUSTER_LOCATION`, unless somebody has chosen another name.
+/// Extracts the cluster name from the default resource group name `MC_GROUP_CLUSTER_LOCATION`. A custom group
+/// name is returned unchanged.
 fn aks_name(machine: &Json) -> &str {
     let group = text(machine, "resourceGroupName");
     match group.split('_').collect::<Vec<_>>()[..] {

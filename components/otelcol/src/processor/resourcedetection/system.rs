@@ -1,4 +1,4 @@
-//! What the process finds around it: variables, and what Linux tells of the machine.
+//! The `env` and `system` detectors, which read environment variables and Linux system files.
 
 use std::fs::read_to_string;
 
@@ -7,8 +7,8 @@ use otlp::Value;
 use super::Found;
 use super::arguments::System;
 
-/// The pairs in `OTEL_RESOURCE_ATTRIBUTES`: `a=1,b=two%20words`
-/// (<https://opentelemetry.io/docs/specs/otel/resource/sdk/>). All or none count.
+/// Parses `OTEL_RESOURCE_ATTRIBUTES`, as in `a=1,b=two%20words`
+/// (<https://opentelemetry.io/docs/specs/otel/resource/sdk/>). One invalid pair rejects the whole value.
 pub(super) fn of_variable(text: &str) -> Result<Found, String> {
     let pair = |pair: &str| {
         let (name, value) = pair.split_once('=').ok_or_else(|| format!("{pair:?} is no NAME=VALUE"))?;
@@ -20,7 +20,7 @@ pub(super) fn of_variable(text: &str) -> Result<Found, String> {
     pairs.map_err(|error| format!("OTEL_RESOURCE_ATTRIBUTES: {error}"))
 }
 
-/// What the operating system tells.
+/// Detects the attributes of the operating system and hardware.
 pub(super) fn of_system(settings: &System) -> Found {
     let wants = |name: &str| settings.resource_attributes.tells(name);
     let release = read_to_string("/etc/os-release").unwrap_or_default();
@@ -65,7 +65,7 @@ pub(super) fn of_system(settings: &System) -> Found {
     found
 }
 
-/// Of `name : value` or `name="value"`, the first.
+/// Returns the value of the first line of the form `name : value` or `name="value"`.
 fn field(text: &str, name: &str, separator: char) -> String {
     let found =
         text.lines().find_map(|line| line.split_once(separator).filter(|(known, _)| known.trim() == name));
@@ -79,7 +79,7 @@ fn hostname(sources: &[String]) -> String {
     sources.iter().find_map(of).unwrap_or(own)
 }
 
-/// The name with a domain that `/etc/hosts` has for a name.
+/// Looks up the fully qualified form of `name` in the contents of `/etc/hosts`.
 fn qualified(hosts: &str, name: &str) -> Option<String> {
     let lines =
         hosts.lines().map(|line| line.split('#').next().unwrap_or_default().split_whitespace().skip(1));
@@ -89,7 +89,7 @@ fn qualified(hosts: &str, name: &str) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// As Go calls architectures, which the conventions follow.
+/// Returns the architecture under its Go name, which the semantic conventions use.
 fn arch() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -113,7 +113,8 @@ fn interfaces() -> Vec<String> {
     names
 }
 
-/// In capitals with hyphens (<https://opentelemetry.io/docs/specs/semconv/resource/host/>).
+/// Returns the MAC addresses in upper case with hyphens
+/// (<https://opentelemetry.io/docs/specs/semconv/resource/host/>).
 fn cards() -> Vec<String> {
     let address = |name: String| read_to_string(format!("/sys/class/net/{name}/address")).ok();
     let written = |address: String| address.trim().to_uppercase().replace(':', "-");

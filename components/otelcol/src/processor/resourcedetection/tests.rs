@@ -1,4 +1,4 @@
-//! Against stand-ins for the clouds' metadata.
+//! Tests against mock cloud metadata services.
 
 use std::convert::Infallible;
 
@@ -13,7 +13,7 @@ use tokio::net::TcpListener;
 
 use super::*;
 
-/// Answers as the three clouds do, to those who have the right header.
+/// Returns the response of the AWS, Google or Azure service, if the request has the required header.
 fn answer(path: &str, has: impl Fn(&str) -> bool) -> Option<String> {
     Some(match path {
         "/latest/api/token" if has("x-aws-ec2-metadata-token-ttl-seconds") => "t".to_owned(),

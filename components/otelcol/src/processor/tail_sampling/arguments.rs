@@ -1,4 +1,4 @@
-//! What the block takes.
+//! The arguments of `otelcol.processor.tail_sampling`.
 
 use std::time::Duration;
 
@@ -8,34 +8,39 @@ use crate::Output;
 use crate::output::DebugMetrics;
 use crate::processor::statements::ErrorMode;
 
-/// Decides about whole traces.
+/// Buffers spans in memory and keeps or drops each trace as a whole, according to sampling policies. All
+/// spans of a trace must reach the same collector.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// A trace is kept if a policy wants it.
+    /// A sampling policy. Repeat the block for more policies. A trace is kept if any policy matches it and no
+    /// `drop` policy does.
     #[syntax(block, required)]
     pub policy: Vec<Policy>,
-    /// How long after its first span a trace is decided about.
+    /// Time between the arrival of a trace's first span and the sampling decision. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub decision_wait: Duration,
-    /// How long after its root span, if that is earlier; 0 to go by the first one alone.
+    /// Time between the arrival of the root span and the decision, if that is earlier than `decision_wait`. 0
+    /// disables this.
     pub decision_wait_after_root_received: Duration,
-    /// How many traces wait at most; further ones are decided about before their time.
+    /// Maximum number of buffered traces. Above it, the oldest traces are decided early. Must be greater
+    /// than 0.
     #[syntax(default = 50_000_usize)]
     pub num_traces: usize,
-    /// Whether senders wait instead.
+    /// Apply backpressure to clients when `num_traces` is reached.
     pub block_on_overflow: bool,
     /// Has no effect.
     pub expected_new_traces_per_sec: u64,
-    /// Whether policies behind the first one that wants a trace are not asked.
+    /// Stop evaluating policies after the first one that samples the trace.
     pub sample_on_first_match: bool,
-    /// Whether traces that wait are dropped when the collector stops, rather than decided about.
+    /// Drop buffered traces on shutdown or when the arguments change, instead of deciding them early.
     pub drop_pending_traces_on_shutdown: bool,
-    /// Larger traces are dropped at once; 0 for none.
+    /// Traces that exceed this size in bytes are dropped immediately. 0 means no limit.
     pub maximum_trace_size_bytes: usize,
-    /// How many decisions are remembered for spans that come later.
+    /// Number of decisions to remember for late spans, as an object with the keys `sampled_cache_size` and
+    /// `non_sampled_cache_size`. Each size is raised to at least `num_traces`.
     pub decision_cache: DecisionCache,
-    /// Where what is kept goes.
+    /// The components that receive the sampled traces.
     #[syntax(block, required)]
     pub output: Output,
     /// Has no effect.
@@ -43,266 +48,281 @@ pub struct Arguments {
     pub debug_metrics: DebugMetrics,
 }
 
-/// How many decisions are remembered.
+/// The sizes of the caches of sampling decisions.
 #[derive(syntax::Object, Clone, Debug, Default, PartialEq)]
 pub struct DecisionCache {
-    /// Those to keep a trace; at least as many as traces may wait.
+    /// Number of sampled trace IDs to remember, raised to at least `num_traces`.
     pub sampled_cache_size: usize,
-    /// Those to drop one; at least as many as traces may wait.
+    /// Number of dropped trace IDs to remember, raised to at least `num_traces`.
     pub non_sampled_cache_size: usize,
 }
 
-/// Which traces are kept.
+/// A sampling policy. Repeat the block for more policies. A trace is kept if any policy matches it and no
+/// `drop` policy does.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Policy {
-    /// What it looks at.
+    /// The name, type and type-specific settings.
     #[syntax(squash)]
     pub shared: Shared,
-    /// Of `and`: policies that all have to want the trace.
+    /// Settings for the type `and`, which matches a trace if all of its sub-policies match.
     #[syntax(block)]
     pub and: Option<And>,
-    /// Of `not`: one that must not want it.
+    /// Settings for the type `not`, which matches a trace if its sub-policy does not.
     #[syntax(block)]
     pub not: Option<Not>,
-    /// Of `drop`: the trace is dropped, whatever others want, if all of these want it.
+    /// Settings for the type `drop`, which drops a trace if all of its sub-policies match, regardless of
+    /// other policies.
     #[syntax(block)]
     pub drop: Option<Drop>,
-    /// Of `composite`: policies that share so many spans a second.
+    /// Settings for the type `composite`, which divides a rate of spans per second among sub-policies.
     #[syntax(block)]
     pub composite: Option<Composite>,
 }
 
-/// What a policy looks at: the block that its type names.
+/// A policy's name and type, and the block that its type selects.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Shared {
-    /// Its name, for metrics.
+    /// Name of the policy, used in metrics and in the settings of a `composite` policy.
     #[syntax(required)]
     pub name: String,
-    /// `always_sample` or the name of the block that it has.
+    /// Type of the policy: `always_sample`, or the name of the nested block that configures it, such as
+    /// `latency`.
     #[syntax(name = "type", required)]
     pub kind: String,
-    /// How long the trace takes.
+    /// Settings for the type `latency`, which matches by the time from the start of the first span to the end
+    /// of the last.
     #[syntax(block)]
     pub latency: Option<Latency>,
-    /// A number in an attribute of a span or resource.
+    /// Settings for the type `numeric_attribute`, which matches if an integer attribute of any span or
+    /// resource is within a range.
     #[syntax(block)]
     pub numeric_attribute: Option<NumericAttribute>,
-    /// A share of the traces.
+    /// Settings for the type `probabilistic`, which matches a percentage of traces by a hash of the trace ID.
     #[syntax(block)]
     pub probabilistic: Option<Probabilistic>,
-    /// The status of a span.
+    /// Settings for the type `status_code`, which matches if any span has one of the given status codes.
     #[syntax(block)]
     pub status_code: Option<StatusCode>,
-    /// A text in an attribute of a span or resource.
+    /// Settings for the type `string_attribute`, which matches by a string attribute of any span or resource.
     #[syntax(block)]
     pub string_attribute: Option<StringAttribute>,
-    /// So many spans a second.
+    /// Settings for the type `rate_limiting`, which matches traces up to a rate of spans per second.
     #[syntax(block)]
     pub rate_limiting: Option<RateLimiting>,
-    /// So many bytes a second.
+    /// Settings for the type `bytes_limiting`, which matches traces up to a rate of bytes per second.
     #[syntax(block)]
     pub bytes_limiting: Option<BytesLimiting>,
-    /// How many spans the trace has.
+    /// Settings for the type `span_count`, which matches by the number of spans in the trace.
     #[syntax(block)]
     pub span_count: Option<SpanCount>,
-    /// An attribute that is true or false.
+    /// Settings for the type `boolean_attribute`, which matches by a boolean attribute of any span or
+    /// resource.
     #[syntax(block)]
     pub boolean_attribute: Option<BooleanAttribute>,
-    /// Conditions of OTTL, of which one has to hold for a span or event.
+    /// Settings for the type `ottl_condition`, which matches if any OTTL condition is true for any span or
+    /// span event.
     #[syntax(block)]
     pub ottl_condition: Option<OttlCondition>,
-    /// A value in the trace state.
+    /// Settings for the type `trace_state`, which matches by an entry in the trace state of any span.
     #[syntax(block)]
     pub trace_state: Option<TraceState>,
 }
 
-/// How long a trace takes.
+/// Settings for the type `latency`, which matches by the time from the start of the first span to the end of
+/// the last.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Latency {
-    /// At least so many milliseconds.
+    /// Minimum duration of the trace in milliseconds. The bound is exclusive if `upper_threshold_ms` is set.
     #[syntax(required)]
     pub threshold_ms: u64,
-    /// At most so many; 0 for no limit.
+    /// Maximum duration of the trace in milliseconds. 0 means no limit.
     pub upper_threshold_ms: u64,
 }
 
-/// A number in an attribute.
+/// Settings for the type `numeric_attribute`, which matches if an integer attribute of any span or resource
+/// is within a range.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct NumericAttribute {
-    /// The attribute.
+    /// Key of the attribute.
     #[syntax(required)]
     pub key: String,
-    /// At least this; 0 for no bound.
+    /// Inclusive lower bound. 0 means no bound.
     #[syntax(required)]
     pub min_value: i64,
-    /// At most this; 0 for no bound.
+    /// Inclusive upper bound. 0 means no bound.
     #[syntax(required)]
     pub max_value: i64,
-    /// Whether it wants traces without such a number instead.
+    /// Invert the result: match the traces in which no span or resource has a matching value.
     pub invert_match: bool,
 }
 
-/// A share of the traces.
+/// Settings for the type `probabilistic`, which matches a percentage of traces by a hash of the trace ID.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Probabilistic {
-    /// Changes which ones, so that samplers one after the other decide differently.
+    /// Salt of the hash. Use different salts for consecutive sampling tiers, so that their decisions are
+    /// independent.
     pub hash_salt: String,
-    /// The share, from 0 to 100.
+    /// Percentage of traces to match, from 0 to 100.
     #[syntax(required)]
     pub sampling_percentage: f64,
 }
 
-/// The status of a span.
+/// Settings for the type `status_code`, which matches if any span has one of the given status codes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct StatusCode {
-    /// `OK`, `ERROR` or `UNSET`.
+    /// Status codes to match: `OK`, `ERROR` or `UNSET`.
     #[syntax(required)]
     pub status_codes: Vec<String>,
 }
 
-/// A text in an attribute.
+/// Settings for the type `string_attribute`, which matches by a string attribute of any span or resource.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct StringAttribute {
-    /// The attribute.
+    /// Key of the attribute.
     #[syntax(required)]
     pub key: String,
-    /// Its values.
+    /// Values to match. One match is enough.
     #[syntax(required)]
     pub values: Vec<String>,
-    /// Whether these are patterns.
+    /// Treat `values` as unanchored regular expressions.
     pub enabled_regex_matching: bool,
     /// Has no effect.
     pub cache_max_size: u64,
-    /// Whether it wants traces without such a value instead.
+    /// Invert the result: match the traces in which no span or resource has a matching value.
     pub invert_match: bool,
 }
 
-/// So many spans a second.
+/// Settings for the type `rate_limiting`, which matches traces up to a rate of spans per second.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct RateLimiting {
-    /// How many.
+    /// Sustained rate in spans per second.
     #[syntax(required)]
     pub spans_per_second: u64,
-    /// How many at once; by default, twice as many.
+    /// Maximum burst in spans. Defaults to twice the rate.
     pub burst_capacity: u64,
 }
 
-/// So many bytes a second.
+/// Settings for the type `bytes_limiting`, which matches traces up to a rate of bytes per second.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct BytesLimiting {
-    /// How many.
+    /// Sustained rate in bytes per second.
     #[syntax(required)]
     pub bytes_per_second: u64,
-    /// How many at once; by default, twice as many.
+    /// Maximum burst in bytes. Defaults to twice the rate.
     pub burst_capacity: u64,
 }
 
-/// How many spans a trace has.
+/// Settings for the type `span_count`, which matches by the number of spans in the trace.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct SpanCount {
-    /// At least so many.
+    /// Minimum number of spans.
     #[syntax(required)]
     pub min_spans: usize,
-    /// At most so many; 0 for no limit.
+    /// Maximum number of spans. 0 means no limit.
     pub max_spans: usize,
 }
 
-/// An attribute that is true or false.
+/// Settings for the type `boolean_attribute`, which matches by a boolean attribute of any span or resource.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct BooleanAttribute {
-    /// The attribute.
+    /// Key of the attribute.
     #[syntax(required)]
     pub key: String,
-    /// Its value.
+    /// Value to match.
     #[syntax(required)]
     pub value: bool,
-    /// Whether it wants traces without this value instead.
+    /// Invert the result: match the traces in which no span or resource has a matching value.
     pub invert_match: bool,
 }
 
-/// Conditions of OTTL.
+/// Settings for the type `ottl_condition`, which matches if any OTTL condition is true for any span or span
+/// event.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct OttlCondition {
-    /// What is done when a condition fails: `ignore` logs it, `silent` does not, with
-    /// `propagate` the policy does not want the trace then.
+    /// How errors in evaluating a condition are handled: `ignore` logs the error and continues, `silent`
+    /// continues without logging, and `propagate` makes the policy not match the trace.
     #[syntax(required)]
     pub error_mode: ErrorMode,
-    /// For spans.
+    /// OTTL conditions that are evaluated for each span.
     pub span: Vec<String>,
-    /// For their events.
+    /// OTTL conditions that are evaluated for each span event.
     pub spanevent: Vec<String>,
 }
 
-/// A value in the trace state.
+/// Settings for the type `trace_state`, which matches by an entry in the trace state of any span.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct TraceState {
-    /// Its name.
+    /// Key of the trace state entry.
     #[syntax(required)]
     pub key: String,
-    /// The values that fit.
+    /// Values to match. One match is enough.
     #[syntax(required)]
     pub values: Vec<String>,
 }
 
-/// Policies that all have to want a trace.
+/// Settings for the type `and`, which matches a trace if all of its sub-policies match.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct And {
-    /// One of them.
+    /// A sub-policy that must match. Repeat the block for more sub-policies.
     #[syntax(block, required)]
     pub and_sub_policy: Vec<Shared>,
 }
 
-/// A policy that must not want a trace.
+/// Settings for the type `not`, which matches a trace if its sub-policy does not.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Not {
-    /// The policy.
+    /// The sub-policy whose result is inverted.
     #[syntax(block, required)]
     pub not_sub_policy: Shared,
 }
 
-/// Policies that drop a trace if all of them want it.
+/// Settings for the type `drop`, which drops a trace if all of its sub-policies match, regardless of other
+/// policies.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Drop {
-    /// One of them.
+    /// A sub-policy that must match. Repeat the block for more sub-policies.
     #[syntax(block, required)]
     pub drop_sub_policy: Vec<Shared>,
 }
 
-/// Policies that share so many spans a second.
+/// Settings for the type `composite`, which divides a rate of spans per second among sub-policies.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Composite {
-    /// How many.
+    /// Maximum number of spans per second that all sub-policies together may sample.
     #[syntax(required)]
     pub max_total_spans_per_second: u64,
-    /// In which order the policies are asked, by their names.
+    /// Names of the sub-policies in evaluation order. The first one that matches decides, subject to its
+    /// rate. Unlisted sub-policies are not evaluated.
     #[syntax(required)]
     pub policy_order: Vec<String>,
-    /// One of them.
+    /// A sub-policy. Repeat the block for more sub-policies.
     #[syntax(block)]
     pub composite_sub_policy: Vec<CompositeSubPolicy>,
-    /// What share of the spans a policy has; by default, all have the same.
+    /// The share of the total rate for one sub-policy. A sub-policy without this block gets the total divided
+    /// by the number of sub-policies.
     #[syntax(block)]
     pub rate_allocation: Vec<RateAllocation>,
 }
 
-/// A policy of a composite one.
+/// A sub-policy. Repeat the block for more sub-policies.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct CompositeSubPolicy {
-    /// What it looks at.
+    /// The name, type and type-specific settings.
     #[syntax(squash)]
     pub shared: Shared,
-    /// Of `and`: policies that all have to want the trace.
+    /// Settings for the type `and`, which matches a trace if all of its sub-policies match.
     #[syntax(block)]
     pub and: Option<And>,
 }
 
-/// What share of the spans a policy has.
+/// The share of the total rate for one sub-policy. A sub-policy without this block gets the total divided by
+/// the number of sub-policies.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct RateAllocation {
-    /// The policy's name.
+    /// Name of the sub-policy.
     #[syntax(required)]
     pub policy: String,
-    /// From 0 to 100.
+    /// Percentage of `max_total_spans_per_second`, from 0 to 100.
     #[syntax(required)]
     pub percent: u64,
 }

@@ -1,5 +1,5 @@
-//! `otelcol.processor.tail_sampling`: keeps spans until their trace should be complete, and then all of them
-//! or none.
+//! `otelcol.processor.tail_sampling`: buffers spans until their trace is likely complete, then keeps or drops
+//! the whole trace.
 
 mod arguments;
 mod policy;
@@ -24,12 +24,12 @@ use policy::{Asked, Says, Trace};
 /// Fields of `Span`.
 const TRACE: u32 = 1;
 const PARENT: u32 = 4;
-/// Traces that wait may take so much of the memory together; then the oldest are decided about.
+/// The memory limit for all buffered traces. Above it, the oldest traces are decided early.
 const MAX_BYTES: usize = 2 << 30;
 
 type Id = Box<[u8]>;
 
-/// See the module.
+/// The `otelcol.processor.tail_sampling` component.
 pub struct TailSampling {
     arguments: Arguments,
     policies: Vec<(String, Asked)>,
@@ -37,30 +37,31 @@ pub struct TailSampling {
     state: Mutex<State>,
     metrics: Metrics,
     component_id: Box<str>,
-    /// Warns that the exporter's guarantee for waiting senders does not cover this component.
+    /// Warns once that an exporter's durability guarantee does not cover the spans buffered here.
     durability_warning: Once,
 }
 
 #[derive(Default)]
 struct State {
     waiting: HashMap<Id, Waiting>,
-    /// Those that wait, by age. Decided ones may still be in it.
+    /// Buffered traces in arrival order. May still contain traces that have been decided.
     order: VecDeque<(Id, Instant)>,
-    /// Those whose root has come, by when that was.
+    /// Traces whose root span has arrived, in order of that arrival.
     rooted: VecDeque<(Id, Instant)>,
     bytes: usize,
-    /// What was decided: kept, and dropped.
+    /// The decision caches: dropped traces at index 0, kept traces at index 1.
     decided: [Remembered; 2],
 }
 
-/// A trace that waits, as an export request: spans are copied, lest each keep all of its request in memory.
+/// A buffered trace, encoded as an export request. Spans are copied so that a trace does not keep whole
+/// incoming requests in memory.
 struct Waiting {
     request: Vec<u8>,
     spans: usize,
     since: Instant,
 }
 
-/// So many IDs, the newest.
+/// A bounded set of trace IDs that evicts the oldest first.
 #[derive(Default)]
 struct Remembered {
     ids: HashSet<Id>,
@@ -82,13 +83,14 @@ struct Metrics {
     waiting: IntGauge,
     new: IntCounter,
     early: IntCounter,
-    /// Whether traces were kept.
+    /// Counters of dropped and kept traces.
     decided: [IntCounter; 2],
     policies: IntCounterVec,
 }
 
 impl Metrics {
-    /// Names of OpenTelemetry's collector (`processor/tailsamplingprocessor/metadata.yaml`).
+    /// Registers the metrics under the OpenTelemetry Collector's names
+    /// (`processor/tailsamplingprocessor/metadata.yaml`).
     fn new(metrics: &component::Metrics) -> Result<Self, prometheus::Error> {
         let name = |name: &str| format!("otelcol_processor_tail_sampling_{name}");
         let help = "Global count of traces that were sampled or not";
@@ -154,14 +156,14 @@ impl Transform for TailSampling {
             });
         }
         let late = self.take(&telemetry);
-        // Senders time out long before the decision, so they cannot wait for it.
+        // Clients time out long before the decision, so they cannot wait for it.
         Otlp::settle(telemetry);
         if !late.is_empty() {
             next.consume(late);
         }
     }
 
-    /// Decides about those whose time has come. `all`: the component ends, or its arguments change.
+    /// Decides the traces that are due. `all` is set when the component stops or its arguments change.
     fn release(&self, all: bool, next: &Fanout<Otlp>) {
         let due = self.due(all);
         let mut kept = Telemetry::empty(Kind::Traces);
@@ -169,7 +171,7 @@ impl Transform for TailSampling {
         for (id, waiting) in due {
             let part = Part { bytes: waiting.request.into(), items: waiting.spans, ..Part::default() };
             let trace = Telemetry::of(Kind::Traces, part);
-            // Spans may have come while their trace was being decided about.
+            // Spans that arrived while their trace was being decided follow that earlier decision.
             let before = self.state.lock().decision(&id);
             let keeps = before.unwrap_or_else(|| !is_dropped && self.keeps(&trace));
             self.metrics.decided[usize::from(keeps)].inc();
@@ -196,7 +198,7 @@ impl Transform for TailSampling {
 }
 
 impl TailSampling {
-    /// Puts spans to their traces. Gives those whose trace was decided to be kept.
+    /// Adds spans to their buffered traces. Returns the late spans of traces that were already sampled.
     fn take(&self, telemetry: &Telemetry) -> Telemetry {
         let (mut late, mut late_spans) = (Vec::new(), 0);
         let mut state = self.state.lock();
@@ -260,7 +262,7 @@ impl TailSampling {
         size.max(self.arguments.num_traces)
     }
 
-    /// Takes out those whose time has come, and the oldest where there are too many.
+    /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.
     fn due(&self, all: bool) -> Vec<(Id, Waiting)> {
         let Arguments { decision_wait, decision_wait_after_root_received: after_root, num_traces, .. } =
             &self.arguments;
@@ -287,7 +289,8 @@ impl TailSampling {
         due
     }
 
-    /// What the policies together decide (`makeDecision` in `tailsamplingprocessor/processor.go`).
+    /// Evaluates the policies and returns whether to keep the trace (`makeDecision` in
+    /// `tailsamplingprocessor/processor.go`).
     fn keeps(&self, trace: &Telemetry) -> bool {
         let about = Trace { telemetry: trace, spans: trace.items(), bytes: trace.len() };
         let mut best = Says::Nothing;
@@ -305,12 +308,12 @@ impl TailSampling {
 }
 
 impl State {
-    /// What was decided of a trace.
+    /// Returns the cached decision for a trace.
     fn decision(&self, id: &Id) -> Option<bool> {
         [true, false].into_iter().find(|kept| self.decided[usize::from(*kept)].ids.contains(id))
     }
 
-    /// `since`: when it came, as another trace of the same ID may wait by now.
+    /// Removes a buffered trace if it arrived at `since`. A newer trace with the same ID is left in place.
     fn remove(&mut self, id: Id, since: Instant) -> Option<(Id, Waiting)> {
         if self.waiting.get(&id)?.since != since {
             return None;

@@ -1,5 +1,5 @@
-//! What policies say of a trace (`processor/tailsamplingprocessor/internal/sampling` of OpenTelemetry's
-//! collector).
+//! Evaluation of sampling policies, following `processor/tailsamplingprocessor/internal/sampling` in the
+//! OpenTelemetry Collector.
 
 use std::time::Instant;
 
@@ -22,7 +22,7 @@ const END: u32 = 8;
 const ATTRIBUTES: u32 = 9;
 const STATUS: u32 = 15;
 
-/// What a policy may look at.
+/// The policy types.
 const TYPES: [&str; 16] = [
     "always_sample",
     "and",
@@ -42,18 +42,18 @@ const TYPES: [&str; 16] = [
     "trace_state",
 ];
 
-/// What a policy says.
+/// The decision of one policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Says {
-    /// Nothing: others decide.
+    /// No match; other policies decide.
     Nothing,
-    /// Keep it.
+    /// Sample the trace.
     Keep,
-    /// Drop it, whoever wants it.
+    /// Drop the trace, regardless of other policies.
     Drop,
 }
 
-/// A trace that is decided about.
+/// The trace under evaluation.
 pub(super) struct Trace<'a> {
     pub telemetry: &'a Telemetry,
     pub spans: usize,
@@ -61,7 +61,7 @@ pub(super) struct Trace<'a> {
 }
 
 impl Trace<'_> {
-    /// Whether something fits any span, or its resource.
+    /// Returns whether `fits` is true for any pair of resource and span.
     fn any(&self, fits: impl Fn(&Message<'_>, &Message<'_>) -> bool) -> bool {
         self.telemetry.resources().any(|resource| {
             let about = resource.about();
@@ -69,7 +69,7 @@ impl Trace<'_> {
         })
     }
 
-    /// Whether an attribute of a span or resource fits.
+    /// Returns whether any span or resource has the attribute `key` with a matching value.
     fn has(&self, key: &str, fits: impl Fn(&Value<'_>) -> bool) -> bool {
         self.any(|resource, span| {
             let found = [resource.attribute(1, key), span.attribute(ATTRIBUTES, key)];
@@ -78,7 +78,7 @@ impl Trace<'_> {
     }
 }
 
-/// A policy as it is asked.
+/// A compiled policy.
 pub(super) enum Asked {
     Always,
     Latency(Latency),
@@ -90,7 +90,7 @@ pub(super) enum Asked {
         inverted: bool,
     },
     Boolean(BooleanAttribute),
-    /// What hashes may be at most, and what they begin with.
+    /// The highest hash that is sampled, and the hash state after the salt.
     Share(u64, u64),
     Status(Vec<u64>),
     Spans(Mutex<Bucket>),
@@ -116,7 +116,7 @@ pub(super) enum Asked {
 
 type Conditions = Vec<(String, ottl::Condition)>;
 
-/// So much a second, and a burst.
+/// A token bucket.
 pub(super) struct Bucket {
     rate: f64,
     burst: f64,
@@ -125,7 +125,7 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// `burst`: 0 for twice the rate.
+    /// Creates a full bucket. A `burst` of 0 means twice the rate.
     fn new(rate: u64, burst: u64) -> Mutex<Self> {
         let burst = if burst == 0 { 2 * rate } else { burst } as f64;
         Mutex::new(Self { rate: rate as f64, burst, left: burst, at: Instant::now() })
@@ -143,7 +143,7 @@ impl Bucket {
     }
 }
 
-/// Makes policies ready to be asked, with their names.
+/// Compiles the policies and returns them with their names.
 pub(super) fn compile(policies: &[Policy]) -> Result<Vec<(String, Asked)>, String> {
     let compiled = |policy: &Policy| {
         let Policy { shared, and, not, drop, composite } = policy;
@@ -161,8 +161,8 @@ pub(super) fn compile(policies: &[Policy]) -> Result<Vec<(String, Asked)>, Strin
         Ok((shared.name.clone(), asked?))
     };
     let mut compiled = policies.iter().map(compiled).collect::<Result<Vec<_>, String>>()?;
-    // Others may end the questions.
-    compiled.sort_by_key(|(_, asked)| !matches!(asked, Asked::Drop(_))); // stable
+    // Drop policies go first, because `sample_on_first_match` can end the evaluation early.
+    compiled.sort_by_key(|(_, asked)| !matches!(asked, Asked::Drop(_))); // The sort is stable.
     Ok(compiled)
 }
 
@@ -249,7 +249,7 @@ fn simple(policy: &Shared) -> Result<Asked, String> {
     })
 }
 
-/// FNV-1a with 64 bits, as in `sampling/probabilistic.go`.
+/// 64-bit FNV-1a, as in `sampling/probabilistic.go`.
 fn fnv(hash: u64, bytes: &[u8]) -> u64 {
     bytes.iter().fold(hash, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
@@ -261,7 +261,7 @@ fn of_share(wanted: &Probabilistic) -> Asked {
 }
 
 impl Asked {
-    /// What it says of a trace.
+    /// Evaluates the policy for a trace.
     pub fn ask(&self, trace: &Trace<'_>, failures: &Failures) -> Says {
         let keep = |wants: bool| if wants { Says::Keep } else { Says::Nothing };
         let inverted = |inverted: bool, has: bool| keep(has != inverted);
@@ -269,7 +269,7 @@ impl Asked {
             Self::Always => Says::Keep,
             Self::Latency(wanted) => keep(is_slow(trace, wanted)),
             Self::Numeric(wanted) => {
-                // 0 is no bound, as upstream.
+                // As upstream, 0 means no bound.
                 let (least, most) = (wanted.min_value, wanted.max_value);
                 let is_within =
                     |number: i64| (least == 0 || number >= least) && (most == 0 || number <= most);
@@ -333,7 +333,7 @@ impl Asked {
     }
 }
 
-/// From the beginning of the first span to the end of the last one.
+/// Returns whether the time from the earliest span start to the latest span end is within the thresholds.
 fn is_slow(trace: &Trace<'_>, wanted: &Latency) -> bool {
     let spans =
         trace.telemetry.resources().flat_map(|resource| resource.scopes()).flat_map(|scope| scope.items());
@@ -357,13 +357,13 @@ fn holds(
 ) -> Says {
     let (mut found, mut has_failed, mut scratch) = (false, false, Scratch::default());
     let mut ask = |conditions: &Conditions, entry: &otlp::Entry<'_>, scratch: &Scratch| {
-        // The first match decides, or the first failure that is not to be ignored.
+        // Evaluation stops at the first match or the first propagated error.
         if !found && !has_failed {
             let holds = crate::processor::any(conditions, entry, scratch, mode, failures);
             (found, has_failed) = (holds == Some(true), holds.is_none());
         }
     };
-    // Only to look at the spans. Nobody waits for what is kept here, so it may just go.
+    // `rewrite` is used only to visit the spans. The copy has no receipts, so it can be dropped.
     let _same = trace.telemetry.clone().rewrite(Level::Item, &mut |entry| {
         scratch.next();
         ask(span, entry, &scratch);

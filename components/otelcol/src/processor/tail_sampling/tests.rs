@@ -1,4 +1,4 @@
-//! What is kept of traces.
+//! Tests of sampling decisions.
 
 use std::path::Path;
 
@@ -37,7 +37,7 @@ impl Stage {
         self.sampling.apply(Telemetry::received(Kind::Traces, bytes.into()).unwrap(), &self.next);
     }
 
-    /// The traces of the spans that were kept.
+    /// Returns the trace number of each span that was kept.
     fn kept(&self) -> Vec<u8> {
         let all = self.collected.take();
         let spans = all
@@ -127,7 +127,7 @@ fn policies_decide_about_whole_traces() {
         assert_eq!(stage.kept(), Vec::<u8>::new(), "nothing goes on before its time");
         stage.sampling.release(true, &stage.next);
         let kept = stage.kept();
-        // Traces come in any order, so a limit may meet others.
+        // Traces are decided in arbitrary order, so a rate limit may select different ones.
         let is_right =
             if settings.contains("rate_limiting") { (2..=3).contains(&kept.len()) } else { kept == expected };
         assert!(is_right, "{settings}: {kept:?}");

@@ -1,4 +1,4 @@
-//! How many requests are taken, of all pages or of each application.
+//! Request rate limits, either global or per application.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,39 +8,40 @@ use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
-/// An application that has sent nothing for so long is forgotten.
+/// The rate limiter of an application is removed after this long without requests.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
-/// Applications that are told apart. Their names come from outside.
+/// The maximum number of per-application limiters. Clients control the application names.
 const MAX_APPS: usize = 10_000;
 
 syntax::text_enum! {
-    /// Whose requests are counted together.
+    /// The scope of a rate limit.
     pub enum Strategy {
-        /// All.
+        /// One limit for all requests.
         Global = "global",
-        /// Those of an application in an environment.
+        /// One limit per application and environment.
         PerApp = "per_app",
     }
 }
 
-/// How many requests are taken.
+/// Limits the request rate with a token bucket. Requests above the limit are rejected with status 429.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct RateLimiting {
-    /// Whether there is a limit.
+    /// Enforce the rate limit.
     #[syntax(default = true)]
     pub enabled: bool,
-    /// `global`, or `per_app` for a limit of each application's own.
+    /// `global` applies one limit to all requests. `per_app` applies a separate limit to each combination of
+    /// application name and environment.
     #[syntax(default = Strategy::Global)]
     pub strategy: Strategy,
-    /// Requests a second.
+    /// Sustained rate in requests per second.
     #[syntax(default = 50.0)]
     pub rate: f64,
-    /// How many may come at once.
+    /// Maximum number of requests in a burst.
     #[syntax(default = 100.0)]
     pub burst_size: f64,
 }
 
-/// What was taken of late.
+/// The state of the rate limiters.
 pub(super) struct Limits {
     all: Mutex<Option<Bucket>>,
     apps: Mutex<HashMap<(String, String), Bucket>>,
@@ -90,20 +91,20 @@ impl Limits {
         })
     }
 
-    /// Whether one more request is taken, if all count together.
+    /// Returns whether the global limit admits one more request. Always `true` for other strategies.
     pub fn takes(&self, limit: &RateLimiting) -> bool {
         let counts = limit.enabled && limit.strategy == Strategy::Global;
         !counts || self.all.lock().get_or_insert_with(|| Bucket::full(limit)).takes(limit)
     }
 
-    /// Whether one more request of an application is taken, if each counts by itself.
+    /// Returns whether the application's limit admits one more request. Always `true` for other strategies.
     pub fn takes_of(&self, limit: &RateLimiting, app: &str, environment: &str) -> bool {
         if !limit.enabled || limit.strategy == Strategy::Global {
             return true;
         }
         let mut apps = self.apps.lock();
         let is_new = !apps.contains_key(&(app.to_owned(), environment.to_owned()));
-        // The rest share one, so that names that somebody makes up cost no memory.
+        // Further applications share one bucket, so that arbitrary names cannot exhaust memory.
         let (app, environment) = if is_new && apps.len() >= MAX_APPS { ("", "") } else { (app, environment) };
         let bucket =
             apps.entry((app.to_owned(), environment.to_owned())).or_insert_with(|| Bucket::full(limit));
@@ -119,7 +120,7 @@ impl Limits {
             let stays = bucket.at.elapsed() < FORGOTTEN_AFTER;
             if !stays {
                 for allowed in ["true", "false"] {
-                    let _ = self.decisions.remove_label_values(&[app, environment, allowed]); // there may be none
+                    let _ = self.decisions.remove_label_values(&[app, environment, allowed]); // May be absent
                 }
             }
             stays

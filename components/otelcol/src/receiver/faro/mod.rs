@@ -1,5 +1,6 @@
-//! `faro.receiver`: takes what Grafana's Faro SDK sends from web pages: logs, errors, measurements and events
-//! as log lines, and traces.
+//! `faro.receiver`: receives browser telemetry from the Grafana Faro Web SDK.
+//!
+//! Logs, exceptions, measurements and events become log lines. Traces are forwarded as OTLP.
 
 mod limits;
 mod payload;
@@ -32,50 +33,52 @@ use super::otlp::DebugInfo;
 use crate::expansion;
 use crate::server::Cors;
 
-/// The largest request if there is no limit.
+/// The request size limit that applies if the configured limit is 0.
 const UNLIMITED: usize = 100 << 20;
 /// The log lines of a request may be this many times as large as `max_allowed_payload_size`, or as its
 /// default if that is larger.
 const LINES_PER_PAYLOAD: usize = 4;
 const DEFAULT_PAYLOAD_SIZE: usize = 5 << 20;
 const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
-/// What the SDK sends.
+/// The request headers that the SDK sends, which CORS must allow.
 const HEADERS: [&str; 6] =
     ["content-encoding", "idempotency-key", "traceparent", "x-api-key", "x-faro-session-id", "x-scope-orgid"];
 
-/// Takes what Grafana's Faro SDK sends from web pages, at `/collect`.
+/// Receives browser telemetry from the Grafana Faro Web SDK at `/collect`. Logs, exceptions, measurements and
+/// events are forwarded as log lines, and traces as OTLP.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Labels of the lines. One without a value gets that of the line's field of this name.
+    /// Labels to add to every log line. A label with an empty value takes its value from the line's field of
+    /// the same name.
     pub extra_log_labels: BTreeMap<String, String>,
-    /// `logfmt` or `json`.
+    /// Format of the log lines: `logfmt` or `json`.
     #[syntax(default = Format::Logfmt)]
     pub log_format: Format,
-    /// How to listen.
+    /// Settings of the HTTP server.
     #[syntax(block)]
     pub server: Server,
-    /// Where the source code is found that errors are about.
+    /// How source maps are found. They translate the stack traces of exceptions to the original source code.
     #[syntax(block)]
     pub sourcemaps: SourceMapsConfig,
-    /// Where it goes.
+    /// The components that receive the logs and traces.
     #[syntax(block, required)]
     pub output: Output,
 }
 
 syntax::text_enum! {
-    /// How lines are written.
+    /// The format of log lines.
     pub enum Format {
-        /// `key=value`.
+        /// `key=value` pairs.
         Logfmt = "logfmt",
-        /// An object.
+        /// A JSON object.
         Json = "json",
-        /// As `logfmt`; `convert` writes it.
+        /// An alias of `logfmt`, which `convert` writes.
         Unsaid = "",
     }
 }
 
-/// How to listen.
+/// Settings of the HTTP server.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Server {
     /// Address to listen on.
@@ -84,27 +87,27 @@ pub struct Server {
     /// Port to listen on.
     #[syntax(default = 12347)]
     pub listen_port: u16,
-    /// Which pages may send: `https://example.com`, or `*` for all.
+    /// Origins that may send cross-origin requests, such as `https://example.com`. `*` allows all origins.
     pub cors_allowed_origins: Vec<String>,
-    /// What the header `x-api-key` must say, if this is set.
+    /// If set, requests must carry this value in the `x-api-key` header.
     pub api_key: Secret,
-    /// The largest request that is taken, unpacked. 0 is 100 MiB. The log lines of a request, which each
-    /// repeat its `meta`, may be four times as large, and at least 20 MiB.
+    /// Maximum size of a request body after decompression. 0 means 100 MiB. The log lines of a request, which
+    /// each repeat its `meta`, are limited to four times this size or 20 MiB, whichever is larger.
     #[syntax(default = ByteSize(DEFAULT_PAYLOAD_SIZE as u64))]
     pub max_allowed_payload_size: ByteSize,
-    /// Whether the headers of requests go along with their traces.
+    /// Make the request headers available to the components that receive the traces.
     pub include_metadata: bool,
-    /// How many requests are taken.
+    /// Limits the request rate with a token bucket. Requests above the limit are rejected with status 429.
     #[syntax(block)]
     pub rate_limiting: RateLimiting,
 }
 
-/// Where it goes.
+/// The components that receive the logs and traces.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Output {
-    /// Who gets log lines.
+    /// Receivers of the log lines, such as `loki.write` components.
     pub logs: Vec<Receiver<Logs>>,
-    /// Who gets traces.
+    /// The `input` exports of the `otelcol` components that receive the traces.
     pub traces: Vec<Receiver<Otlp>>,
 }
 
@@ -131,9 +134,9 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `faro.receiver` component.
 pub struct Faro {
-    /// What requests are judged by, exchanged as a whole.
+    /// The current settings, replaced atomically on update.
     current: ArcSwap<Current>,
     counted: [IntCounter; 4],
     limits: Limits,
@@ -254,7 +257,7 @@ async fn take(
         return Err(too_many());
     }
     let output = &current.arguments.output;
-    ask_for_room(intake, output, true, true).map_err(refused)?; // before the body costs memory
+    ask_for_room(intake, output, true, true).map_err(refused)?; // Check before the body is read into memory.
     let max = match max_allowed_payload_size.0 {
         0 => UNLIMITED,
         max => max as usize,
@@ -290,7 +293,7 @@ async fn take(
     Ok(())
 }
 
-/// Asks the queues of lines, of spans, or of both, as if they were on one way.
+/// Checks the combined capacity of the log queues, the trace queues, or both.
 fn ask_for_room(intake: &Intake<Faro>, output: &Output, lines: bool, spans: bool) -> Result<(), Refusal> {
     let mut rooms = Vec::new();
     let mut ask = |queue: &dyn QueueControl| rooms.push(queue.room());
@@ -303,7 +306,7 @@ fn ask_for_room(intake: &Intake<Faro>, output: &Output, lines: bool, spans: bool
     intake.admit(Room::of_all(rooms))
 }
 
-/// Compares digests, so that the time it takes tells nothing.
+/// Verifies the API key. Digests are compared so that timing reveals nothing about the key.
 fn is_known(key: &Secret, headers: &HeaderMap) -> bool {
     let given = headers.get(API_KEY).map_or(&[][..], |given| given.as_bytes());
     key.is_empty() || digest(&SHA256, given).as_ref() == digest(&SHA256, key.expose().as_bytes()).as_ref()
@@ -365,7 +368,7 @@ fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, rendered:
     }
     let Rendered { lines, streams } = rendered;
     let now = otlp::now() as i64;
-    // A nanosecond apart: equal lines of one time are one line for Loki.
+    // Timestamps are one nanosecond apart, because Loki deduplicates equal lines with equal timestamps.
     let entries: Vec<Entry<'_>> = (now..)
         .zip(&lines)
         .map(|(time, (line, stream))| Entry { time, line, stream: *stream, metadata: 0 })
@@ -387,7 +390,7 @@ fn hand_on(intake: &Intake<Faro>, current: &Current, payload: Payload, rendered:
     }
 }
 
-/// Labels as configured, with what the line says of itself.
+/// Builds the labels of a line. Labels with an empty configured value are filled from the line's fields.
 fn labels(configured: &BTreeMap<String, String>, pairs: &Pairs) -> Labels {
     let value = |name: &str, value: &str| {
         if value.is_empty() { pairs.get(name).unwrap_or_default() } else { value.to_owned() }

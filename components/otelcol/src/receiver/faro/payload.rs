@@ -1,4 +1,5 @@
-//! What the SDK sends (<https://github.com/grafana/faro>), and the lines that Alloy makes of it.
+//! The request format of the Faro SDK (<https://github.com/grafana/faro>), and its conversion to the same log
+//! lines that Alloy produces.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The maximum number of logs, of exceptions, of measurements and of events in a request. The SDK sends 50.
 pub(super) const MAX_ENTRIES: usize = 50_000;
 
-/// A request.
+/// The body of a request.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Payload {
@@ -33,7 +34,7 @@ pub(super) struct Payload {
     pub traces: Option<Telemetry>,
 }
 
-/// Null is the same as nothing.
+/// Deserializes `null` as the default value.
 fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)
 }
@@ -70,7 +71,7 @@ fn entries<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Ve
 
 type Texts = BTreeMap<String, String>;
 
-/// An export request in OTLP's JSON.
+/// Deserializes an export request in OTLP/JSON.
 fn traces<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Telemetry>, D::Error> {
     let Some(json) = Option::<Value>::deserialize(from)? else { return Ok(None) };
     let request = otlp::from_json(Kind::Traces, json.to_string().as_bytes()).map_err(D::Error::custom)?;
@@ -110,7 +111,7 @@ parts! {
     View { name: String }
 }
 
-/// A time, written as Go prints it.
+/// A timestamp in Go's default format.
 #[derive(Clone, Debug)]
 pub(super) struct Time(String);
 
@@ -127,14 +128,14 @@ impl<'de> Deserialize<'de> for Time {
     }
 }
 
-/// A value of a line.
+/// The value of a field in a log line.
 #[derive(Clone, Debug, PartialEq)]
 enum Field {
     Text(String),
     Number(f64),
 }
 
-/// The fields of a line in order.
+/// The fields of a log line, in order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Pairs(Vec<(String, Field)>);
 
@@ -188,7 +189,7 @@ impl Pairs {
         pairs
     }
 
-    /// The value of a field as a text.
+    /// Returns the value of a field as a string.
     pub fn get(&self, name: &str) -> Option<String> {
         self.0.iter().find(|(known, _)| known == name).map(|(_, value)| match value {
             Field::Text(text) => text.clone(),
@@ -209,7 +210,7 @@ impl Pairs {
 
     pub fn json(&self) -> String {
         let mut line = "{".to_owned();
-        // In order of names, as Go writes maps.
+        // Sort by name, as Go does when it encodes a map.
         for (name, value) in self.0.iter().map(|(name, value)| (name, value)).collect::<BTreeMap<_, _>>() {
             if line.len() > 1 {
                 line.push(',');
@@ -226,7 +227,7 @@ impl Pairs {
     }
 }
 
-/// Leaves out the fields that have no value.
+/// Recursively removes object fields whose value is `null`.
 fn remove_nulls(value: &mut Value) {
     match value {
         Value::Object(fields) => {
@@ -239,7 +240,8 @@ fn remove_nulls(value: &mut Value) {
 }
 
 impl Payload {
-    /// Takes what Go's reader takes: JavaScript writes null for NaN, and cuts texts within characters.
+    /// Parses a payload as leniently as Go's decoder. JavaScript encodes NaN as `null`, and may truncate
+    /// strings inside a surrogate pair.
     pub fn read(json: &[u8]) -> serde_json::Result<Self> {
         serde_json::from_slice(json).or_else(|_| {
             let mut value: Value = serde_json::from_slice(&model::mended_json(json))?;
@@ -248,12 +250,12 @@ impl Payload {
         })
     }
 
-    /// How many logs, exceptions, measurements and events it has: each becomes a line.
+    /// Returns the numbers of logs, exceptions, measurements and events. Each becomes one line.
     pub fn counts(&self) -> [usize; 4] {
         [self.logs.len(), self.exceptions.len(), self.measurements.len(), self.events.len()]
     }
 
-    /// Each log, error, measurement and event as a line, with what the page says of itself.
+    /// Returns one line per log, exception, measurement and event, each including the fields of `meta`.
     pub fn lines(&self) -> impl Iterator<Item = Pairs> {
         let meta = self.meta.pairs();
         let logs = self.logs.iter().map(Log::pairs);

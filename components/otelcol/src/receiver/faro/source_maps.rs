@@ -1,5 +1,7 @@
-//! Where in the source code an error is whose place is known in what a bundler has made of it
-//! (<https://tc39.es/ecma426/>). Maps are looked for on disk and at other servers, and kept.
+//! Resolves stack frames in bundled JavaScript to their original source locations
+//! (<https://tc39.es/ecma426/>).
+//!
+//! Source maps are read from disk or downloaded, and then cached.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -19,57 +21,61 @@ use url::Url;
 
 use super::payload::{Exception, Frame};
 
-/// Maps that are kept, and places without one. Their names come from outside.
+/// The maximum number of cache entries, including failed lookups. Clients control the keys.
 const MAX_KEPT: usize = 500;
-/// What these maps have in bytes at most, as files.
+/// The maximum total file size of the cached maps.
 const MAX_KEPT_BYTES: usize = 256 << 20;
-/// Servers that metrics tell apart. Their names come from outside too.
+/// The maximum number of `origin` label values. Clients control these too.
 const MAX_ORIGINS: usize = 1000;
-/// The largest map; those of large applications have some 30 MB.
+/// The maximum size of one map. Maps of large applications are about 30 MB.
 const MAX_BYTES: u64 = 100 << 20;
 
-/// Where the source code is found that errors are about.
+/// How source maps are found. They translate the stack traces of exceptions to the original source code.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct SourceMapsConfig {
-    /// Whether the map is fetched that a script names, from the server that the script is from.
+    /// Download the script of a stack frame and the source map that it references.
     #[syntax(default = true)]
     pub download: bool,
-    /// From which servers: `https://example.com`, with `*` for any text. Pages say where their scripts are, so
-    /// name your own servers if others can reach this receiver.
+    /// Origins that downloads are allowed from, such as `https://example.com`, where `*` matches any text.
+    /// Clients control the script URLs, so list only your own servers if untrusted clients can reach this
+    /// receiver.
     #[syntax(default = vec!["*".to_owned()])]
     pub download_from_origins: Vec<String>,
-    /// How long that may take.
+    /// Timeout of each download.
     #[syntax(default = Duration::from_secs(1))]
     pub download_timeout: Duration,
-    /// How long maps are kept.
+    /// Settings of the source map cache.
     #[syntax(block)]
     pub cache: Cache,
-    /// Where maps are besides.
+    /// A directory or base URL that holds source maps. Repeat the block for more locations. Locations are
+    /// tried before `download`.
     #[syntax(block)]
     pub location: Vec<Location>,
 }
 
-/// How long maps are kept.
+/// Settings of the source map cache.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Cache {
-    /// How long one is kept that nobody needs.
+    /// How long an unused source map stays cached. By default there is no time limit.
     #[syntax(default = Duration::MAX)]
     pub ttl: Duration,
-    /// After how long one is looked for again that was not there.
+    /// How long a failed lookup is cached before it is retried.
     #[syntax(default = Duration::from_secs(3600))]
     pub error_cleanup_interval: Duration,
-    /// Has no effect: once a minute.
+    /// Has no effect: the cache is cleaned once a minute.
     #[syntax(default = Duration::from_secs(30))]
     pub cleanup_check_interval: Duration,
 }
 
-/// Where maps are.
+/// A directory or base URL that holds source maps. Repeat the block for more locations. Locations are tried
+/// before `download`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Location {
-    /// A folder, or a URL. `{{ .Release }}` is the application's release.
+    /// Directory or base URL of the maps. `{{ .Release }}` is replaced by the application's release.
     #[syntax(required)]
     pub path: String,
-    /// What the URLs of scripts begin with that are there.
+    /// URL prefix of the scripts whose maps are in this location. The rest of the URL, plus `.map`, is
+    /// appended to `path`.
     #[syntax(required)]
     pub minified_path_prefix: String,
 }
@@ -86,7 +92,7 @@ impl SourceMapsConfig {
 }
 
 impl Location {
-    /// The path for a release, which is no way to another folder.
+    /// Returns the path for a release. The release is sanitized to prevent path traversal.
     fn at(&self, release: &str) -> String {
         let release = release.replace(['/', '\\'], "");
         let release = release.trim_start_matches('.');
@@ -95,7 +101,7 @@ impl Location {
             .fold(self.path.clone(), |path, name| path.replace(name, release))
     }
 
-    /// The rest of a script's URL, if its map is here.
+    /// Returns the part of a script's URL after the prefix, if the prefix matches.
     fn rest<'a>(&self, script: &'a str) -> Option<&'a str> {
         let script = script.split('?').next().unwrap_or_default();
         script
@@ -105,17 +111,17 @@ impl Location {
 }
 
 type Found = Option<(Arc<SourceMap>, Option<Url>)>;
-/// Scripts and their releases.
+/// The cache, keyed by script URL and release.
 type AllKept = HashMap<(String, String), Kept>;
 
-/// What is known of a script.
+/// A cache entry: a source map or a failed lookup.
 struct Kept {
     found: Found,
     bytes: usize,
     used: Instant,
 }
 
-/// Maps that were needed so far.
+/// Loads and caches source maps.
 pub(super) struct SourceMaps {
     client: Client,
     kept: Mutex<AllKept>,
@@ -150,9 +156,9 @@ impl SourceMaps {
         })
     }
 
-    /// Gives the frames of an error their places in the source code, as far as they are known.
+    /// Rewrites the frames of an exception to their original source locations, where a map is available.
     ///
-    /// Subtracts the bytes that each frame takes from `budget`, and stops when that is 0: a few bytes in a
+    /// Subtracts the size of each frame from `budget` and stops when it reaches 0, because a few bytes in a
     /// frame can refer to a long name in a source map.
     pub async fn resolve(
         &self,
@@ -184,7 +190,7 @@ impl SourceMaps {
         let read = self.read(config, script, release).await;
         let bytes = read.as_ref().map_or(0, |(bytes, _)| bytes.len());
         let found = match read {
-            // Large ones take a while.
+            // Parsing a large map would block the runtime.
             Some((bytes, url)) => tokio::task::spawn_blocking(move || {
                 let map = SourceMap::from_slice(&bytes).inspect_err(|error| {
                     tracing::debug!(%error, "a source map can't be read");
@@ -208,7 +214,7 @@ impl SourceMaps {
         found
     }
 
-    /// The server that a URL is at, as metrics call it.
+    /// Returns the value of the `origin` metric label for a URL.
     fn origin(&self, url: &str) -> String {
         let origin = origin(url);
         let mut known = self.origins.lock();
@@ -238,7 +244,7 @@ impl SourceMaps {
         self.count(&kept);
     }
 
-    /// A map, and where its sources are named relative to.
+    /// Loads a script's source map. Also returns the URL that its source paths are relative to.
     async fn read(
         &self,
         config: &SourceMapsConfig,
@@ -268,7 +274,7 @@ impl SourceMaps {
     }
 
     async fn file(&self, folder: &str, rest: &str, script: &str) -> Option<Vec<u8>> {
-        // Parts that lead elsewhere are left out: whoever sends says what the script is called.
+        // Drop path segments that could leave the directory, because the client controls the script URL.
         let parts = rest.split('/').filter(|part| !matches!(*part, "" | "." | "..") && !part.contains('\\'));
         let path = parts.fold(PathBuf::from(folder), |path, part| path.join(part));
         let read = tokio::fs::read(format!("{}.map", path.display())).await;
@@ -281,7 +287,7 @@ impl SourceMaps {
         read.ok()
     }
 
-    /// The map that a script names in its last line.
+    /// Downloads a script and loads the source map that its last line references.
     async fn named(&self, script: &str, config: &SourceMapsConfig) -> Option<(Vec<u8>, Option<Url>)> {
         let content = self.fetch(script, config.download_timeout).await?;
         let content = String::from_utf8_lossy(&content);
@@ -292,7 +298,7 @@ impl SourceMaps {
             return Some((BASE64_STANDARD.decode(data).ok()?, script.parse().ok()));
         }
         let url = script.parse::<Url>().ok()?.join(name.trim()).ok()?;
-        // What a script names counts as much as the script itself.
+        // The referenced URL is subject to the same origin check as the script.
         if !may_fetch(url.as_str(), &config.download_from_origins) {
             return None;
         }
@@ -318,7 +324,7 @@ fn is_url(text: &str) -> bool {
     text.starts_with("http://") || text.starts_with("https://")
 }
 
-/// A pattern may go on with the beginning of a path.
+/// Returns whether a URL matches one of the origin patterns. A pattern may end with a path prefix.
 fn may_fetch(url: &str, patterns: &[String]) -> bool {
     let Ok(parsed) = url.parse::<Url>() else { return false };
     patterns.iter().any(|pattern| {
@@ -333,7 +339,7 @@ fn origin(url: &str) -> String {
     known.map_or_else(|| "?".to_owned(), |url| url.origin().ascii_serialization())
 }
 
-/// Lines count from 1 in browsers, and from 0 in maps.
+/// Maps one frame to its source location. Line numbers start at 1 in browsers and at 0 in source maps.
 fn resolve(map: &SourceMap, url: Option<&Url>, frame: &mut Frame) {
     let token = frame.lineno.checked_sub(1).and_then(|line| map.lookup_token(line, frame.colno));
     let Some((token, source)) = token.and_then(|token| Some((token, token.get_source()?))) else { return };

@@ -1,4 +1,4 @@
-//! The component over real sockets on loopback, its receivers in memory.
+//! Tests of the component over loopback sockets, with in-memory receivers.
 
 use std::path::Path;
 
@@ -117,7 +117,7 @@ async fn pages_are_let_in_by_key_origin_and_number() {
 
 #[tokio::test]
 async fn errors_are_shown_where_they_are_in_the_source_code() {
-    // Column 4 of line 1 is line 3, column 2 of `app.ts`.
+    // Line 1, column 4 maps to line 3, column 2 of `app.ts`.
     let map = r#"{"version": 3, "sources": ["src/app.ts"], "names": ["total"], "mappings": "IAEEA"}"#;
     let server = Server::start(move |request| match request.uri().path() {
         "/js/app.js" => answer(200, "var a;\n//# sourceMappingURL=app.js.map\n"),

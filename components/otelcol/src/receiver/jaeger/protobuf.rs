@@ -1,4 +1,4 @@
-//! Jaeger's spans as protobuf
+//! Decodes Jaeger spans from protobuf
 //! (<https://github.com/jaegertracing/jaeger-idl/blob/main/proto/api_v2/model.proto>).
 
 use endpoints::Refusal;
@@ -7,7 +7,7 @@ use otlp::{Message, Raw, Telemetry, Value};
 use super::span::{self, Reference};
 use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, Spans, check, too_many_fields};
 
-/// A `PostSpansRequest`.
+/// Decodes a `PostSpansRequest`.
 pub(in crate::receiver) fn request(body: &[u8]) -> Result<Telemetry, Refusal> {
     check(body)?;
     let mut spans = Spans::new(body.len());
@@ -49,7 +49,7 @@ fn has_too_many_fields(span: &Message<'_>) -> bool {
     counts.into_iter().any(|count: usize| count > MAX_PER_SPAN)
 }
 
-/// The messages of a field.
+/// Returns the messages in a repeated field.
 fn inner(message: &Message<'_>, field: u32) -> Vec<Vec<u8>> {
     let mut found = Vec::new();
     message.each(&mut |number, value| {
@@ -84,12 +84,12 @@ fn read(message: &Message<'_>) -> Span<'static> {
     span
 }
 
-/// Big-endian.
+/// Decodes a big-endian ID.
 fn id(bytes: &[u8]) -> u128 {
     bytes.iter().fold(0, |id, byte| id << 8 | u128::from(*byte))
 }
 
-/// A `Timestamp` or `Duration` in nanoseconds.
+/// Decodes a `Timestamp` or `Duration` field to nanoseconds.
 fn time(message: &Message<'_>, field: u32) -> u64 {
     let bytes = message.bytes(field);
     let time = Message::new(&bytes);

@@ -1,12 +1,11 @@
-//! What Jaeger's spans mean in OpenTelemetry
-//! (`pkg/translator/jaeger` of its collector, and
-//! <https://opentelemetry.io/docs/specs/otel/trace/sdk_exporters/jaeger/>).
+//! Translates Jaeger spans to OpenTelemetry, following `pkg/translator/jaeger` in the OpenTelemetry Collector
+//! and <https://opentelemetry.io/docs/specs/otel/trace/sdk_exporters/jaeger/>.
 
 use otlp::Value;
 
 use crate::receiver::spans::{Attributes, Event, Link, Span, take, take_text};
 
-/// Attributes of a process, as those of a resource.
+/// Converts the service name and tags of a process to resource attributes.
 pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes<'a> {
     let mut attributes = Attributes::new();
     if !service.is_empty() {
@@ -26,16 +25,16 @@ pub(super) fn resource<'a>(service: &'a str, tags: Attributes<'a>) -> Attributes
     attributes
 }
 
-/// An event from the fields of a log.
+/// Converts the fields of a Jaeger log to a span event.
 pub(super) fn event(time: u64, mut fields: Attributes<'_>) -> Event<'_> {
     let name = take_text(&mut fields, "event").into();
     Event { time, name, attributes: fields }
 }
 
-/// A reference to another span: whether the span is its child, and which it is.
+/// A span reference: whether its type is child-of, the trace ID and the span ID.
 pub(super) type Reference = (bool, u128, u64);
 
-/// Gives a span its references. Without a parent of its own, one in the same trace is.
+/// Converts references to links. A span without a parent takes a reference in the same trace as its parent.
 pub(super) fn refer(span: &mut Span<'_>, references: &[Reference]) {
     if span.parent == 0 {
         let same = || references.iter().filter(|(_, trace, _)| *trace == span.trace);
@@ -51,10 +50,10 @@ pub(super) fn refer(span: &mut Span<'_>, references: &[Reference]) {
         .collect();
 }
 
-/// Takes what has fields of its own out of the attributes; gives the scope's name and version.
+/// Moves tags that have dedicated OTLP fields out of the attributes. Returns the scope's name and version.
 pub(super) fn settle(span: &mut Span<'_>) -> [String; 2] {
     let attributes = &mut span.attributes;
-    // As it is called now, and as it was before.
+    // `otel.scope.*` is the current name of the tags, and `otel.library.*` the former one.
     let [scope, library] = ["scope", "library"]
         .map(|of| ["name", "version"].map(|what| take_text(attributes, &format!("otel.{of}.{what}"))));
     let scope = if scope[0].is_empty() { library } else { scope };
@@ -71,7 +70,8 @@ pub(super) fn settle(span: &mut Span<'_>) -> [String; 2] {
     scope
 }
 
-/// Whether the span has failed, and why. `error` counts most, then what OpenTelemetry says, then HTTP.
+/// Returns the status code and message. The `error` tag takes precedence, then `otel.status_code`, then the
+/// HTTP status.
 fn status(attributes: &mut Attributes<'_>, kind: u64) -> (u64, String) {
     let text = |attributes: &Attributes<'_>, name: &str| {
         let found = attributes.iter().find(|(known, _)| known == name);
@@ -94,7 +94,7 @@ fn status(attributes: &mut Attributes<'_>, kind: u64) -> (u64, String) {
         };
         return (status, take_text(attributes, "otel.status_description"));
     }
-    // Servers that answer 4xx have not failed themselves
+    // A 4xx response is not an error for a server span
     // (https://opentelemetry.io/docs/specs/semconv/http/http-spans/#status).
     let status = text(attributes, "http.status_code").parse().unwrap_or(0);
     let has_failed = status >= 500 || (400..500).contains(&status) && kind != 2;

@@ -1,4 +1,4 @@
-//! Jaeger's spans as Thrift
+//! Decodes Jaeger spans from Thrift
 //! (<https://github.com/jaegertracing/jaeger-idl/blob/main/thrift/jaeger.thrift>).
 
 use std::borrow::Cow;
@@ -12,7 +12,8 @@ use crate::receiver::thrift::{Malformed, Protocol, Reader, Type};
 
 type Result<T> = std::result::Result<T, Malformed>;
 
-/// No span has more tags, logs or references: a list of nothing takes little there, and much here.
+/// Limits the number of tags, logs or references of a span. Empty elements are small on the wire but large
+/// once decoded.
 fn few(count: usize) -> Result<()> {
     if count <= MAX_PER_SPAN { Ok(()) } else { Err(Malformed) }
 }
@@ -24,12 +25,12 @@ fn refused(Malformed: Malformed) -> Refusal {
     Refusal::Malformed("it is no batch of Jaeger's spans as Thrift".to_owned())
 }
 
-/// A batch over HTTP.
+/// Decodes a batch that was sent over HTTP.
 pub(in crate::receiver) fn batch(body: &[u8]) -> std::result::Result<Telemetry, Refusal> {
     read_batch(&mut Reader::new(Protocol::Binary, body), body.len())
 }
 
-/// A call of `emitBatch`, whose first argument is a batch.
+/// Decodes a datagram with an `emitBatch` call, whose first argument is a batch.
 pub(in crate::receiver) fn call(
     protocol: Protocol,
     datagram: &[u8],
@@ -84,7 +85,7 @@ fn process(reader: &mut Reader<'_>) -> Result<Attributes<'static>> {
     Ok(span::resource(&service, tags).into_iter().map(owned).collect())
 }
 
-/// Nothing for one without an ID. Fields come in any order.
+/// Decodes a span, whose fields may be in any order. Returns `None` if the span has no ID.
 fn read_span<'a>(reader: &mut Reader<'a>, kind: Type) -> Result<Option<(Span<'a>, [String; 2])>> {
     if kind != Type::Struct {
         return Err(Malformed);

@@ -1,4 +1,4 @@
-//! The data points of a metric, collected from its series and written as OTLP has them.
+//! Assembles the data points of a metric from its series, and encodes them as OTLP.
 
 use model::stale::is_stale;
 use model::{Counts, Exemplar, Histogram, SeriesRef, Span};
@@ -7,7 +7,7 @@ use proto::write;
 
 use super::{Sample, is_own};
 
-/// See the module.
+/// The data points of one metric.
 pub(super) struct Points<'a> {
     shape: Shape,
     found: Vec<Point<'a>>,
@@ -15,16 +15,16 @@ pub(super) struct Points<'a> {
 
 /// A data point.
 struct Point<'a> {
-    /// Without bound or quantile.
+    /// The labels, without `le` or `quantile`.
     labels: Vec<(&'a str, &'a str)>,
     time: i64,
     created: Option<i64>,
     is_gone: bool,
     value: f64,
-    /// Histograms and summaries without it can't be told.
+    /// Histograms and summaries without a count are dropped.
     count: Option<f64>,
     sum: Option<f64>,
-    /// Bounds or quantiles with what belongs to them.
+    /// Pairs of bucket bound and cumulative count, or of quantile and value.
     parts: Vec<(f64, f64)>,
     histogram: Option<Histogram>,
     exemplars: Vec<Exemplar>,
@@ -35,7 +35,7 @@ impl<'a> Points<'a> {
         Self { shape, found: Vec::new() }
     }
 
-    /// Adds a sample; `suffix` is what its name has beyond that of the metric.
+    /// Adds a sample. `suffix` is the part of its name after the family name.
     pub fn add(&mut self, series: SeriesRef<'a>, suffix: &str, sample: &Sample<'_>) {
         let part = match self.shape {
             Shape::Histogram => "le",
@@ -44,7 +44,7 @@ impl<'a> Points<'a> {
         };
         let labels: Vec<_> = series.iter().filter(|(name, _)| !is_own(name) && *name != part).collect();
         let is_single = part.is_empty();
-        // Those of one point stand together.
+        // The series of one point are adjacent, so search from the end.
         let known = self.found.iter().rposition(|point| !is_single && point.labels == labels);
         let at = known.unwrap_or_else(|| {
             self.found.push(Point::new(labels, sample.time));
@@ -73,7 +73,7 @@ impl<'a> Points<'a> {
         }
     }
 
-    /// Writes them; how many there are.
+    /// Writes the points and returns their number.
     pub fn write(&self, out: &mut Vec<u8>) -> usize {
         let is_merged = matches!(self.shape, Shape::Histogram | Shape::Summary);
         let whole = || self.found.iter().filter(|point| !is_merged || point.count.is_some());
@@ -105,7 +105,7 @@ impl<'a> Point<'a> {
         }
     }
 
-    /// A histogram whose buckets have bounds of their own, as if its series had come.
+    /// Fills the point from a native histogram with custom buckets, as if its classic series had been added.
     fn take_buckets(&mut self, histogram: &Histogram) {
         let Histogram { counts, positive_spans, custom_values, sum, .. } = histogram;
         let (_, counted, _) = in_buckets(counts);
@@ -114,7 +114,7 @@ impl<'a> Point<'a> {
         for span in positive_spans.iter() {
             bucket += usize::try_from(span.offset).unwrap_or(0);
             for count in counted.by_ref().take(span.length as usize) {
-                // The last one has no bound.
+                // The last bucket (`+Inf`) has no entry in `found`.
                 found.get_mut(bucket).into_iter().for_each(|known| *known = *count);
                 bucket += 1;
             }
@@ -134,7 +134,7 @@ impl<'a> Point<'a> {
         write::fixed64(3, nanos(self.time), out);
     }
 
-    /// Labels, exemplars and flags in the fields that they have.
+    /// Writes the attributes, exemplars and flags under the given field numbers.
     fn rest(&self, attributes: u32, exemplars: u32, flags: u32, out: &mut Vec<u8>) {
         self.labels.iter().for_each(|(name, value)| attribute(attributes, name, value, out));
         for exemplar in self.exemplars.iter().filter(|_| exemplars > 0) {
@@ -211,7 +211,7 @@ impl<'a> Point<'a> {
         for (field, spans, counts) in [(8, positive_spans, positive), (9, negative_spans, negative)] {
             if let Some(first) = spans.first() {
                 write::message(field, out, |out| {
-                    // Buckets are numbered by their lower bound there.
+                    // OTLP indexes buckets by their lower bound, Prometheus by their upper bound.
                     write::number(1, write::zigzag(i64::from(first.offset) - 1), out);
                     write::message(2, out, |out| dense(spans, &counts, out));
                 });
@@ -224,7 +224,7 @@ impl<'a> Point<'a> {
     }
 }
 
-/// What is in the zero bucket, in positive ones and in negative ones.
+/// Returns the absolute counts of the zero bucket, the positive buckets and the negative buckets.
 fn in_buckets(counts: &Counts) -> (u64, Vec<u64>, Vec<u64>) {
     match counts {
         Counts::Integer { zero_count, positive, negative, .. } => {
@@ -237,7 +237,7 @@ fn in_buckets(counts: &Counts) -> (u64, Vec<u64>, Vec<u64>) {
     }
 }
 
-/// Counts that were written as differences.
+/// Decodes delta-encoded counts.
 fn added_up(differences: &[i64]) -> Vec<u64> {
     let mut count = 0;
     let add = |difference: &i64| {
@@ -247,7 +247,7 @@ fn added_up(differences: &[i64]) -> Vec<u64> {
     differences.iter().map(add).collect()
 }
 
-/// The counts of all buckets from the first span on.
+/// Writes the counts of all buckets from the first span on, with zeros for the gaps.
 fn dense(spans: &[Span], counts: &[u64], out: &mut Vec<u8>) {
     let mut counts = counts.iter();
     for (at, span) in spans.iter().enumerate() {
@@ -257,7 +257,7 @@ fn dense(spans: &[Span], counts: &[u64], out: &mut Vec<u8>) {
     }
 }
 
-/// A `KeyValue` with a text.
+/// Writes a `KeyValue` with a string value.
 pub(super) fn attribute(field: u32, name: &str, value: &str, out: &mut Vec<u8>) {
     write::message(field, out, |out| {
         write::bytes(1, name.as_bytes(), out);

@@ -1,5 +1,6 @@
-//! Zipkin's spans as JSON (<https://zipkin.io/zipkin-api/#/default/post_spans>). They are read one by one, so
-//! that a request takes little more memory than it has bytes.
+//! Decodes Zipkin spans from JSON (<https://zipkin.io/zipkin-api/#/default/post_spans>).
+//!
+//! Spans are decoded one at a time, so that a request needs little more memory than its own size.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,7 +13,7 @@ use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 use super::span::{self, Endpoint};
 use crate::receiver::spans::{Event, Span, Spans};
 
-/// More tags or annotations than a span has.
+/// The maximum number of tags or annotations of one span.
 const MOST: usize = 10_000;
 
 #[derive(serde::Deserialize)]
@@ -26,10 +27,10 @@ struct Given<'a> {
     name: Option<Cow<'a, str>>,
     #[serde(default)]
     kind: Option<&'a str>,
-    /// Microseconds.
+    /// The start time in microseconds since the epoch.
     #[serde(default)]
     timestamp: Option<i64>,
-    /// Negative if a clock was set back meanwhile.
+    /// Microseconds. Negative if the clock was set back during the span.
     #[serde(default)]
     duration: Option<i64>,
     #[serde(default, borrow)]
@@ -95,7 +96,7 @@ fn add(spans: &mut Spans, given: Given<'_>, parses: bool) -> Result<(), String> 
     let events = given.annotations.map(|few| few.0).unwrap_or_default();
     let event =
         |Annotation { timestamp, value }| -> Event<'_> { span::event(micros(Some(timestamp)), value) };
-    // Some clients write zeros where there is none.
+    // Some clients send an all-zero ID for a span without a parent.
     let parent = given.parent_id.filter(|id| id.bytes().any(|digit| digit != b'0'));
     let span = Span {
         trace: id(given.trace_id, 32)?,
@@ -147,7 +148,7 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Few<T> {
     }
 }
 
-/// Tags in their order.
+/// Tags in their original order.
 struct Tags<'a>(Vec<(Cow<'a, str>, Value<'a>)>);
 
 impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
@@ -175,7 +176,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Tags<'a> {
     }
 }
 
-/// A text that is borrowed if it has no escapes.
+/// A string that is borrowed if it has no escape sequences.
 #[derive(serde::Deserialize)]
 #[serde(transparent)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);

@@ -1,4 +1,4 @@
-//! Zipkin's spans as protobuf (<https://github.com/openzipkin/zipkin-api/blob/master/zipkin.proto>).
+//! Decodes Zipkin spans from protobuf (<https://github.com/openzipkin/zipkin-api/blob/master/zipkin.proto>).
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -8,7 +8,7 @@ use otlp::{Message, Raw, Telemetry, Value};
 use super::span::{self, Endpoint};
 use crate::receiver::spans::{MAX_PER_SPAN, Span, Spans, check, too_many_fields};
 
-/// A `ListOfSpans`.
+/// Decodes a `ListOfSpans`.
 pub(in crate::receiver) fn request(body: &[u8], parses: bool) -> Result<Telemetry, Refusal> {
     check(body)?;
     let (mut spans, mut outcome) = (Spans::new(body.len()), Ok(()));
@@ -28,7 +28,7 @@ fn add(spans: &mut Spans, given: &Message<'_>, parses: bool) -> Result<(), Refus
         id: id(3) as u64,
         parent: id(2) as u64,
         name: given.text(5),
-        // CLIENT, SERVER, PRODUCER, CONSUMER
+        // Zipkin numbers its kinds from 1: CLIENT, SERVER, PRODUCER, CONSUMER.
         kind: [0, 3, 2, 4, 5].get(given.number(4) as usize).copied().unwrap_or(0),
         start: given.number(6).saturating_mul(1000),
         ..Span::default()

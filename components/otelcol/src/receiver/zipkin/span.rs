@@ -1,5 +1,5 @@
-//! What Zipkin's spans mean in OpenTelemetry (`pkg/translator/zipkin/zipkinv2` of its collector, and
-//! <https://opentelemetry.io/docs/specs/otel/trace/sdk_exporters/zipkin/>).
+//! Translates Zipkin spans to OpenTelemetry, following `pkg/translator/zipkin/zipkinv2` in the OpenTelemetry
+//! Collector and <https://opentelemetry.io/docs/specs/otel/trace/sdk_exporters/zipkin/>.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use otlp::Value;
 
 use crate::receiver::spans::{Attributes, Event, Span, Spans, take, take_text};
 
-/// Whose span it is, or whom it talks to.
+/// The local or remote endpoint of a span.
 #[derive(Debug, Default, PartialEq, serde::Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Endpoint<'a> {
@@ -21,7 +21,7 @@ pub(super) struct Endpoint<'a> {
     pub port: Option<u16>,
 }
 
-/// Tags that say something of the service (semantic conventions 1.6.1, resources).
+/// Prefixes of the tags that become resource attributes (semantic conventions 1.6.1).
 const OF_RESOURCE: [&str; 18] = [
     "aws.ecs.",
     "aws.eks.",
@@ -52,7 +52,7 @@ pub(super) fn add<'a>(
     parses: bool,
 ) -> Result<(), Refusal> {
     let tags = &mut span.attributes;
-    // As it is called now, and as it was before.
+    // `otel.scope.*` is the current name of the tags, and `otel.library.*` the former one.
     let [scope, library] = ["scope", "library"]
         .map(|of| ["name", "version"].map(|what| take_text(tags, &format!("otel.{of}.{what}"))));
     let scope = if scope[0].is_empty() { library } else { scope };
@@ -98,7 +98,7 @@ fn status(tags: &mut Attributes<'_>) -> (u64, String) {
     };
     let mut message =
         if code.is_empty() { String::new() } else { take_text(tags, "otel.status_description") };
-    // `error` says why, or only that.
+    // The `error` tag holds either an error message or just a flag.
     match tags.iter().find(|(name, _)| name == "error").map(|(_, value)| value.to_text().into_owned()) {
         Some(text) if text == "true" || text.is_empty() => {
             take(tags, "error");
@@ -113,7 +113,7 @@ fn status(tags: &mut Attributes<'_>) -> (u64, String) {
     (status, message)
 }
 
-/// What a text looks like.
+/// Parses a string as an integer, a float or a bool, if possible.
 fn parsed(value: &Value<'_>) -> Value<'static> {
     let text = value.to_text();
     let int = text.parse().ok().map(Value::Int);
@@ -122,7 +122,8 @@ fn parsed(value: &Value<'_>) -> Value<'static> {
     int.or_else(double).or_else(bool).unwrap_or_else(|| Value::Text(text.clone().into_owned().into()))
 }
 
-/// An annotation. OpenTelemetry's exporter writes name, attributes as JSON, and how many it has dropped.
+/// Converts an annotation to an event. The OpenTelemetry exporter writes the name, the attributes as JSON and
+/// the dropped attribute count, separated by `|`.
 pub(super) fn event(time: u64, value: Cow<'_, str>) -> Event<'_> {
     let parts = value.split_once('|').and_then(|(name, rest)| Some((name, rest.rsplit_once('|')?.0)));
     let read = |(name, json): (&str, &str)| {
