@@ -1,5 +1,6 @@
-//! `prometheus.exporter.*` for databases. What is asked stands in tables: a statement, and what its columns
-//! mean.
+//! The `prometheus.exporter.*` components for databases.
+//!
+//! Collectors are mostly declarative: a query, and the mapping of its columns to metrics.
 
 pub mod mongodb;
 pub mod mysql;
@@ -9,7 +10,7 @@ mod table;
 use component::Registration;
 use component::exporter::Exporting;
 
-/// All components of the family.
+/// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Exporting<mongodb::MongoDb>>(),
     Registration::of::<Exporting<mysql::Mysql>>(),

@@ -1,8 +1,8 @@
-//! Answers of databases as text, and how their columns become metrics.
+//! Query results in text form, and the mapping of their columns to metrics.
 
 use component::exporter::{Families, Kind};
 
-/// An answer.
+/// The result of a query.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rows {
     pub columns: Vec<String>,
@@ -28,7 +28,7 @@ impl Rows {
 }
 
 impl<'a> Row<'a> {
-    /// What a column says, whatever the case of its name; nothing if there is none.
+    /// Returns the value of a column by case-insensitive name, or an empty string if it is missing or NULL.
     pub fn get(self, name: &str) -> &'a str {
         let at = self.columns.iter().position(|column| column.eq_ignore_ascii_case(name));
         at.map_or("", |at| self.at(at))
@@ -42,13 +42,13 @@ impl<'a> Row<'a> {
         number(self.get(name))
     }
 
-    /// All columns with what they say.
+    /// Iterates over the column names and values.
     pub fn cells(self) -> impl Iterator<Item = (&'a str, &'a str)> {
         self.columns.iter().zip(self.cells).map(|(name, cell)| (&**name, cell.as_deref().unwrap_or_default()))
     }
 }
 
-/// A number, or what databases write for yes and no.
+/// Parses a number, or a boolean as 1 or 0.
 pub fn number(text: &str) -> Option<f64> {
     match text.trim() {
         "t" | "true" => Some(1.0),
@@ -57,7 +57,7 @@ pub fn number(text: &str) -> Option<f64> {
     }
 }
 
-/// A column that is a metric.
+/// A column that becomes a metric.
 #[derive(Clone, Copy, Debug)]
 pub struct Value {
     name: &'static str,
@@ -67,13 +67,13 @@ pub struct Value {
 }
 
 impl Value {
-    /// With one more label.
+    /// Adds a constant label.
     pub const fn of(mut self, name: &'static str, value: &'static str) -> Self {
         self.label = Some((name, value));
         self
     }
 
-    /// In another unit.
+    /// Divides the value by `divisor` to convert its unit.
     pub const fn per(mut self, divisor: f64) -> Self {
         self.divisor = divisor;
         self
@@ -88,7 +88,7 @@ pub const fn gauge(name: &'static str) -> Value {
     Value { name, kind: Kind::Gauge, ..counter(name) }
 }
 
-/// Rows whose first columns are labels, and whose others are metrics. What is NULL is left out.
+/// Maps rows to metrics: the first columns are labels and the rest are values. NULL values are skipped.
 #[derive(Clone, Copy, Debug)]
 pub struct Table {
     pub labels: &'static [&'static str],

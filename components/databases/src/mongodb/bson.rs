@@ -1,11 +1,11 @@
-//! BSON (<https://bsonspec.org/spec.html>), as far as commands and their answers need it.
+//! The subset of BSON (<https://bsonspec.org/spec.html>) that commands and their responses need.
 
 use std::fmt;
 
-/// Documents in documents, far above what the server allows (100).
+/// The maximum nesting depth of documents, well above the server's limit of 100.
 const MAX_DEPTH: usize = 200;
 
-/// A value.
+/// A BSON value.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Bson {
     Double(f64),
@@ -15,22 +15,22 @@ pub enum Bson {
     Binary(Vec<u8>),
     Id([u8; 12]),
     Bool(bool),
-    /// Milliseconds since 1970.
+    /// Milliseconds since the epoch.
     Time(i64),
     Null,
     Int(i32),
-    /// Seconds since 1970, and a number within the second.
+    /// Seconds since the epoch, and an ordinal within that second.
     Timestamp(u32, u32),
     Long(i64),
-    /// Of a kind that nobody here reads.
+    /// A value of a type that the exporter does not use.
     Other,
 }
 
-/// Names and values in order.
+/// A document: fields in order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Document(pub Vec<(String, Bson)>);
 
-/// A document of these names and values.
+/// Builds a document from fields.
 pub fn doc<const N: usize>(fields: [(&str, Bson); N]) -> Document {
     Document(fields.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
 }
@@ -54,7 +54,7 @@ impl From<Document> for Bson {
 }
 
 impl fmt::Display for Bson {
-    /// IDs in hexadecimal.
+    /// Writes strings as they are and object IDs in hexadecimal. Other values produce nothing.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text) => f.write_str(text),
@@ -65,7 +65,8 @@ impl fmt::Display for Bson {
 }
 
 impl Bson {
-    /// A number as the reference exporter takes it; none for texts, lists and IDs.
+    /// Converts the value to a number as the reference exporter does. Returns `None` for strings, arrays and
+    /// IDs.
     pub fn number(&self) -> Option<f64> {
         Some(match self {
             Self::Double(number) => *number,
@@ -85,7 +86,7 @@ impl Bson {
         if let Self::Text(text) = self { Some(text) } else { None }
     }
 
-    /// The documents of a list.
+    /// Iterates over the documents in an array.
     pub fn documents(&self) -> impl Iterator<Item = &Document> {
         let items = if let Self::Array(items) = self { &items[..] } else { &[] };
         items.iter().filter_map(Self::document)
@@ -97,23 +98,23 @@ impl Document {
         self.0.iter().find(|(other, _)| other == name).map(|(_, value)| value)
     }
 
-    /// What is at a path through documents.
+    /// Returns the value at a path through nested documents.
     pub fn at(&self, path: &[&str]) -> Option<&Bson> {
         let (last, documents) = path.split_last()?;
         documents.iter().try_fold(self, |document, name| document.get(name)?.document())?.get(last)
     }
 
-    /// A text at a path; empty if there is none.
+    /// Returns the string at a path, or an empty string.
     pub fn text(&self, path: &[&str]) -> &str {
         self.at(path).and_then(Bson::text).unwrap_or_default()
     }
 
-    /// A number at a path.
+    /// Returns the number at a path.
     pub fn number(&self, path: &[&str]) -> Option<f64> {
         self.at(path)?.number()
     }
 
-    /// As it is sent.
+    /// Encodes the document.
     pub fn bytes(&self) -> Vec<u8> {
         let mut bytes = vec![0; 4];
         for (name, value) in &self.0 {
@@ -129,7 +130,7 @@ impl Document {
         bytes
     }
 
-    /// Reads one, with its length at the beginning.
+    /// Decodes a length-prefixed document.
     pub fn read(bytes: &[u8]) -> Result<Self, &'static str> {
         Reader(bytes).document(0)
     }
@@ -182,7 +183,7 @@ impl<'a> Reader<'a> {
         self.fixed().map(|bytes| u32::from_le_bytes(bytes) as usize)
     }
 
-    /// A text that a zero ends.
+    /// Reads a NUL-terminated string.
     fn name(&mut self) -> Result<String, &'static str> {
         let end = self.0.iter().position(|byte| *byte == 0).ok_or(CUT_OFF)?;
         let name = String::from_utf8_lossy(self.take(end)?).into_owned();
@@ -272,7 +273,7 @@ mod tests {
         for end in 0..bytes.len() {
             assert!(Document::read(&bytes[..end]).is_err(), "{end}");
         }
-        // The example of the specification.
+        // The example from the specification.
         let hello = b"\x16\x00\x00\x00\x02hello\x00\x06\x00\x00\x00world\x00\x00";
         assert_eq!(doc([("hello", "world".into())]).bytes(), hello);
     }

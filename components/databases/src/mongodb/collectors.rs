@@ -1,4 +1,4 @@
-//! What is asked of a MongoDB server, and by which names that is known.
+//! The collectors: the commands sent to a MongoDB server, and the metrics derived from their responses.
 
 use component::exporter::Kind;
 use jiff::Timestamp;
@@ -7,30 +7,30 @@ use super::bson::{Bson, Document, doc};
 use super::connection::{Connection, Failure};
 use super::names::{Labels, Metrics};
 
-/// The server has no replica set, or not yet (`NoReplicationEnabled`, `NotYetInitialized`).
+/// Error codes of a server without an initialized replica set (`NoReplicationEnabled`, `NotYetInitialized`).
 const NO_REPLICATION: [i32; 2] = [76, 94];
-/// The user may not ask that.
+/// The error code for a command that the user is not authorized to run.
 const UNAUTHORIZED: i32 = 13;
-/// Databases that belong to the server.
+/// The system databases.
 const SYSTEM: [&str; 3] = ["admin", "config", "local"];
-/// Until when changes in a cluster are counted, in milliseconds.
+/// The window for counting sharding changelog events, in milliseconds.
 const TEN_MINUTES: i64 = 600_000;
 
-/// What kind of server it is.
+/// The role of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Node {
     Mongod,
-    /// Knows where the data of a sharded cluster is.
+    /// The query router of a sharded cluster.
     Mongos,
-    /// Votes, but has no data.
+    /// A replica set member that votes but holds no data.
     Arbiter,
 }
 
-/// A server that answers.
+/// A connected server.
 pub struct Server {
     pub connection: Connection,
     pub node: Node,
-    /// What all its metrics have.
+    /// The topology labels added to the server's metrics.
     pub labels: Labels,
 }
 
@@ -53,7 +53,7 @@ impl Server {
         self.connection.run("admin", doc([(command, 1.into())])).await
     }
 
-    /// The cluster and the replica set that the server belongs to, as far as it may be asked.
+    /// Returns the labels for the server's cluster and replica set. Values that cannot be queried are empty.
     async fn topology(&mut self) -> Labels {
         let options = self.admin("getCmdLineOpts").await.unwrap_or_default();
         let role = match options.at(&["parsed", "sharding", "configDB"]) {
@@ -102,7 +102,7 @@ impl Server {
         Ok(databases.map(|database| database.text(&["name"]).to_owned()).collect())
     }
 
-    /// The collections of users, by database.
+    /// Lists the user collections as pairs of database and collection name.
     async fn collections(&mut self) -> Result<Vec<(String, String)>, Failure> {
         let kinds = Bson::Array(vec!["collection".into(), "timeseries".into()]);
         let mut found = Vec::new();
@@ -132,7 +132,8 @@ impl Server {
         self.connection.all(database, question).await
     }
 
-    /// What a collection says of itself. It may have gone by now, or be of a kind that says nothing.
+    /// Runs an aggregation on a collection. A server error yields no documents, because the collection may
+    /// have been dropped or may not support the stage. Only authorization errors are reported.
     async fn of_collection(
         &mut self,
         database: &str,
@@ -151,19 +152,19 @@ impl Server {
         }
     }
 
-    /// How many documents of a collection fit.
+    /// Counts the documents that match `filter` in a collection of the `config` database.
     async fn count(&mut self, name: &str, filter: Document) -> Result<f64, Failure> {
         let steps = vec![doc([("$match", filter.into())]), doc([("$count", "n".into())])];
         let counted = self.aggregate("config", name, steps).await?;
         Ok(counted.first().and_then(|counted| counted.number(&["n"])).unwrap_or_default())
     }
 
-    /// What the server writes down for its makers: the bulk of all metrics.
+    /// Collects `getDiagnosticData`, which is the source of most metrics.
     pub async fn diagnostics(&mut self, out: &mut Metrics) -> Done {
         let answer = self.admin("getDiagnosticData").await;
         let data = answer.as_ref().ok().and_then(|answer| answer.get("data")?.document()).cloned();
         let mut data = data.unwrap_or_default();
-        // From version 8 on, it is in blocks.
+        // Since MongoDB 8, the data is grouped into sections.
         if data.get("common").is_some() {
             let blocks = data.0.into_iter().filter_map(|(_, block)| block.document().cloned());
             data = Document(blocks.flat_map(|block| block.0).collect());
@@ -204,7 +205,7 @@ impl Server {
         Ok(())
     }
 
-    /// Metrics that only the names of older exporters have.
+    /// Collects the metrics that exist only in compatible mode.
     async fn older(&mut self, data: &Document, out: &mut Metrics) {
         let sum = |paths: [&[&str]; 2]| paths.iter().filter_map(|path| data.number(path)).sum();
         let acquiring = ["serverStatus", "locks", "Global", "timeAcquiringMicros"];
@@ -236,7 +237,7 @@ impl Server {
     async fn replication(&mut self, data: &Document, out: &mut Metrics) {
         let status = self.admin("replSetGetStatus").await.unwrap_or_default();
         let set = Labels::from([("set", status.text(&["set"]).to_owned())]);
-        let state = status.number(&["myState"]).unwrap_or(6.0); // unknown
+        let state = status.number(&["myState"]).unwrap_or(6.0); // 6 is the state UNKNOWN.
         out.add("mongodb_mongod_replset_my_state", Kind::Gauge, set, state);
         if let Some(status) = data.get("replSetGetStatus").and_then(Bson::document) {
             members(status, out);
@@ -265,7 +266,7 @@ impl Server {
         out.add("mongodb_mongod_replset_number_of_members", Kind::Gauge, set, members);
     }
 
-    /// The size of each database.
+    /// Collects the size of each database.
     pub async fn databases_sizes(&mut self, free: bool, out: &mut Metrics) -> Done {
         for database in self.databases().await? {
             let mut question = doc([("dbStats", 1.into()), ("scale", 1.into())]);
@@ -287,7 +288,7 @@ impl Server {
         Ok(())
     }
 
-    /// The size of each collection, and how long it takes.
+    /// Collects the size and latency statistics of each collection.
     pub async fn collection_sizes(&mut self, out: &mut Metrics) -> Done {
         for (database, collection) in self.collections().await? {
             let latency = doc([("histograms", Bson::Bool(false))]);
@@ -305,7 +306,7 @@ impl Server {
         Ok(())
     }
 
-    /// How often each index is used.
+    /// Collects the usage count of each index.
     pub async fn indexes(&mut self, out: &mut Metrics) -> Done {
         for (database, collection) in self.collections().await? {
             let steps = vec![doc([("$indexStats", doc([]).into())])];
@@ -322,7 +323,7 @@ impl Server {
         Ok(())
     }
 
-    /// Which collections the time is spent on.
+    /// Collects the time spent on operations per collection.
     pub async fn top(&mut self, out: &mut Metrics) -> Done {
         let answer = self.admin("top").await?;
         for (name, totals) in answer.get("totals").and_then(Bson::document).into_iter().flat_map(|all| &all.0)
@@ -335,7 +336,7 @@ impl Server {
         Ok(())
     }
 
-    /// Operations that have run for long.
+    /// Collects the operations that have been running for at least `slow`.
     pub async fn operations(&mut self, slow: std::time::Duration, out: &mut Metrics) -> Done {
         let running = doc([("$exists", Bson::Bool(true)), ("$gte", Bson::Long(slow.as_micros() as i64))]);
         let own = doc([("$regex", "^admin.*|^local.*".into())]);
@@ -361,7 +362,7 @@ impl Server {
         Ok(())
     }
 
-    /// `replSetGetStatus`, or `replSetGetConfig` with the prefix `rs_cfg`.
+    /// Collects `replSetGetStatus`, or `replSetGetConfig` under the prefix `rs_cfg`.
     pub async fn replica_set(&mut self, command: &str, out: &mut Metrics) -> Done {
         match self.admin(command).await {
             Ok(answer) => {
@@ -376,7 +377,7 @@ impl Server {
         }
     }
 
-    /// Which version's features may be used.
+    /// Collects the feature compatibility version.
     pub async fn compatibility(&mut self, out: &mut Metrics) -> Done {
         let question = doc([("getParameter", 1.into()), ("featureCompatibilityVersion", 1.into())]);
         let answer = self.connection.run("admin", question).await?;
@@ -388,7 +389,7 @@ impl Server {
         Ok(())
     }
 
-    /// How the data of a sharded cluster is spread.
+    /// Collects the data distribution of a sharded cluster.
     pub async fn shards(&mut self, out: &mut Metrics) -> Done {
         let gauge = |out: &mut Metrics, name: &str, labels: Labels, value| {
             out.add(&format!("mongodb_mongos_sharding_{name}"), Kind::Gauge, labels, value);
@@ -415,13 +416,14 @@ impl Server {
         let balancer = self.admin("balancerStatus").await?;
         let number = |is_true| f64::from(u8::from(is_true));
         gauge(out, "balancer_enabled", Labels::new(), number(balancer.text(&["mode"]) == "full"));
-        // As the reference exporter has it: 1 between rounds.
+        // The value is 1 between balancer rounds, as in the reference exporter.
         let is_running = balancer.get("inBalancerRound") != Some(&Bson::Bool(true));
         gauge(out, "chunks_is_balancer_running", Labels::new(), number(is_running));
         self.changes(out).await
     }
 
-    /// The chunks of each collection. They name it, or from MongoDB 5 on its UUID.
+    /// Collects the chunk count of each collection. Chunks reference their collection by name, or by UUID
+    /// since MongoDB 5.
     async fn chunks(&mut self, out: &mut Metrics) -> Done {
         let collections = self.connection.all("config", doc([("find", "collections".into())])).await?;
         let key = doc([("ns", "$ns".into()), ("uuid", "$uuid".into()), ("shard", "$shard".into())]);
@@ -442,7 +444,7 @@ impl Server {
         Ok(())
     }
 
-    /// What has happened to the chunks of late.
+    /// Counts the sharding changelog events of the last ten minutes.
     async fn changes(&mut self, out: &mut Metrics) -> Done {
         let since = Bson::Time(Timestamp::now().as_millisecond() - TEN_MINUTES);
         let event = doc([("event", "$what".into()), ("note", "$details.note".into())]);
@@ -464,7 +466,7 @@ impl Server {
     }
 }
 
-/// The databases of a sharded cluster, by shard.
+/// Adds the per-shard statistics of a database.
 fn shards_of(stats: &Document, out: &mut Metrics) {
     for (shard, stats) in stats.get("raw").and_then(Bson::document).into_iter().flat_map(|raw| &raw.0) {
         let Some(stats) = stats.document() else { continue };
@@ -482,8 +484,8 @@ fn shards_of(stats: &Document, out: &mut Metrics) {
     }
 }
 
-/// Locks, whose kinds and modes are labels: name, path, mode, kind. The second is as the reference exporter
-/// has it.
+/// Lock metrics, as metric name, path, and the labels `lock_mode` and `resource`. The mismatched resource of
+/// the second entry follows the reference exporter.
 const LOCKS: &[(&str, [&str; 3], &str, &str)] = &[
     ("acquireCount", ["ParallelBatchWriterMode", "acquireCount", "r"], "r", "ParallelBatchWriterMode"),
     ("acquireCount", ["ParallelBatchWriterMode", "acquireCount", "w"], "w", "ReplicationStateTransition"),
@@ -515,7 +517,7 @@ fn locks(data: &Document, out: &mut Metrics) {
     }
 }
 
-/// The members of a replica set as one of them sees them.
+/// Adds the metrics of all replica set members, as seen by the queried member.
 fn members(status: &Document, out: &mut Metrics) {
     let set = status.text(&["set"]);
     let members: Vec<&Document> = status.get("members").into_iter().flat_map(Bson::documents).collect();
@@ -544,7 +546,7 @@ fn members(status: &Document, out: &mut Metrics) {
             ("member_election_date", member.number(&["electionTime"])),
             ("member_replication_lag", lag().filter(|_| state != "PRIMARY")),
             ("member_ping_ms", member.number(&["pingMs"])),
-            // 0 for the member itself, as in the reference exporter.
+            // These are 0 for the queried member, as in the reference exporter.
             ("member_last_heartbeat", seconds(member, "lastHeartbeat").or(Some(0.0))),
             ("member_last_heartbeat_recv", seconds(member, "lastHeartbeatRecv").or(Some(0.0))),
             ("member_config_version", member.number(&["configVersion"]).filter(|version| *version > 0.0)),

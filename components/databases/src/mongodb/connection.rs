@@ -1,4 +1,4 @@
-//! Commands to a MongoDB server, from version 3.6 on
+//! A minimal client that sends commands to MongoDB 3.6 and later
 //! (<https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/>).
 
 use std::fmt::Write as _;
@@ -12,35 +12,35 @@ use tokio::time::Instant;
 use super::bson::{Bson, Document, doc};
 use super::uri::Uri;
 
-/// `OP_MSG`.
+/// The opcode of `OP_MSG`.
 const MESSAGE: u32 = 2013;
-/// The longest that servers send (`maxMessageSizeBytes`).
+/// The maximum size of a server message (`maxMessageSizeBytes`).
 const MAX_MESSAGE: usize = 48_000_000;
 
-/// Why a command has no answer.
+/// The reason why a command failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
-    /// The server refuses.
+    /// The server rejected the command.
     #[error("{text}")]
     Refused {
-        /// MongoDB's number of the error.
+        /// MongoDB's error code.
         code: i32,
-        /// What it says.
+        /// The server's error message.
         text: String,
     },
-    /// There is no connection any more.
+    /// The connection is no longer usable.
     #[error("{0}")]
     Lost(String),
 }
 
-/// A connection that has logged in.
+/// An authenticated connection.
 pub struct Connection {
     wire: Wire,
     number: u32,
 }
 
 impl Connection {
-    /// Connects to the first server that answers; to the primary one, unless `direct`.
+    /// Connects to the first reachable host, and then to its primary unless `direct` is set.
     pub async fn open(uri: &Uri, dialer: &Dialer, direct: bool, deadline: Instant) -> Result<Self, String> {
         let found;
         let uri = if uri.is_in_dns {
@@ -51,7 +51,7 @@ impl Connection {
         };
         let mut failures = Vec::new();
         for (at, (host, port)) in uri.hosts.iter().enumerate() {
-            // One that does not answer leaves time for the others.
+            // Divide the remaining time, so that an unresponsive host leaves time for the others.
             let left = deadline.saturating_duration_since(Instant::now()) / (uri.hosts.len() - at) as u32;
             match Self::to(uri, dialer, host, *port, Instant::now() + left).await {
                 Ok(mut connection) if direct => {
@@ -89,17 +89,17 @@ impl Connection {
         Ok(Self { wire, number: 0 })
     }
 
-    /// The answer to a command.
+    /// Runs a command and returns its response.
     pub async fn run(&mut self, database: &str, mut command: Document) -> Result<Document, Failure> {
         command.0.push(("$db".to_owned(), database.into()));
-        // So that a secondary server answers too.
+        // This preference lets a secondary execute the command too.
         let preference = doc([("mode", "primaryPreferred".into())]);
         command.0.push(("$readPreference".to_owned(), preference.into()));
         let lost = |error: std::io::Error| Failure::Lost(error.to_string());
         let body = command.bytes();
         self.number += 1;
         let mut message = Vec::with_capacity(body.len() + 21);
-        // Flags, and one section with a document.
+        // The header and the flags, followed by one section with a document.
         for number in [body.len() as u32 + 21, self.number, 0, MESSAGE, 0] {
             message.extend(number.to_le_bytes());
         }
@@ -112,7 +112,7 @@ impl Connection {
         }
         let mut answer = vec![0; length - 4];
         self.wire.read_exact(&mut answer).await.map_err(lost)?;
-        // Three numbers of the head, the flags, and the kind of the section.
+        // Skip the three remaining header fields, the flags and the section kind.
         let answer = Document::read(&answer[17..]).map_err(|error| Failure::Lost(error.to_owned()))?;
         if answer.number(&["ok"]) == Some(1.0) {
             return Ok(answer);
@@ -121,7 +121,7 @@ impl Connection {
         Err(Failure::Refused { code, text: answer.text(&["errmsg"]).to_owned() })
     }
 
-    /// All documents that a command with a cursor gives.
+    /// Runs a command that returns a cursor, and fetches all of its documents.
     pub async fn all(&mut self, database: &str, command: Document) -> Result<Vec<Document>, Failure> {
         let mut answer = self.run(database, command).await?;
         let mut found = Vec::new();
@@ -139,7 +139,8 @@ impl Connection {
         Ok(found)
     }
 
-    /// <https://github.com/mongodb/specifications/blob/master/source/auth/auth.md>
+    /// Authenticates with SCRAM
+    /// (<https://github.com/mongodb/specifications/blob/master/source/auth/auth.md>).
     async fn log_in(&mut self, uri: &Uri) -> Result<(), String> {
         if uri.user.is_empty() {
             return Ok(());
@@ -158,7 +159,7 @@ impl Connection {
             }
         };
         let password = match hash {
-            // As MongoDB has kept passwords from its beginning.
+            // SCRAM-SHA-1 uses MongoDB's legacy password digest.
             Hash::Sha1 => {
                 let digest = Md5::digest(format!("{}:mongo:{}", uri.user, uri.password.expose()));
                 digest.iter().fold(String::new(), |mut text, byte| {
@@ -187,7 +188,7 @@ impl Connection {
         if payload(&last) != proven.expected {
             return Err("can't log in: the server does not know the password itself".to_owned());
         }
-        // Servers before 4.4 want an empty message at the end.
+        // Servers before 4.4 require a final empty message.
         while last.get("done") == Some(&Bson::Bool(false)) {
             last = self.run(uri.auth_source(), next(String::new())).await.map_err(text)?;
         }

@@ -1,5 +1,6 @@
-//! `prometheus.exporter.mongodb`: what a MongoDB server says of itself, from version 3.6 on. Names and labels
-//! are those of `mongodb_exporter` 0.47, which Alloy 1.18 has inside
+//! `prometheus.exporter.mongodb`: metrics of MongoDB 3.6 and later.
+//!
+//! Metric names and labels match `mongodb_exporter` 0.47, which Alloy 1.18 embeds
 //! (<https://github.com/percona/mongodb_exporter>).
 
 mod bson;
@@ -21,52 +22,54 @@ use connection::{Connection, Failure};
 use names::{Labels, Metrics};
 use uri::Uri;
 
-/// Exports metrics of a MongoDB server.
+/// Exposes the metrics of a MongoDB server, version 3.6 or later, as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The server: `mongodb://user:password@localhost:27017/`.
+    /// Connection string, such as `mongodb://user:password@localhost:27017/`. `mongodb+srv://` is supported
+    /// too. Authentication uses SCRAM.
     #[syntax(required)]
     pub mongodb_uri: Secret,
-    /// Whether all below is collected, whatever it says.
+    /// Enable all collectors and collection discovery, regardless of the `enable_*` arguments and
+    /// `discovering_mode`.
     #[syntax(default = true)]
     pub collect_all: bool,
-    /// Whether metrics have the names of older exporters too.
+    /// Also expose metrics under the names that older versions of the exporter used.
     #[syntax(default = true)]
     pub compatible_mode: bool,
-    /// Whether the named server is asked, not the primary one of its replica set.
+    /// Query the server in `mongodb_uri` itself instead of the primary of its replica set.
     pub direct_connect: bool,
-    /// Whether collections are looked for; without it, `enable_coll_stats` and `enable_index_stats` do
-    /// nothing.
+    /// Discover the collections of all user databases. `enable_coll_stats` and `enable_index_stats` have no
+    /// effect without it.
     pub discovering_mode: bool,
-    /// How long an operation has run that is shown.
+    /// Minimum running time of the operations that `enable_currentop_metrics` reports.
     #[syntax(default = Duration::from_secs(60))]
     pub currentop_slow_time: Duration,
-    /// The size and speed of each collection.
+    /// Collect the size and latency statistics of each collection. Requires `discovering_mode`.
     pub enable_coll_stats: bool,
-    /// Operations that have run for long.
+    /// Collect the operations that have been running for at least `currentop_slow_time`.
     pub enable_currentop_metrics: bool,
-    /// The size of each database.
+    /// Collect the size of each database (`dbStats`).
     pub enable_db_stats: bool,
-    /// What databases would give back.
+    /// Include free storage in the statistics of `enable_db_stats`.
     pub enable_db_stats_free_storage: bool,
-    /// What the server writes down for its makers, which is most of all.
+    /// Collect `getDiagnosticData`, which includes the server status and provides most metrics.
     pub enable_diagnostic_data: bool,
-    /// Which version's features may be used.
+    /// Collect the feature compatibility version.
     pub enable_fcv: bool,
-    /// How often each index is used.
+    /// Collect the usage count of each index. Requires `discovering_mode`.
     pub enable_index_stats: bool,
-    /// Has no effect: backups of Percona are not looked at.
+    /// Has no effect: Percona Backup for MongoDB is not monitored.
     pub enable_pbm_metrics: bool,
     /// Has no effect, as in Alloy.
     pub enable_profile: bool,
-    /// How the replica set is configured.
+    /// Collect the replica set configuration (`replSetGetConfig`).
     pub enable_replicaset_config: bool,
-    /// How the replica set is.
+    /// Collect the replica set status (`replSetGetStatus`).
     pub enable_replicaset_status: bool,
-    /// How the data of a sharded cluster is spread.
+    /// Collect the chunk distribution of a sharded cluster. Applies only to `mongos`.
     pub enable_shards: bool,
-    /// Which collections the time is spent on.
+    /// Collect the time spent on operations per collection (`top`).
     pub enable_top_metrics: bool,
 }
 
@@ -76,7 +79,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.mongodb` component.
 pub struct MongoDb {
     arguments: Arguments,
     uri: Uri,
@@ -130,7 +133,7 @@ impl Exporter for MongoDb {
     }
 }
 
-/// Runs a collector and notes how long it took.
+/// Runs a collector and records its duration. Returns from the caller if the connection is lost.
 macro_rules! collect {
     ($out:ident, $name:literal, $run:expr) => {{
         let start = Instant::now();
@@ -179,7 +182,7 @@ impl MongoDb {
         if is_mongod && (all || wanted.enable_fcv) {
             collect!(out, "fcv", server.compatibility(out));
         }
-        // At last, as these take long where there are many collections.
+        // These run last because they are slow on servers with many collections.
         if finds_collections && (all || wanted.enable_coll_stats) {
             collect!(out, "collstats", server.collection_sizes(out));
         }

@@ -1,5 +1,7 @@
-//! What becomes of an answer: each number a metric, named after its path; and those that also have the name
-//! that older dashboards know.
+//! Converts command responses to metrics.
+//!
+//! Each number becomes a metric named after its path. In compatible mode, some also get the legacy name that
+//! older dashboards use.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -10,7 +12,7 @@ use super::bson::{Bson, Document};
 /// Labels of a metric.
 pub type Labels = BTreeMap<&'static str, String>;
 
-/// Beginnings of paths that are shortened; the first that fits.
+/// Path prefixes and their abbreviations. The first match applies.
 const SHORT: &[(&str, &str)] = &[
     ("serverStatus.wiredTiger.transaction", "ss_wt_txn"),
     ("serverStatus.wiredTiger", "ss_wt"),
@@ -23,7 +25,7 @@ const SHORT: &[(&str, &str)] = &[
     ("local.oplog.rs.stats", "oplog_stats"),
 ];
 
-/// Documents whose fields are values of a label, not parts of the name.
+/// Documents whose field names become label values instead of parts of the metric name.
 const LABELS: &[(&str, &str)] = &[
     ("collStats.storageStats.indexDetails.", "index_name"),
     ("globalLock.activeQueue.", "count_type"),
@@ -48,7 +50,7 @@ const LABELS: &[(&str, &str)] = &[
     ("config.image_collection.stats.storageStats.indexSizes.", "index_name"),
 ];
 
-/// Documents of documents whose names are values of a label.
+/// Documents whose subdocument names become values of the `index_name` label.
 const INNER_LABELS: &[&str] = &[
     "storageStats.indexDetails.",
     "config.image_collection.stats.storageStats.indexDetails.",
@@ -56,11 +58,11 @@ const INNER_LABELS: &[&str] = &[
     "collstats.storageStats.indexDetails.",
 ];
 
-/// Metrics that are gathered under one name, by what their names end in: name, beginning, label, and the ends
-/// with the label's values.
+/// A rule that merges several metrics into one: the resulting name, the common prefix, the label, and pairs
+/// of suffix and label value.
 type Gathered = (&'static str, &'static str, &'static str, &'static [(&'static str, &'static str)]);
 
-/// These have no other name.
+/// Rules whose result replaces the original metric.
 const GATHERED: &[Gathered] = &[
     (
         "mongodb_ss_opLatencies_ops",
@@ -104,7 +106,7 @@ const GATHERED: &[Gathered] = &[
     ),
 ];
 
-/// These have an older name besides.
+/// Rules whose result is a legacy metric in addition to the original.
 const GATHERED_TOO: &[Gathered] = &[
     (
         "mongodb_mongod_global_lock_client",
@@ -216,7 +218,7 @@ const GATHERED_TOO: &[Gathered] = &[
     ),
 ];
 
-/// Metrics that have an older name besides: name, older name, and what their label is called there.
+/// Legacy aliases: the metric name, the legacy name, and the legacy name of its label.
 const OLDER: &[(&str, &str, &str)] = &[
     ("mongodb_ss_asserts", "mongodb_asserts_total", "type"),
     ("mongodb_ss_connections", "mongodb_connections", "state"),
@@ -347,7 +349,7 @@ const OLDER: &[(&str, &str, &str)] = &[
     ("mongodb_dbstats_objects", "mongodb_mongod_db_objects_total", ""),
 ];
 
-/// Values of labels that have another spelling under the older name.
+/// Label values that are spelled differently in a legacy metric.
 const SINGULAR: &[(&str, &str, &str)] = &[
     ("mongodb_mongod_global_lock_current_queue", "readers", "reader"),
     ("mongodb_mongod_global_lock_current_queue", "writers", "writer"),
@@ -359,9 +361,9 @@ const SINGULAR: &[(&str, &str, &str)] = &[
     ("mongodb_mongod_op_latencies_latency_total", "writes", "write"),
 ];
 
-/// Gathers metrics; the first of several with one name and the same labels stays.
+/// Collects metrics. Of several series with the same name and labels, the first is kept.
 pub struct Metrics {
-    /// Whether metrics have their older names too.
+    /// Whether metrics are also added under their legacy names.
     pub compatible: bool,
     families: Families,
     places: HashMap<String, usize>,
@@ -377,12 +379,12 @@ impl Metrics {
         self.families
     }
 
-    /// Says what can't be measured.
+    /// Reports that some metrics could not be collected.
     pub fn trouble(&mut self, what: String) {
         self.families.trouble(what);
     }
 
-    /// Adds a metric. Labels without a value are left out.
+    /// Adds a metric. Labels with an empty value are omitted.
     pub fn add(&mut self, name: &str, kind: Kind, mut labels: Labels, value: f64) {
         labels.retain(|_, value| !value.is_empty());
         let place = *self.places.entry(name.to_owned()).or_insert_with(|| {
@@ -399,7 +401,7 @@ impl Metrics {
         }
     }
 
-    /// Each number in a document.
+    /// Adds a metric for each number in a document, recursively.
     pub fn of(&mut self, prefix: &str, document: &Document, labels: &Labels) {
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}.") };
         for (name, value) in document.0.iter().filter(|(name, _)| name != "histograms") {
@@ -417,7 +419,7 @@ impl Metrics {
         }
     }
 
-    /// A member of a replica set, told apart by its name.
+    /// Adds the metrics of a replica set member, labelled with its name and state.
     fn of_member(&mut self, prefix: &str, member: &Document, labels: &Labels) {
         let mut labels = labels.clone();
         for (label, field) in [("member_idx", "name"), ("member_state", "stateStr"), ("member_idx", "host")] {
@@ -460,7 +462,7 @@ impl Metrics {
     }
 }
 
-/// The labels under an older name: what tells the metrics apart there is called `label`.
+/// Converts labels for a legacy metric, in which the distinguishing label is named `label`.
 fn renamed(older: &str, label: &'static str, labels: &Labels) -> Labels {
     let is_own = |name: &str| name.ends_with("_type") || name == "txn_rw";
     let renamed = labels.iter().map(|(name, value)| {
@@ -481,7 +483,7 @@ fn gathered<'a>(table: &'a [Gathered], name: &'a str) -> impl Iterator<Item = (&
     })
 }
 
-/// The name of a metric by its path: what no name may have becomes one underscore.
+/// Converts a path to a metric name. Each run of invalid characters becomes one underscore.
 fn named(path: &str) -> String {
     let short = SHORT.iter().find_map(|(long, short)| {
         path.strip_prefix(long).filter(|rest| rest.starts_with('.')).map(|rest| format!("{short}{rest}"))

@@ -1,4 +1,4 @@
-//! Servers that DNS knows, as with `mongodb+srv://`
+//! DNS seed list discovery for `mongodb+srv://`
 //! (<https://github.com/mongodb/specifications/blob/master/source/initial-dns-seedlist-discovery/initial-dns-seedlist-discovery.md>).
 
 use hickory_resolver::TokioResolver;
@@ -6,7 +6,7 @@ use hickory_resolver::proto::rr::RData;
 
 use super::uri::Uri;
 
-/// The URI with the servers that there are now.
+/// Returns the URI with its hosts and options resolved from SRV and TXT records.
 pub async fn resolved(uri: &Uri) -> Result<Uri, String> {
     let (name, _) = uri.hosts.first().ok_or("no name")?;
     let built = TokioResolver::builder_tokio().and_then(|builder| builder.build());
@@ -20,10 +20,10 @@ pub async fn resolved(uri: &Uri) -> Result<Uri, String> {
     let mut uri = uri.clone();
     uri.hosts = servers.collect();
     if let Some((other, _)) = uri.hosts.iter().find(|(server, _)| !is_near(name, server)) {
-        // Who answers for DNS might lead the password elsewhere.
+        // A spoofed DNS response could otherwise send the credentials to another domain.
         return Err(format!("{name}: its server {other} is in another domain"));
     }
-    let options = resolver.txt_lookup(format!("{name}.")).await; // there may be none
+    let options = resolver.txt_lookup(format!("{name}.")).await; // TXT records are optional.
     for record in options.iter().flat_map(|found| found.answers()) {
         if let RData::TXT(text) = &record.data {
             uri.add(&String::from_utf8_lossy(&text.txt_data.concat()));
@@ -32,7 +32,7 @@ pub async fn resolved(uri: &Uri) -> Result<Uri, String> {
     Ok(uri)
 }
 
-/// Whether a server is in the domain that a name is in.
+/// Returns whether `server` is in the parent domain of `name`.
 fn is_near(name: &str, server: &str) -> bool {
     let domain =
         name.split_once('.').filter(|(_, domain)| domain.contains('.')).map_or(name, |parts| parts.1);

@@ -1,4 +1,4 @@
-//! Where the server is (<https://www.mongodb.com/docs/manual/reference/connection-string/>).
+//! Parses MongoDB connection strings (<https://www.mongodb.com/docs/manual/reference/connection-string/>).
 
 use std::collections::BTreeMap;
 
@@ -14,17 +14,17 @@ pub struct Uri {
     pub hosts: Vec<(String, u16)>,
     pub user: String,
     pub password: Secret,
-    /// Whether DNS knows the servers, and `hosts` has the name to ask for.
+    /// Whether the scheme is `mongodb+srv`, in which case `hosts` holds the name to resolve.
     pub is_in_dns: bool,
     database: String,
     auth_source: String,
     pub mechanism: Option<String>,
     pub tls: Option<TlsConfig>,
-    /// Hosts and ports as they are written, which is the label `instance`.
+    /// The hosts and ports as written, used for the `instance` label.
     pub instance: String,
 }
 
-/// Host and port of a server.
+/// Parses `HOST` or `HOST:PORT`. The port defaults to 27017.
 pub fn host(text: &str) -> Option<(String, u16)> {
     match text.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && (!host.contains(':') || host.ends_with(']')) => {
@@ -36,7 +36,7 @@ pub fn host(text: &str) -> Option<(String, u16)> {
 }
 
 impl Uri {
-    /// Messages do not repeat the text, which has a password.
+    /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let in_dns = text.strip_prefix("mongodb+srv://");
@@ -68,12 +68,12 @@ impl Uri {
         })
     }
 
-    /// The database that knows the user.
+    /// Returns the database to authenticate against.
     pub fn auth_source(&self) -> &str {
         [&*self.auth_source, &self.database].into_iter().find(|name| !name.is_empty()).unwrap_or("admin")
     }
 
-    /// Takes options from elsewhere, unless it has them itself.
+    /// Adds the options from a TXT record. Options in the URI take precedence.
     pub fn add(&mut self, query: &str) {
         if let Some(source) = options(query).remove("authsource").filter(|_| self.auth_source.is_empty()) {
             self.auth_source = source;
@@ -81,13 +81,14 @@ impl Uri {
     }
 }
 
-/// Their names count in any case.
+/// Parses a query string. Option names are case-insensitive.
 fn options(query: &str) -> BTreeMap<String, String> {
     let options = url::form_urlencoded::parse(query.as_bytes());
     options.map(|(name, value)| (name.to_lowercase(), value.into_owned())).collect()
 }
 
-/// Without a word on it, connections are secured if servers are in DNS, or there is a file for it.
+/// Builds the TLS configuration. Without a `tls` or `ssl` option, TLS is used for `mongodb+srv` or if a
+/// certificate file is given.
 fn tls<'a>(option: &impl Fn(&str) -> Option<&'a str>, in_dns: bool) -> Result<Option<TlsConfig>, String> {
     let is_set = |names: [&str; 2]| names.iter().find_map(|name| option(name)) == Some("true");
     let given = option("tls").or_else(|| option("ssl"));
@@ -96,7 +97,7 @@ fn tls<'a>(option: &impl Fn(&str) -> Option<&'a str>, in_dns: bool) -> Result<Op
         return Ok(None);
     }
     let file = |name: &str| option(name).unwrap_or_default().to_owned();
-    // One file has both.
+    // One file contains both the certificate and the key.
     let key = file("tlscertificatekeyfile");
     let tls = TlsConfig {
         ca_file: file("tlscafile"),

@@ -1,4 +1,4 @@
-//! What `prometheus.exporter.mysql` takes.
+//! The arguments of `prometheus.exporter.mysql`.
 
 use component::BuildError;
 use syntax::{Block, Secret};
@@ -6,123 +6,137 @@ use syntax::{Block, Secret};
 use super::collectors::Collector;
 use super::source::Source;
 
-/// Shows metrics of a MySQL or `MariaDB` server. The user needs `PROCESS`, `REPLICATION CLIENT` and `SELECT`.
+/// Exposes the metrics of a MySQL or `MariaDB` server as a scrape target. The database user needs the
+/// privileges `PROCESS`, `REPLICATION CLIENT` and `SELECT`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the server is, as Go writes it: `user:password@tcp(host:3306)/`. Without it, the variable
-    /// `MYSQLD_EXPORTER_DATA_SOURCE_NAME` counts.
+    /// Data source name in the format of the Go MySQL driver, such as `user:password@tcp(host:3306)/`.
+    /// Defaults to the environment variable `MYSQLD_EXPORTER_DATA_SOURCE_NAME`.
     pub data_source_name: Secret,
-    /// Collectors that run beside the usual ones. This counts more than `disable_collectors`.
+    /// Collectors to run in addition to the defaults. Takes precedence over `disable_collectors`. Available
+    /// are `auto_increment.columns`, `binlog_size`, `engine_innodb_status`, `engine_tokudb_status`,
+    /// `heartbeat`, `mysql.user`, `slave_hosts` and `sys.user_summary`; `info_schema.` followed by
+    /// `clientstats`, `innodb_metrics`, `innodb_tablespaces`, `processlist`, `replica_host`, `schemastats`,
+    /// `tables`, `tablestats` or `userstats`; and `perf_schema.` followed by `eventsstatements`,
+    /// `eventsstatementssum`, `eventswaits`, `file_events`, `file_instances`, `indexiowaits`,
+    /// `memory_events`, `replication_applier_status_by_worker`, `replication_group_member_stats`,
+    /// `replication_group_members`, `tableiowaits` or `tablelocks`.
     pub enable_collectors: Vec<String>,
-    /// Collectors that don't run.
+    /// Collectors to turn off.
     pub disable_collectors: Vec<String>,
-    /// Collectors that run instead of the usual ones.
+    /// Collectors to run instead of the defaults, which are `global_status`, `global_variables`,
+    /// `slave_status`, `info_schema.innodb_cmp`, `info_schema.innodb_cmpmem` and
+    /// `info_schema.query_response_time`.
     pub set_collectors: Vec<String>,
-    /// Whether the exporter waits for locks no longer than `lock_wait_timeout`.
+    /// Apply `lock_wait_timeout` to the exporter's sessions.
     #[syntax(default = true)]
     pub enable_lock_wait_timeout: bool,
-    /// In seconds.
+    /// Maximum number of seconds that the exporter's queries wait for a metadata lock.
     #[syntax(default = 2)]
     pub lock_wait_timeout: u32,
-    /// Keeps the exporter's own statements out of the slow log.
+    /// Set `log_slow_filter` for the exporter's sessions, to keep its queries out of the slow query log.
     pub log_slow_filter: bool,
-    /// Connections and what they do.
+    /// Settings of the `info_schema.processlist` collector, which counts connections by command and state.
     #[syntax(block, name = "info_schema.processlist")]
     pub processlist: Processlist,
-    /// Sizes of tables.
+    /// Settings of the `info_schema.tables` collector, which reports the size of each table.
     #[syntax(block, name = "info_schema.tables")]
     pub tables: Tables,
-    /// Statements that took longest.
+    /// Settings of the `perf_schema.eventsstatements` collector, which reports the statements with the
+    /// highest total time.
     #[syntax(block, name = "perf_schema.eventsstatements")]
     pub statements: Statements,
-    /// What is read from and written to files.
+    /// Settings of the `perf_schema.file_instances` collector, which reports reads and writes per file.
     #[syntax(block, name = "perf_schema.file_instances")]
     pub file_instances: FileInstances,
-    /// What the server's parts have allocated.
+    /// Settings of the `perf_schema.memory_events` collector, which reports memory allocations per
+    /// instrument.
     #[syntax(block, name = "perf_schema.memory_events")]
     pub memory_events: MemoryEvents,
-    /// The table into which `pt-heartbeat` writes.
+    /// Settings of the `heartbeat` collector, which reads the table that `pt-heartbeat` writes.
     #[syntax(block)]
     pub heartbeat: Heartbeat,
-    /// Limits of users.
+    /// Settings of the `mysql.user` collector, which reports the resource limits of each user.
     #[syntax(block, name = "mysql.user")]
     pub user: User,
 }
 
-/// Connections and what they do.
+/// Settings of the `info_schema.processlist` collector, which counts connections by command and state.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Processlist {
-    /// Seconds for which one has to be in a state to be counted.
+    /// Minimum number of seconds that a connection must be in its current state to be counted.
     pub min_time: u32,
-    /// Whether they are counted by user.
+    /// Also count connections by user.
     #[syntax(default = true)]
     pub processes_by_user: bool,
-    /// Whether they are counted by host.
+    /// Also count connections by client host.
     #[syntax(default = true)]
     pub processes_by_host: bool,
 }
 
-/// Sizes of tables.
+/// Settings of the `info_schema.tables` collector, which reports the size of each table.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Tables {
-    /// Of which databases, with commas between them; `*` for all.
+    /// Comma-separated list of databases, or `*` for all except the system databases.
     #[syntax(default = "*")]
     pub databases: String,
 }
 
-/// Statements that took longest.
+/// Settings of the `perf_schema.eventsstatements` collector, which reports the statements with the highest
+/// total time.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Statements {
-    /// How many are shown.
+    /// Maximum number of statement digests to report.
     #[syntax(default = 250)]
     pub limit: u32,
-    /// Seconds since a statement was last seen.
+    /// Report only statements that were last seen within this many seconds.
     #[syntax(default = 86_400)]
     pub time_limit: u32,
-    /// Characters that are shown of a statement.
+    /// Maximum number of characters in the `digest_text` label.
     #[syntax(default = 120)]
     pub text_limit: u32,
-    /// Databases whose statements are not shown.
+    /// Databases whose statements are omitted, in addition to `mysql`, `performance_schema` and
+    /// `information_schema`.
     pub exclude_schemas: Vec<String>,
 }
 
-/// What is read from and written to files.
+/// Settings of the `perf_schema.file_instances` collector, which reports reads and writes per file.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct FileInstances {
-    /// A regular expression, as the server knows them, for the names of files.
+    /// Regular expression, in the server's `REGEXP` syntax, that file names must match.
     #[syntax(default = ".*")]
     pub filter: String,
-    /// What is left out at the start of names.
+    /// Prefix to remove from the `file_name` label.
     #[syntax(default = "/var/lib/mysql")]
     pub remove_prefix: String,
 }
 
-/// What the server's parts have allocated.
+/// Settings of the `perf_schema.memory_events` collector, which reports memory allocations per instrument.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct MemoryEvents {
-    /// What is left out at the start of names.
+    /// Prefix to remove from the `event_name` label.
     #[syntax(default = "memory/")]
     pub remove_prefix: String,
 }
 
-/// The table into which `pt-heartbeat` writes.
+/// Settings of the `heartbeat` collector, which reads the table that `pt-heartbeat` writes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Heartbeat {
-    /// Its database.
+    /// Database that contains the heartbeat table.
     #[syntax(default = "heartbeat")]
     pub database: String,
-    /// Its name.
+    /// Name of the heartbeat table.
     #[syntax(default = "heartbeat")]
     pub table: String,
-    /// Whether `pt-heartbeat` runs with `--utc`.
+    /// Compare the timestamps in UTC. Set this if `pt-heartbeat` runs with `--utc`.
     pub utc: bool,
 }
 
-/// Limits of users.
+/// Settings of the `mysql.user` collector, which reports the resource limits of each user.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct User {
-    /// Whether their privileges are shown too.
+    /// Also report each user's privileges.
     pub privileges: bool,
 }
 
@@ -143,7 +157,7 @@ impl Arguments {
         Ok(found)
     }
 
-    /// As in Alloy, what is enabled counts more than what is disabled.
+    /// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
     pub(super) fn wants(&self, collector: &Collector) -> bool {
         let has = |names: &[String]| names.iter().any(|name| name == collector.name);
         let set = &self.set_collectors;

@@ -1,4 +1,4 @@
-//! What can be asked, and what the answers mean.
+//! The collectors: their queries, and the mapping of results to metrics.
 
 use component::exporter::Families;
 
@@ -6,23 +6,23 @@ use super::Arguments;
 use super::status;
 use crate::table::{Rows, Table, Value, counter, gauge};
 
-/// The server's times are in picoseconds.
+/// Picoseconds per second. The Performance Schema reports times in picoseconds.
 const PICO: f64 = 1e12;
 
-/// One collector.
+/// The definition of a collector.
 pub struct Collector {
     pub name: &'static str,
-    /// The version of MySQL that has it first.
+    /// The first MySQL version that supports the collector.
     pub since: f64,
     pub is_usual: bool,
-    /// A question that is answered with something other than 0 and OFF if the rest makes sense.
+    /// An optional precondition query. The collector is skipped if it fails or returns 0 or `OFF`.
     pub needs: &'static str,
     pub parts: &'static [Part],
 }
 
-/// A question and its answer.
+/// A query and the conversion of its result.
 pub struct Part {
-    /// The first that the server understands counts.
+    /// Alternative queries. The first one that succeeds is used.
     pub queries: fn(&Arguments, &Server) -> Vec<String>,
     pub show: Show,
 }
@@ -32,7 +32,7 @@ pub enum Show {
     Own(fn(&Arguments, &Rows, &mut Families)),
 }
 
-/// Which server it is.
+/// The server's version and flavor.
 pub struct Server {
     pub version: f64,
     patch: f64,
@@ -40,7 +40,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// `10.11.19-MariaDB-0+deb12u1`
+    /// Parses a version string such as `10.11.19-MariaDB-0+deb12u1`.
     pub fn new(text: &str) -> Self {
         let mut numbers =
             text.split(|letter: char| !letter.is_ascii_digit()).map(|number| number.parse::<f64>());
@@ -50,7 +50,7 @@ impl Server {
     }
 }
 
-/// Versions as numbers that can be compared: 5.6 is 5.06.
+/// Versions encoded as comparable numbers: 5.6 is 5.06.
 const V51: f64 = 5.01;
 const V55: f64 = 5.05;
 const V56: f64 = 5.06;
@@ -83,7 +83,7 @@ const fn own(
     Part { queries: query, show: Show::Own(show) }
 }
 
-/// Operations on tables and indexes.
+/// The columns for operations on tables and indexes.
 const OPERATIONS: &str = "COUNT_FETCH, COUNT_INSERT, COUNT_UPDATE, COUNT_DELETE, \
     SUM_TIMER_FETCH, SUM_TIMER_INSERT, SUM_TIMER_UPDATE, SUM_TIMER_DELETE";
 
@@ -491,7 +491,8 @@ pub const COLLECTORS: &[Collector] = &[
         "perf_schema.indexiowaits",
         V56,
         &[Part {
-            // Rows come into a table, not into an index: only what has no index has inserts.
+            // Inserts are attributed to the table rather than an index, so only the row without an index has
+            // them.
             queries: |_, _| {
                 let inserts = OPERATIONS
                     .replace("COUNT_INSERT", "IF(index_name IS NULL, COUNT_INSERT, NULL)")
@@ -555,7 +556,7 @@ pub const COLLECTORS: &[Collector] = &[
 ];
 
 impl Server {
-    /// MySQL 8.0.28 knows how long statements took for most of the time.
+    /// Returns whether the server reports statement latency quantiles (MySQL 8.0.28 and later).
     pub fn has_quantiles(&self) -> bool {
         !self.is_mariadb && (self.version, self.patch) >= (V80, 28.0)
     }

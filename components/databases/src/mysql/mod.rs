@@ -1,5 +1,7 @@
-//! `prometheus.exporter.mysql`: what a MySQL or `MariaDB` says of itself. Names and labels are those of
-//! `mysqld_exporter` 0.18, which Alloy 1.18 has inside (<https://github.com/prometheus/mysqld_exporter>).
+//! `prometheus.exporter.mysql`: metrics of a MySQL or `MariaDB` server.
+//!
+//! Metric names and labels match `mysqld_exporter` 0.18, which Alloy 1.18 embeds
+//! (<https://github.com/prometheus/mysqld_exporter>).
 
 mod arguments;
 mod collectors;
@@ -18,7 +20,7 @@ use source::Source;
 
 use crate::table::Rows;
 
-/// See the module.
+/// The `prometheus.exporter.mysql` component.
 pub struct Mysql {
     arguments: Arguments,
     source: Source,
@@ -59,14 +61,14 @@ impl Exporter for Mysql {
             let what = if is_up { "does not tell everything" } else { "can't be asked" };
             out.trouble(format!("{} {what}: {error}", self.source.instance()));
         }
-        // One slow question does not make it look dead.
+        // A server that accepted the connection counts as up, even if a later query times out.
         out.gauge("mysql_up", "Whether the server has answered.").one(f64::from(u8::from(is_up)));
         build_info("mysqld_exporter", out);
         Ok(())
     }
 }
 
-/// How it went, by collector.
+/// The name and help text of the per-collector status metrics.
 const SECONDS: (&str, &str) = ("mysql_exporter_collector_duration_seconds", "How long a collector took.");
 const SUCCESS: (&str, &str) =
     ("mysql_exporter_collector_success", "Whether a collector has found what it looked for.");
@@ -82,7 +84,7 @@ impl Mysql {
         connected.map_err(|error| error.to_string())
     }
 
-    /// Shows that the collectors have failed which have not ended.
+    /// Marks the collectors that did not finish before the deadline as failed.
     fn had_no_time(&self, version: f64, out: &mut Families) {
         let family = out.more(SUCCESS.0, SUCCESS.1, Kind::Gauge);
         for collector in self.collectors.iter().filter(|collector| collector.since <= version) {
@@ -116,7 +118,7 @@ impl Mysql {
             let success = f64::from(u8::from(result.is_ok()));
             out.more(SUCCESS.0, SUCCESS.1, Kind::Gauge).add(&[("collector", &label)], success);
         }
-        // Said to the server, so that it counts no lost connection.
+        // Disconnect cleanly, so that the server does not count an aborted connection.
         let _ = connection.disconnect().await;
         Ok(())
     }
@@ -129,7 +131,7 @@ impl Mysql {
         out: &mut Families,
     ) -> Result<(), String> {
         if !collector.needs.is_empty() {
-            // What a server does not have, or has switched off, is no failure.
+            // A feature that is missing or disabled on the server is not a failure.
             let answer = ask(connection, collector.needs).await.unwrap_or_default();
             let said = answer.rows.first().and_then(|row| row.last()?.as_deref()).unwrap_or("OFF");
             if matches!(said, "0" | "OFF") {

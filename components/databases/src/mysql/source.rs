@@ -1,15 +1,16 @@
-//! Data source names as Go's driver writes them (<https://github.com/go-sql-driver/mysql#dsn-data-source-name>):
+//! Parses data source names in the format of the Go driver
+//! (<https://github.com/go-sql-driver/mysql#dsn-data-source-name>):
 //! `[user[:password]@][net[(address)]]/database[?name=value&…]`.
 
 use mysql_async::{Opts, OptsBuilder, SslOpts};
 
 use super::Arguments;
 
-/// Certificates that this system trusts; the first file that is there counts.
+/// Locations of the system's root certificates. The first file that exists is used.
 const SYSTEM_ROOTS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
 
-/// Parameters that are for Go's driver alone; others are variables of the session.
+/// Parameters that configure only the Go driver. Other parameters are session variables.
 const OF_GO: [&str; 24] = [
     "allowAllFiles",
     "allowCleartextPasswords",
@@ -47,7 +48,7 @@ pub struct Source {
     database: String,
     tls: Tls,
     allows_cleartext: bool,
-    /// Statements with which a session begins.
+    /// Statements to run at the start of each session.
     setup: Vec<String>,
 }
 
@@ -56,12 +57,12 @@ enum Tls {
     None,
     Checked,
     Unchecked,
-    /// Unchecked, and none if the server has none.
+    /// TLS without verification, or plaintext if the server does not support TLS.
     Preferred,
 }
 
 impl Source {
-    /// Messages do not repeat the text, which has a password.
+    /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
         let wrong = |what: &str| Err(format!("data_source_name {what}: write user:password@tcp(host:3306)/"));
         let (text, parameters) = match text.rsplit_once('/') {
@@ -127,12 +128,12 @@ impl Source {
         Ok(())
     }
 
-    /// The same without TLS, if that will do.
+    /// Returns this source without TLS, if it allows falling back to plaintext.
     pub fn in_plain(&self) -> Option<Self> {
         (self.tls == Tls::Preferred).then(|| Self { tls: Tls::None, ..self.clone() })
     }
 
-    /// As dashboards know it.
+    /// Returns the `instance` label, in the format that existing dashboards expect.
     pub fn instance(&self) -> String {
         format!("{}({})/{}", self.network, self.address, self.database)
     }

@@ -1,4 +1,4 @@
-//! Answers that are no plain tables of numbers.
+//! Conversions for query results that are not plain tables of numbers.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -12,18 +12,18 @@ use crate::table::Rows;
 
 const PICO: f64 = 1e12;
 
-/// A metric of the server.
+/// Adds a metric with the prefix `mysql_`.
 fn add(out: &mut Families, name: &str, kind: Kind, labels: &[(&'static str, &str)], value: f64) {
     let help = format!("{} of the server.", name.replace('_', " "));
     out.more(format!("mysql_{name}"), help, kind).add(labels, value);
 }
 
-/// A text for a statement.
+/// Quotes a string as an SQL literal.
 pub fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }
 
-/// Numbers, and words and times that stand for numbers.
+/// Parses a number, or a keyword or timestamp that represents one.
 fn value(text: &str) -> Option<f64> {
     match &*text.to_lowercase() {
         "yes" | "on" | "primary" => Some(1.0),
@@ -32,7 +32,7 @@ fn value(text: &str) -> Option<f64> {
     }
 }
 
-/// `2024-03-01 12:00:00` and, of certificates, `Mar  1 12:00:00 2024 GMT`, in UTC.
+/// Parses a UTC timestamp such as `2024-03-01 12:00:00` or, for certificates, `Mar 1 12:00:00 2024 GMT`.
 fn time(text: &str) -> Option<f64> {
     let formats = ["%Y-%m-%d %H:%M:%S%.f", "%b %e %H:%M:%S %Y GMT"];
     let parsed = formats.iter().find_map(|format| jiff::civil::DateTime::strptime(format, text).ok())?;
@@ -40,14 +40,14 @@ fn time(text: &str) -> Option<f64> {
     Some(timestamp.as_second() as f64 + f64::from(timestamp.subsec_nanosecond()) / 1e9)
 }
 
-/// As metrics are called.
+/// Converts a variable name to a valid metric name.
 fn sanitized(name: &str) -> String {
     let letter =
         |letter: char| if letter.is_ascii_alphanumeric() { letter.to_ascii_lowercase() } else { '_' };
     name.chars().map(letter).collect()
 }
 
-/// Groups of variables that are one metric each, by how their names begin.
+/// Groups of status variables that form one metric each: the prefix, the metric, its label and its type.
 const GROUPS: [(&str, &str, &str, Kind); 6] = [
     ("com_", "global_status_commands_total", "command", Kind::Counter),
     ("handler_", "global_status_handlers_total", "handler", Kind::Counter),
@@ -84,7 +84,7 @@ pub fn global_status(_: &Arguments, rows: &Rows, out: &mut Families) {
     galera(rows, out);
 }
 
-/// What a node of Galera says.
+/// Adds the status metrics of a Galera node.
 fn galera(rows: &Rows, out: &mut Families) {
     let text = |name: &str| rows.iter().find(|row| row.at(0) == name).map_or("", |row| row.at(1));
     let names = ["wsrep_local_state_uuid", "wsrep_cluster_state_uuid", "wsrep_provider_version"];
@@ -125,7 +125,7 @@ pub fn variables(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// `…; gcache.size = 128M; …`
+/// Extracts the cache size in bytes from provider options such as `…; gcache.size = 128M; …`.
 fn cache_size(options: &str) -> Option<f64> {
     let (_, size) = options.split_once("gcache.size = ")?;
     let size = size.split(';').next()?;
@@ -138,7 +138,7 @@ fn cache_size(options: &str) -> Option<f64> {
     Some(digits.parse::<f64>().ok()? * factor)
 }
 
-/// As different servers understand it.
+/// Returns the variants of the replica status query for different servers.
 pub fn replica_queries(_: &Arguments, _: &Server) -> Vec<String> {
     ["SHOW ALL SLAVES STATUS", "SHOW SLAVE STATUS", "SHOW REPLICA STATUS"].map(str::to_owned).to_vec()
 }
@@ -158,7 +158,7 @@ pub fn replica(_: &Arguments, rows: &Rows, out: &mut Families) {
                 add(out, &format!("slave_status_{}", name.to_lowercase()), Kind::Untyped, &labels, value);
             }
         }
-        // `0-1-100,1-2-7`: domain, server, number.
+        // The format is a list of domain, server and sequence number, as in `0-1-100,1-2-7`.
         for name in ["Gtid_IO_Pos", "Gtid_Slave_Pos"] {
             for position in row.get(name).split(',') {
                 let parts: Vec<&str> = position.split('-').collect();
@@ -174,7 +174,7 @@ pub fn replica(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Times with how many statements took no longer.
+/// Converts the query response time distribution to a histogram.
 pub fn response_times(_: &Arguments, rows: &Rows, out: &mut Families) {
     let (mut count, mut sum, mut parts) = (0.0, 0.0, Vec::new());
     for row in rows.iter() {
@@ -199,7 +199,7 @@ pub fn binary_logs(_: &Arguments, rows: &Rows, out: &mut Families) {
     add(out, "binlog_file_number", Kind::Gauge, &[], last.unwrap_or_default());
 }
 
-/// What each client or user has used: names, then sums.
+/// Converts client or user statistics. The first column is the name, and the others are totals.
 pub fn usage(of: &'static str, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         for (name, text) in row.cells().skip(1) {
@@ -207,7 +207,7 @@ pub fn usage(of: &'static str, rows: &Rows, out: &mut Families) {
             let (name, kind) = match &*name {
                 "total_connections" => (name, Kind::Counter),
                 "concurrent_connections" => (name, Kind::Gauge),
-                // Among users, the reference exporter does not know it.
+                // The reference exporter does not know this column for users, and exposes it untyped.
                 "max_statement_time_exceeded" if of == "user" => (name, Kind::Untyped),
                 "busy_time" => ("busy_seconds_total".to_owned(), Kind::Counter),
                 "connected_time" | "cpu_time" => (format!("{name}_seconds_total"), Kind::Counter),
@@ -248,7 +248,7 @@ pub fn tokudb(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Name, subsystem, type, count.
+/// Converts InnoDB metrics. The columns are name, subsystem, type and count.
 pub fn innodb_metrics(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let (name, subsystem, kind) = (row.at(0), row.at(1), row.at(2));
@@ -321,7 +321,7 @@ pub fn connections(given: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Which databases' tables are shown.
+/// Returns the SQL condition that selects the configured databases.
 pub fn databases(given: &Arguments) -> String {
     match &*given.tables.databases {
         "*" => "table_schema NOT IN ('mysql', 'performance_schema', 'information_schema', 'sys')".to_owned(),
@@ -351,7 +351,8 @@ pub fn users(given: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Server, host, port, then the master's ID and, of newer servers, a UUID.
+/// Converts the list of replicas. The columns are server ID, host, port, the source's ID and, on newer
+/// servers, a UUID.
 pub fn replica_hosts(_: &Arguments, rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let (fourth, fifth) = (row.at(3), row.at(4));
@@ -368,12 +369,12 @@ pub fn replica_hosts(_: &Arguments, rows: &Rows, out: &mut Families) {
             ("master_id", master),
             ("slave_uuid", uuid),
         ];
-        // This name is the reference exporter's.
+        // The `heartbeat_` prefix matches the reference exporter.
         add(out, "heartbeat_mysql_slave_hosts_info", Kind::Gauge, &labels, 1.0);
     }
 }
 
-/// Columns of the summary by digest, the metric, and the divisor.
+/// Columns of the statement digest summary, with their metric suffix and divisor.
 const STATEMENTS: [(&str, &str, f64); 14] = [
     ("COUNT_STAR", "total", 1.0),
     ("SUM_TIMER_WAIT", "seconds_total", PICO),
@@ -397,7 +398,7 @@ pub fn statement_queries(given: &Arguments, server: &Server) -> Vec<String> {
     let excluded = excluded.chain(given.exclude_schemas.iter().map(String::as_str)).map(quoted);
     let quantiles = if server.has_quantiles() { ", QUANTILE_95, QUANTILE_99, QUANTILE_999" } else { "" };
     let columns = STATEMENTS.iter().map(|(column, ..)| *column);
-    // Older servers count no CPU time, and theirs of locks is not shown either.
+    // Older servers have no CPU time column, and their lock time is not queried either.
     let columns: Vec<&str> = columns
         .filter(|column| server.has_quantiles() || !matches!(*column, "SUM_CPU_TIME" | "SUM_LOCK_TIME"))
         .collect();
@@ -439,7 +440,7 @@ pub fn statements(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Columns whose sums over all statements are shown.
+/// Columns that are summed over all statements.
 const STATEMENT_SUMS: [&str; 20] = [
     "CREATED_TMP_DISK_TABLES",
     "CREATED_TMP_TABLES",
@@ -477,7 +478,7 @@ pub fn statement_sums(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Locks on tables, of SQL and of storage engines.
+/// Table lock types: the column suffix, the lock level (SQL or storage engine) and the operation.
 const LOCKS: [(&str, &str, &str); 10] = [
     ("READ_NORMAL", "sql", "read_normal"),
     ("READ_WITH_SHARED_LOCKS", "sql", "read_with_shared_locks"),
@@ -507,7 +508,7 @@ pub fn locks(_: &Arguments, rows: &Rows, out: &mut Families) {
                 ("name", row.get("OBJECT_NAME")),
                 ("operation", operation),
             ];
-            // Not every server has each of them.
+            // Some servers lack some of these columns.
             let number = |start| row.number(&format!("{start}{column}")).unwrap_or_default();
             let name = format!("perf_schema_{of}_lock_waits");
             add(out, &format!("{name}_total"), Kind::Counter, &labels, number("COUNT_"));
@@ -525,7 +526,7 @@ pub fn group_members(_: &Arguments, rows: &Rows, out: &mut Families) {
     }
 }
 
-/// Transactions of a worker and what happened to them, as columns and metrics are called.
+/// The transaction timestamps of a replication worker. Columns and metrics have the same names.
 const TRANSACTIONS: [&str; 7] = [
     "last_applied_transaction_original_commit_timestamp",
     "last_applied_transaction_immediate_commit_timestamp",

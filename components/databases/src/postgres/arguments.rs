@@ -1,58 +1,67 @@
-//! What `prometheus.exporter.postgres` takes.
+//! The arguments of `prometheus.exporter.postgres`.
 
 use syntax::{Block, Secret};
 
 use super::collectors::{COLLECTORS, Collector};
 use super::source::Source;
 
-/// Shows metrics of PostgreSQL servers. The user needs the role `pg_monitor`.
+/// Exposes the metrics of one or more PostgreSQL servers, version 10 or later, as a scrape target. The
+/// database user needs the role `pg_monitor`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the servers are: `postgresql://user:password@host:5432/database?sslmode=disable`. Without any, the
-    /// variable `POSTGRES_EXPORTER_DATA_SOURCE_NAME` counts, with commas between them.
+    /// Connection strings, as URLs such as `postgresql://user:password@host:5432/database?sslmode=disable` or
+    /// as `key=value` pairs. `sslmode` defaults to `require`. If the list is empty, the comma-separated
+    /// environment variable `POSTGRES_EXPORTER_DATA_SOURCE_NAME` is used.
     pub data_source_names: Vec<Secret>,
-    /// Whether the server's settings are left out.
+    /// Omit the `pg_settings_*` metrics.
     pub disable_settings_metrics: bool,
-    /// Whether only what `custom_queries_config_path` asks for is shown.
+    /// Expose only the metrics of custom queries. Requires `custom_queries_config_path`, and excludes
+    /// `enabled_collectors`.
     pub disable_default_metrics: bool,
-    /// YAML file with queries of your own. It is read again when it changes.
+    /// Path of a YAML file with custom queries, in the format of `postgres_exporter`. The file is read on
+    /// every scrape.
     pub custom_queries_config_path: String,
-    /// Collectors that run instead of the usual ones. They ask the first server only.
+    /// Collectors to run instead of the defaults. Collectors query only the first data source. The defaults
+    /// are `database`, `locks`, `replication`, `replication_slot`, `roles`, `stat_bgwriter`, `stat_database`,
+    /// `stat_progress_vacuum`, `stat_user_tables`, `statio_user_tables` and `wal`. Also available are
+    /// `buffercache_summary`, `database_wraparound`, `long_running_transactions`, `postmaster`,
+    /// `process_idle`, `stat_activity_autovacuum`, `stat_checkpointer`, `stat_statements`,
+    /// `stat_wal_receiver` and `statio_user_indexes`.
     pub enabled_collectors: Vec<String>,
-    /// Asks the queries of your own in all databases of a server.
+    /// Runs the custom queries in every database of each server, except queries with `master: true`.
     #[syntax(block)]
     pub autodiscovery: Autodiscovery,
-    /// What the collector `stat_statements` shows.
+    /// Settings of the `stat_statements` collector.
     #[syntax(block)]
     pub stat_statements: StatStatements,
 }
 
-/// Asks the queries of your own in all databases of a server.
+/// Runs the custom queries in every database of each server, except queries with `master: true`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Autodiscovery {
-    /// Whether it does.
+    /// Discover the databases of each server.
     pub enabled: bool,
-    /// Only these databases.
+    /// Databases to include. If empty, all are included.
     pub database_allowlist: Vec<String>,
-    /// Not these. The collector `database` leaves them out too.
+    /// Databases to exclude. The `database` collector omits them too.
     pub database_denylist: Vec<String>,
 }
 
-/// What the collector `stat_statements` shows.
+/// Settings of the `stat_statements` collector.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct StatStatements {
-    /// Whether the text of statements is shown.
+    /// Expose the text of each statement in the metric `pg_stat_statements_query_id`.
     pub include_query: bool,
-    /// Characters that are shown of it.
+    /// Maximum number of characters of the statement text.
     #[syntax(default = 120)]
     pub query_length: u32,
-    /// How many statements are shown.
+    /// Maximum number of statements to report, in order of total execution time.
     #[syntax(default = 100)]
     pub limit: u32,
-    /// Databases whose statements are left out.
+    /// Databases whose statements are omitted.
     pub exclude_databases: Vec<String>,
-    /// Users whose statements are left out.
+    /// Users whose statements are omitted.
     pub exclude_users: Vec<String>,
 }
 

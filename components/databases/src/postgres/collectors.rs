@@ -1,4 +1,4 @@
-//! What the first server is asked, by collector.
+//! The collectors, which run against the first data source only.
 
 use component::exporter::{Families, Kind, Metric};
 
@@ -7,11 +7,11 @@ use super::connection::Connection;
 use super::custom::histogram;
 use crate::table::{Rows, Table, Value, counter, gauge};
 
-/// One collector.
+/// The definition of a collector.
 pub struct Collector {
     pub name: &'static str,
     pub is_usual: bool,
-    /// The first version of the server that has it, as 150020 for 15.20.
+    /// The first server version that supports the collector, in the form 150020 for 15.20.
     since: u32,
     query: fn(&Arguments, u32) -> String,
     show: Show,
@@ -60,7 +60,7 @@ pub const COLLECTORS: &[Collector] = &[
         since: 0,
         query: |given, _| {
             let excluded = names(&given.autodiscovery.database_denylist);
-            // Others' sizes are secret.
+            // Reading the size of a database requires the CONNECT privilege.
             format!(
                 "SELECT datname, datconnlimit, \
                  CASE WHEN has_database_privilege(oid, 'CONNECT') THEN pg_database_size(oid) END \
@@ -120,7 +120,7 @@ pub const COLLECTORS: &[Collector] = &[
         name: "stat_bgwriter",
         is_usual: true,
         since: 0,
-        // Half of it has moved to pg_stat_checkpointer.
+        // PostgreSQL 17 removed the first seven columns; the checkpoint data is now in pg_stat_checkpointer.
         query: |_, version| {
             let rest = "buffers_clean, maxwritten_clean, buffers_alloc, COALESCE(FLOOR(EXTRACT(EPOCH FROM stats_reset)), 0)";
             let moved = "checkpoints_timed, checkpoints_req, checkpoint_write_time, checkpoint_sync_time, \
@@ -391,11 +391,11 @@ pub const COLLECTORS: &[Collector] = &[
         ["schemaname", "relname", "indexrelname"],
         [counter("idx_blks_read_total"), counter("idx_blks_hit_total")]
     ),
-    // Its view is that of versions before 10.
+    // This collector applies only to versions before 10, so it is accepted but never runs.
     table!("xlog_location", false, u32::MAX, "SELECT NULL", [], []),
 ];
 
-/// Texts for a statement; there is always one, as lists must not be empty.
+/// Quotes names for an SQL `IN` list. An empty string is always included, because the list must not be empty.
 fn names(names: &[String]) -> String {
     let quoted = names.iter().map(|name| format!("'{}'", name.replace('\'', "''")));
     std::iter::once("''".to_owned()).chain(quoted).collect::<Vec<_>>().join(", ")
@@ -463,7 +463,7 @@ fn idle(rows: &Rows, out: &mut Families) {
     }
 }
 
-/// The columns have had other names in older versions.
+/// Builds the `pg_stat_statements` query. Older versions use different column names.
 fn statements_query(given: &Arguments, version: u32) -> String {
     let given = &given.stat_statements;
     let time = if version >= 130_000 { "total_exec_time" } else { "total_time" };

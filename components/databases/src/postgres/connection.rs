@@ -1,4 +1,4 @@
-//! A session with a server. Its answers come as text.
+//! A session with a PostgreSQL server. It uses the simple query protocol, so results are text.
 
 use std::path::PathBuf;
 use std::pin::pin;
@@ -15,19 +15,19 @@ use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 use super::source::{Source, SslMode};
 use crate::table::Rows;
 
-/// Until a session is there, if the source does not say.
+/// The connection timeout if the data source does not set `connect_timeout`.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Asks for TLS (<https://www.postgresql.org/docs/current/protocol-message-formats.html>, SSLRequest).
+/// The SSLRequest message (<https://www.postgresql.org/docs/current/protocol-message-formats.html>).
 const TLS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 
 pub struct Connection {
     client: Client,
-    /// 150020 is version 15.20.
+    /// The server version, in the form 150020 for 15.20.
     pub version: u32,
     driver: JoinHandle<()>,
-    /// The way to the server, on which questions are taken back.
+    /// The source and dialer, for opening the separate connection that cancels a query.
     way: (Source, Arc<Dialer>),
-    /// Until when answers are of use.
+    /// The deadline for all queries of this session.
     until: Instant,
 }
 
@@ -49,7 +49,7 @@ impl Connection {
             .map_err(|_| format!("{}: no session within {limit:?}", source.place()))?
             .map_err(|error| told(&error))?;
         let driver = tokio::spawn(async move {
-            // What breaks it is told to whoever asks.
+            // A connection error surfaces in the pending query.
             let _ = connection.await;
         });
         let mut session = Self { client, version: 0, driver, way: (source.clone(), dialer.clone()), until };
@@ -58,7 +58,7 @@ impl Connection {
         Ok(session)
     }
 
-    /// A question may take three quarters of the time that is left, so that those after it are asked too.
+    /// Runs a query. It may use three quarters of the remaining time, so that later queries can still run.
     pub async fn ask(&mut self, query: &str) -> Result<Rows, String> {
         let limit = self.until.saturating_duration_since(Instant::now()) * 3 / 4;
         let mut answer = pin!(self.client.simple_query(query));
@@ -77,7 +77,7 @@ impl Connection {
                     rows.columns = columns.iter().map(|column| column.name().to_owned()).collect();
                 }
                 SimpleQueryMessage::Row(row) => {
-                    // What all databases share may be in another one's encoding, at which `get` panics.
+                    // Shared catalogs may hold text in another database's encoding, on which `get` panics.
                     let cell = |at: usize| row.try_get(at).unwrap_or(Some("\u{fffd}")).map(str::to_owned);
                     rows.rows.push((0..row.len()).map(cell).collect());
                 }
@@ -87,12 +87,12 @@ impl Connection {
         Ok(rows)
     }
 
-    /// Takes back what the server works on. While it waits for a lock it does not notice that a connection is
-    /// closed: each scrape would leave one behind, until the server takes no more.
+    /// Cancels the running query. A backend that waits for a lock does not notice a closed connection, so
+    /// each scrape would otherwise leak one until the server reaches its connection limit.
     fn cancel(&self) {
         let (token, (source, dialer)) = (self.client.cancel_token(), self.way.clone());
         tokio::spawn(async move {
-            // If this fails too, the scrape says that there was no answer.
+            // Errors are ignored: if the cancellation fails too, the scrape reports a timeout.
             if let Ok(wire) = wire(&source, &dialer, Instant::now() + PATIENCE).await {
                 let _ = token.cancel_query_raw(wire, NoTls).await;
             }
@@ -100,7 +100,7 @@ impl Connection {
     }
 }
 
-/// The server's own words, if it has said something.
+/// Formats an error, using the server's message and code if there is one.
 fn told(error: &tokio_postgres::Error) -> String {
     error
         .as_db_error()

@@ -1,4 +1,4 @@
-//! Queries of the user, in `postgres_exporter`'s YAML:
+//! Custom queries in the YAML format of `postgres_exporter`:
 //!
 //! ```yaml
 //! pg_orders:
@@ -21,16 +21,16 @@ use super::server::merge;
 use super::source::Source;
 use crate::table::{Row, Rows, number};
 
-/// One query, and what its columns mean.
+/// A query and the usage of its columns.
 #[derive(Clone, Debug, Deserialize)]
 struct Query {
     query: String,
     #[serde(default)]
     metrics: Vec<BTreeMap<String, Column>>,
-    /// Whether it is asked in the source's own database only.
+    /// Whether the query runs only in the data source's own database.
     #[serde(default)]
     master: bool,
-    /// How long an answer is shown again.
+    /// How long the result is cached.
     #[serde(default)]
     cache_seconds: u64,
 }
@@ -42,18 +42,19 @@ struct Column {
     description: String,
 }
 
-/// See the module.
+/// The file of custom queries and their cached results.
 pub struct Queries {
     path: PathBuf,
-    /// Answers that are shown again, by query, server and database.
+    /// Cached results, keyed by query name and by server and database.
     kept: Mutex<BTreeMap<(String, String), (Instant, Families)>>,
 }
 
-/// What the file says now, by name.
+/// The queries currently in the file, by name.
 pub struct Loaded(BTreeMap<String, Query>);
 
 impl Loaded {
-    /// Whether there is a query of this name, in whose place ours would be doubled.
+    /// Returns whether a custom query has this name. It then replaces the built-in query, to avoid
+    /// duplicates.
     pub fn has(&self, name: &str) -> bool {
         self.0.contains_key(name)
     }
@@ -64,7 +65,7 @@ impl Queries {
         Self { path: path.into(), kept: Mutex::default() }
     }
 
-    /// Reads the file; none if it can't be used.
+    /// Reads and parses the file. On failure, reports the error and returns `None`.
     pub async fn load(&self, out: &mut Families) -> Option<Loaded> {
         let read = tokio::fs::read_to_string(&self.path).await.map_err(|error| error.to_string());
         let parsed = read.and_then(|text| {
@@ -82,7 +83,7 @@ impl Queries {
         parsed.inspect_err(told).ok().map(Loaded)
     }
 
-    /// Gives whether all of them were answered.
+    /// Runs the queries and returns whether all of them succeeded.
     pub async fn show(
         &self,
         queries: &Loaded,
@@ -142,7 +143,7 @@ impl Query {
                     "COUNTER" => Kind::Counter,
                     "GAUGE" | "DURATION" | "MAPPEDMETRIC" => Kind::Gauge,
                     "HISTOGRAM" => Kind::Histogram,
-                    // Parts of a histogram.
+                    // The `_bucket`, `_sum` and `_count` columns belong to a histogram.
                     _ if is_part(name, &usage) => continue,
                     _ => Kind::Untyped,
                 };
@@ -153,7 +154,7 @@ impl Query {
                         let time = || Some(syntax::parse_duration(text).ok()?.as_secs_f64() * 1000.0);
                         number(text).or_else(time).map(Points::One)
                     }
-                    // NULL is no number, but there.
+                    // NULL is exposed as NaN.
                     _ if text.is_empty() => Some(Points::One(f64::NAN)),
                     _ => number(text).map(Points::One),
                 };
@@ -173,7 +174,8 @@ fn is_part<'a>(name: &str, usage: &impl Fn(&str) -> &'a str) -> bool {
         .any(|end| name.strip_suffix(end).is_some_and(|name| usage(name) == "HISTOGRAM"))
 }
 
-/// `{1,2,5}` and, in the columns beside it, how many there are up to each bound, their sum and their number.
+/// Builds a histogram from the column `name`, which holds bounds such as `{1,2,5}`, and the `_bucket`, `_sum`
+/// and `_count` columns next to it.
 pub fn histogram(name: &str, row: Row<'_>) -> Option<Points> {
     let list =
         |text: &str| text.trim_matches(['{', '}']).split(',').filter_map(|part| part.parse().ok()).collect();
@@ -186,7 +188,8 @@ pub fn histogram(name: &str, row: Row<'_>) -> Option<Points> {
     })
 }
 
-/// Leaves out series that several databases give alike, which no scrape takes.
+/// Removes series that several databases returned with identical labels, because duplicates are invalid in a
+/// scrape.
 pub fn only_once(out: &mut Families) {
     let mut repeated = Vec::new();
     for family in &mut out.0 {

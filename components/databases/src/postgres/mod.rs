@@ -1,5 +1,6 @@
-//! `prometheus.exporter.postgres`: what a PostgreSQL says of itself, from version 10 on. Names and labels are
-//! those of `postgres_exporter` 0.19, which Alloy 1.18 has inside
+//! `prometheus.exporter.postgres`: metrics of PostgreSQL 10 and later.
+//!
+//! Metric names and labels match `postgres_exporter` 0.19, which Alloy 1.18 embeds
 //! (<https://github.com/prometheus-community/postgres_exporter>).
 
 mod arguments;
@@ -22,7 +23,7 @@ use net::Dialer;
 use parking_lot::Mutex;
 use source::Source;
 
-/// See the module.
+/// The `prometheus.exporter.postgres` component.
 pub struct Postgres {
     arguments: Arguments,
     sources: Vec<Connector>,
@@ -31,17 +32,17 @@ pub struct Postgres {
     scrapes: Mutex<f64>,
 }
 
-/// One server, and how its TLS is checked.
+/// A data source and the dialer with its TLS settings.
 struct Connector {
     source: Source,
     dialer: Arc<Dialer>,
 }
 
-/// A source's part of a scrape.
+/// The role and deadline of one data source within a scrape.
 #[derive(Clone, Copy)]
 struct Turn {
     is_first: bool,
-    /// Sources for several databases of a server would each give the server's own figures.
+    /// Whether no earlier source has reached this server. Server-wide metrics are collected only once.
     is_of_new_server: bool,
     until: tokio::time::Instant,
 }
@@ -81,8 +82,8 @@ impl Exporter for Postgres {
         let start = Instant::now();
         let (mut reached, mut has_failed) = (Vec::new(), false);
         for (at, connector) in self.sources.iter().enumerate() {
-            // A server that hangs takes its share of the time, and leaves the others theirs. The first one is
-            // asked the most.
+            // Each source gets a share of the remaining time, so that a hanging server does not starve the
+            // others. The first gets at least half because it runs the most queries.
             let (now, left) = (Instant::now(), self.sources.len() - at);
             let shares = if at == 0 { left.min(2) } else { left };
             let until = now + scrape.deadline.saturating_duration_since(now) / shares as u32;
@@ -99,7 +100,7 @@ impl Exporter for Postgres {
                     out.trouble(format!("{place} {what}: {error}"));
                 }
             }
-            // One slow question does not make it look dead.
+            // A server that accepted the connection counts as up, even if a later query times out.
             reached.extend(is_up.then_some(place));
         }
         if self.custom.is_some() {
@@ -123,7 +124,7 @@ impl Exporter for Postgres {
 }
 
 impl Postgres {
-    /// Asks one server. Gives whether all questions were answered.
+    /// Collects from one data source. Returns whether all queries succeeded.
     async fn look(
         &self,
         connector: &Connector,
@@ -151,7 +152,8 @@ impl Postgres {
         if self.arguments.autodiscovery.enabled {
             for database in self.databases(&mut connection).await? {
                 let source = source.with_database(&database);
-                // Clouds have databases that nobody else may enter.
+                // Managed services have internal databases that reject connections, so continue after a
+                // failure.
                 is_whole &= match Connection::open(&source, dialer, turn.until).await {
                     Ok(mut connection) => custom.show(&queries, &source, false, &mut connection, out).await,
                     Err(error) => {
@@ -164,7 +166,7 @@ impl Postgres {
         Ok(is_whole)
     }
 
-    /// Other databases of the server that are wanted.
+    /// Lists the server's other databases that pass the allowlist and denylist.
     async fn databases(&self, connection: &mut Connection) -> Result<Vec<String>, String> {
         let rows = connection
             .ask(

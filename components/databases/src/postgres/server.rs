@@ -1,4 +1,4 @@
-//! What is asked of every server, with its address as the label `server`.
+//! The metrics that are collected from every server, labelled with its address as `server`.
 
 use component::exporter::{Families, Kind};
 
@@ -6,7 +6,7 @@ use super::Arguments;
 use super::connection::Connection;
 use crate::table::{Rows, Table, counter, gauge};
 
-/// The position that is written or, by a standby, received.
+/// The WAL position that a primary has written or a standby has received.
 const POSITION: &str =
     "CASE WHEN pg_is_in_recovery() THEN pg_last_wal_receive_lsn() ELSE pg_current_wal_lsn() END";
 
@@ -52,7 +52,7 @@ const TABLES: &[(&str, &str, Table)] = &[
     ),
     (
         "pg_stat_activity",
-        // States that nobody is in are shown for each database.
+        // The cross join reports every state for every database, even without sessions.
         "SELECT d.datname, s.state, a.usename, a.application_name, a.backend_type, a.wait_event_type, a.wait_event, \
          COALESCE(a.count, 0), COALESCE(a.seconds, 0) FROM pg_database d CROSS JOIN (VALUES ('active'), ('idle'), \
          ('idle in transaction'), ('idle in transaction (aborted)'), ('fastpath function call'), ('disabled')) \
@@ -74,7 +74,7 @@ const TABLES: &[(&str, &str, Table)] = &[
     ),
 ];
 
-/// Gives whether all questions were answered.
+/// Collects the server-wide metrics. Returns whether all queries succeeded.
 pub async fn show(
     given: &Arguments,
     server: &str,
@@ -113,7 +113,7 @@ pub async fn show(
     is_whole
 }
 
-/// Adds what one server has said to what others have.
+/// Merges the metrics of one server into `out`, adding the `server` label.
 pub fn merge(all: Families, server: &str, out: &mut Families) {
     for family in all.0 {
         let into =
@@ -125,7 +125,7 @@ pub fn merge(all: Families, server: &str, out: &mut Families) {
     }
 }
 
-/// Settings in seconds and bytes, whatever their unit is.
+/// Adds the server's settings, converted to seconds and bytes.
 fn settings(rows: &Rows, out: &mut Families) {
     for row in rows.iter() {
         let value = if row.at(3) == "bool" {
@@ -135,13 +135,13 @@ fn settings(rows: &Rows, out: &mut Families) {
         };
         let (Some(value), Some((unit, factor))) = (value, unit(row.at(2))) else { continue };
         let name = format!("pg_settings_{}{unit}", row.at(0).replace(['.', '-'], "_"));
-        // -1 says that there is no limit, or that another setting counts.
+        // -1 means that there is no limit or that another setting applies, so it is not scaled.
         let value = if value == -1.0 { value } else { value * factor };
         out.gauge(name, format!("The setting {}.", row.at(0))).one(value);
     }
 }
 
-/// The end of the metric's name, and the factor. Sizes come as `8kB` as well.
+/// Returns the metric suffix and conversion factor for a unit, which may have a multiplier, as in `8kB`.
 fn unit(text: &str) -> Option<(&'static str, f64)> {
     let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());
     let count = text[..digits].parse().unwrap_or(1.0);

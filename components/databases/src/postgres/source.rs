@@ -1,4 +1,4 @@
-//! Where a server is, as a URL or as `host=… user=…`, with the parameters of Go's driver
+//! Parses connection strings, as a URL or as `host=… user=…`, with the parameters of the Go driver
 //! (<https://pkg.go.dev/github.com/lib/pq#hdr-Connection_String_Parameters>).
 
 use std::collections::BTreeMap;
@@ -9,11 +9,11 @@ use url::Url;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Source(BTreeMap<String, String>);
 
-/// How a connection is secured.
+/// Whether a connection uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum SslMode {
     Never,
-    /// If the server offers it.
+    /// Use TLS if the server supports it.
     Offered,
     Always,
 }
@@ -21,7 +21,7 @@ pub enum SslMode {
 const WRITE: &str = "write postgresql://user:password@host:5432/database, and in user and password %40 for @, %3A for :, %2F for /, %25 for %";
 
 impl Source {
-    /// Messages do not repeat the text, which has a password.
+    /// Parses a connection string. Errors do not quote it, because it contains a password.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let source = if text.starts_with("postgres://") || text.starts_with("postgresql://") {
@@ -36,8 +36,9 @@ impl Source {
         Ok(source)
     }
 
-    /// As given, or else as the variables say that PostgreSQL's own clients read
-    /// (<https://www.postgresql.org/docs/current/libpq-envars.html>). It is for connecting: labels show what is given.
+    /// Fills in missing parameters from the libpq environment variables
+    /// (<https://www.postgresql.org/docs/current/libpq-envars.html>). The result is used only for connecting;
+    /// labels use the configured values.
     pub fn completed(&self) -> Self {
         let mut all = self.clone();
         for (name, variable) in [
@@ -71,12 +72,12 @@ impl Source {
         self.get("port").and_then(|port| port.parse().ok()).unwrap_or(5432)
     }
 
-    /// Host and port, which are the label `server`.
+    /// Returns `HOST:PORT`, the value of the `server` label.
     pub fn place(&self) -> String {
         format!("{}:{}", self.host(), self.port())
     }
 
-    /// As dashboards know it.
+    /// Returns the `instance` label, in the format that existing dashboards expect.
     pub fn instance(&self) -> String {
         let port = self.get("port").or_else(|| self.get("host").is_none().then_some("5432"));
         let port = port.map(|port| format!(":{port}")).unwrap_or_default();
@@ -89,7 +90,7 @@ impl Source {
         other
     }
 
-    /// Go's driver wants TLS unless it is told otherwise.
+    /// Returns the TLS mode. As in the Go driver, the default is `require`.
     pub fn ssl_mode(&self) -> Result<SslMode, String> {
         match self.get("sslmode").unwrap_or("require") {
             "disable" => Ok(SslMode::Never),
@@ -102,7 +103,7 @@ impl Source {
         }
     }
 
-    /// Whether a certificate must bear the host's name.
+    /// Returns whether the server's certificate must match the hostname.
     pub fn checks_name(&self) -> bool {
         self.get("sslmode") == Some("verify-full")
     }
@@ -120,7 +121,7 @@ impl Source {
         }
     }
 
-    /// Parameters that are for the server's session.
+    /// Iterates over the parameters that are session settings for the server.
     pub fn settings(&self) -> impl Iterator<Item = (&str, &str)> {
         const OF_CLIENTS: [&str; 17] = [
             "host",
@@ -164,7 +165,7 @@ fn of_url(text: &str) -> Result<BTreeMap<String, String>, String> {
     Ok(parameters)
 }
 
-/// `host=db password='a b\'c'`
+/// Parses `key=value` pairs such as `host=db password='a b\'c'`.
 fn of_pairs(text: &str) -> Option<BTreeMap<String, String>> {
     let mut pairs = BTreeMap::new();
     let mut rest = text.trim_start();
