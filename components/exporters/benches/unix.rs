@@ -1,6 +1,6 @@
-//! A scrape of this machine.
+//! Benchmarks a scrape of the local machine.
 
-#![allow(clippy::unwrap_used)] // a bench that can't go on has failed
+#![allow(clippy::unwrap_used)] // A panic fails the benchmark.
 
 use component::exporter::{Exporter as _, Families, Scrape};
 use component::{Services, Setup};
@@ -11,7 +11,7 @@ fn main() {
     divan::main();
 }
 
-/// The collectors that node_exporter has without arguments, and all of ours.
+/// Runs node_exporter's default collectors, and then this exporter's defaults, which add `processes`.
 #[divan::bench(args = ["disable_collectors = [\"processes\"]", ""])]
 fn scrape(bencher: divan::Bencher<'_, '_>, arguments: &str) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();

@@ -1,5 +1,6 @@
-//! `prometheus.exporter.apache`: what the status page of Apache's HTTP server says. Names and labels are
-//! those of `apache_exporter` 0.11, which Alloy 1.18 has inside
+//! `prometheus.exporter.apache`: metrics from the status page of the Apache HTTP Server.
+//!
+//! Metric names and labels match `apache_exporter` 0.11, which Alloy 1.18 embeds
 //! (<https://github.com/Lusitaniae/apache_exporter>).
 
 use std::collections::BTreeMap;
@@ -11,14 +12,15 @@ use net::{Client, ClientOptions, HttpClientConfig, HttpUrl, NoAnswer, TlsConfig}
 use parking_lot::Mutex;
 use syntax::Block;
 
-/// Shows metrics of an Apache HTTP server, which needs `mod_status` with `ExtendedStatus On`.
+/// Exposes the metrics of an Apache HTTP Server as a scrape target. The server needs `mod_status` with
+/// `ExtendedStatus On`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The status page, in the form for machines.
+    /// URL of the status page. It must include `?auto`, which selects the machine-readable format.
     #[syntax(default = "http://localhost/server-status?auto")]
     pub scrape_uri: String,
-    /// The name of the virtual host that is asked, if it is not that of `scrape_uri`.
+    /// Value of the `Host` header, to select a virtual host other than the one in `scrape_uri`.
     pub host_override: String,
     /// Disables validation of the server certificate.
     pub insecure: bool,
@@ -34,7 +36,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.apache` component.
 pub struct Apache {
     arguments: Arguments,
     url: HttpUrl,
@@ -65,7 +67,7 @@ impl Exporter for Apache {
         }
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
         let answer = self.client.ask(request, crate::left(scrape)).await;
-        // A server that refuses is up.
+        // A server that responds with an error status still counts as up.
         let is_up = !matches!(answer, Err(NoAnswer::Failed(_)));
         out.gauge("apache_up", "Whether the server has answered.").one(f64::from(u8::from(is_up)));
         match answer {
@@ -91,7 +93,7 @@ impl Exporter for Apache {
 
 type Line = (&'static str, &'static str, Kind, Option<(&'static str, &'static str)>);
 
-/// What the page calls a number, the metric, its kind, and the value of its one label.
+/// Fields of the status page, each with its metric name, type and optional label.
 const LINES: &[Line] = &[
     ("ParentServerConfigGeneration", "generation", Kind::Gauge, Some(("type", "config"))),
     ("ParentServerMPMGeneration", "generation", Kind::Gauge, Some(("type", "mpm"))),
@@ -112,7 +114,7 @@ const LINES: &[Line] = &[
     ("ConnsAsyncClosing", "connections", Kind::Gauge, Some(("state", "closing"))),
 ];
 
-/// Letters of the scoreboard (<https://httpd.apache.org/docs/2.4/mod/mod_status.html>).
+/// The scoreboard characters and their states (<https://httpd.apache.org/docs/2.4/mod/mod_status.html>).
 const WORKERS: [(char, &str); 11] = [
     ('_', "idle"),
     ('S', "startup"),
@@ -143,7 +145,7 @@ fn show(page: &str, out: &mut Families) {
             add(name, *kind, &label.map(|label| vec![label]).unwrap_or_default(), value);
         }
     }
-    // Shown without `ExtendedStatus` as well.
+    // This metric is exposed even without `ExtendedStatus`.
     add("cpuload", Kind::Gauge, &[], number("CPULoad").unwrap_or_default());
     for (kind, parts) in
         [("user", ["CPUUser", "CPUChildrenUser"]), ("system", ["CPUSystem", "CPUChildrenSystem"])]
@@ -167,7 +169,7 @@ fn show(page: &str, out: &mut Families) {
     balancers(page, &mut add);
 }
 
-/// `Apache/2.4.72 (Debian)` is 2.04072.
+/// Encodes a version as a number: `Apache/2.4.72 (Debian)` becomes 2.04072.
 fn version(text: &str) -> Option<f64> {
     let numbers = text.split_once('/')?.1.split(' ').next()?;
     let mut numbers = numbers.split('.').map(str::parse::<u32>);
@@ -175,8 +177,8 @@ fn version(text: &str) -> Option<f64> {
     format!("{}.{:02}{:03}", next()?, next()?, next()?).parse().ok()
 }
 
-/// `ProxyBalancer[0]Name: balancer://a`, then for each worker `ProxyBalancer[0]Worker[0]Name: https://b:1`,
-/// `…Status: Init Ok` and so on.
+/// Parses the proxy balancer lines: `ProxyBalancer[0]Name: balancer://a`, then for each worker
+/// `ProxyBalancer[0]Worker[0]Name: https://b:1`, `…Status: Init Ok` and so on.
 fn balancers(page: &str, add: &mut impl FnMut(&str, Kind, &[(&'static str, &str)], f64)) {
     let (mut balancer, mut worker) = ("UNKNOWN", "UNKNOWN");
     for line in page.lines().filter_map(|line| line.strip_prefix("ProxyBalancer[")) {

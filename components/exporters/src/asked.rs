@@ -1,19 +1,19 @@
-//! What exporters ask that ask others than their own server: `blackbox` and `snmp`.
+//! Target handling for the multi-target exporters `blackbox` and `snmp`.
 
 use std::collections::BTreeMap;
 
 use component::Target;
 use model::LabelsBuilder;
 
-/// Labels of a target, as other components export it.
+/// The labels of a target, as discovery components export them.
 pub type Labels = BTreeMap<String, String>;
 
-/// Whether all targets of the attribute `targets` have a name and an address.
+/// Checks that every entry of `targets` has a name and an address, and that no `target` blocks are used too.
 pub fn check(targets: &[Labels], has_blocks: bool) -> Result<(), String> {
     if has_blocks && !targets.is_empty() {
         return Err("the block `target` and the attribute `targets` are mutually exclusive".to_owned());
     }
-    // Until a discovery has found something, one without labels stands for its targets.
+    // A target without labels is the placeholder of a discovery component that has no results yet.
     let known = || targets.iter().filter(|target| !target.is_empty());
     if known().any(|target| !target.contains_key("name")) {
         return Err("all targets must have a `name`".to_owned());
@@ -24,13 +24,13 @@ pub fn check(targets: &[Labels], has_blocks: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// Where a target is.
+/// Returns a target's `address` or `__address__` label.
 pub fn address(target: &Labels) -> Option<&String> {
     target.get("address").or_else(|| target.get("__address__"))
 }
 
-/// The target that leads to the exporter and tells it what to ask. The labels give way to those of every
-/// exporter; parameters without a value are left out.
+/// Builds a scrape target that points at the exporter and passes `parameters` in the query string. The
+/// exporter's base labels override `own`. Empty parameters are omitted.
 pub fn target(base: &Target, name: &str, own: &Labels, parameters: &[(&str, &str)]) -> Target {
     let mut labels = LabelsBuilder::default();
     for (name, value) in own {

@@ -1,6 +1,7 @@
-//! `prometheus.exporter.consul`: what a Consul knows of its cluster, services and their health. Names and
-//! labels are those of `consul_exporter` 0.8, which Alloy 1.18 has inside
-//! (<https://github.com/prometheus/consul_exporter>); the API is
+//! `prometheus.exporter.consul`: metrics of a Consul cluster, its services and their health.
+//!
+//! Metric names and labels match `consul_exporter` 0.8, which Alloy 1.18 embeds
+//! (<https://github.com/prometheus/consul_exporter>). The API is documented at
 //! <https://developer.hashicorp.com/consul/api-docs>.
 
 use std::collections::BTreeSet;
@@ -16,43 +17,44 @@ use regex::Regex;
 use serde_json::Value;
 use syntax::Block;
 
-/// Services whose health is asked for at the same time, if no limit is given.
+/// The number of concurrent service health requests if no limit is configured.
 const AT_ONCE: usize = 50;
 
-/// Shows metrics of a Consul. The variable `CONSUL_HTTP_TOKEN` gives the token for it, or
-/// `CONSUL_HTTP_TOKEN_FILE` the file with it.
+/// Exposes the metrics of a Consul cluster as a scrape target. The ACL token is read from the environment
+/// variable `CONSUL_HTTP_TOKEN`, or from the file in `CONSUL_HTTP_TOKEN_FILE`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the agent or server answers.
+    /// URL of the Consul agent or server. The scheme defaults to `http`.
     #[syntax(default = "http://localhost:8500")]
     pub server: String,
-    /// The file with who must have signed the server's certificate.
+    /// Path of the CA certificate that verifies the server.
     pub ca_file: String,
-    /// The file with the certificate to show to the server.
+    /// Path of the client certificate for mutual TLS.
     pub cert_file: String,
-    /// The file with the certificate's key.
+    /// Path of the private key of the client certificate.
     pub key_file: String,
-    /// The name that the server's certificate must have.
+    /// Name to verify the server's certificate against, instead of the hostname in `server`.
     pub server_name: String,
-    /// How long an answer may take.
+    /// Timeout of each API request.
     #[syntax(default = Duration::from_millis(500))]
     pub timeout: Duration,
     /// Disables validation of the server certificate.
     pub insecure_skip_verify: bool,
-    /// How many requests are made at the same time; 0 for as many as are sensible.
+    /// Maximum number of concurrent service health requests. 0 means 50.
     pub concurrent_request_limit: usize,
-    /// Whether any server may answer, rather than the leader.
+    /// Allow any server to serve reads, not only the leader. Results may be stale.
     #[syntax(default = true)]
     pub allow_stale: bool,
-    /// Whether the leader has to make sure that it still is the leader.
+    /// Make the leader confirm its leadership for each read. Applies only if `allow_stale` is `false`.
     pub require_consistent: bool,
-    /// Beginning of the keys whose values are shown, if they are numbers; without it, none are.
+    /// Prefix of the key-value entries to expose. Only numeric values are exposed. If empty, the store is not
+    /// read.
     pub kv_prefix: String,
-    /// Regular expression that such a key has to fit.
+    /// Regular expression that keys below `kv_prefix` must match.
     #[syntax(default = ".*")]
     pub kv_filter: String,
-    /// Whether each service's health is shown, which takes a request for each.
+    /// Expose the health of each service instance. This takes one request per service.
     #[syntax(default = true)]
     pub generate_health_summary: bool,
 }
@@ -75,7 +77,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.consul` component.
 pub struct Consul {
     arguments: Arguments,
     filter: Regex,
@@ -133,7 +135,7 @@ impl Consul {
         self.api.get(&path, query, self.arguments.timeout.min(crate::left(scrape))).await
     }
 
-    /// How strict the catalog's answers are.
+    /// Returns the query parameter that selects the consistency mode.
     fn consistency(&self) -> &'static str {
         match (self.arguments.allow_stale, self.arguments.require_consistent) {
             (true, _) => "stale",
@@ -242,7 +244,7 @@ impl Consul {
         let query = format!("recurse&{}", self.consistency());
         let prefix: Vec<&str> = std::iter::once("kv").chain(self.arguments.kv_prefix.split('/')).collect();
         let pairs = match self.get(&prefix, &query, scrape).await {
-            // There is none.
+            // No key has this prefix.
             Err(Missing::NoAnswer(NoAnswer::Refused { status, .. })) if status == 404 => return Ok(()),
             pairs => pairs?,
         };
@@ -258,7 +260,7 @@ impl Consul {
     }
 }
 
-/// A service on a node.
+/// Writes the health and tags of one service instance.
 fn show_service(entry: &Value, out: &mut Families) {
     let (service, node) = (&entry["Service"], text(&entry["Node"], "Node"));
     let is_passing = all(&entry["Checks"]).iter().all(|check| text(check, "Status") == "passing");

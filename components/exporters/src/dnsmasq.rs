@@ -1,6 +1,7 @@
-//! `prometheus.exporter.dnsmasq`: what a dnsmasq says of its cache, as answers in the class CHAOS
-//! (<https://thekelleys.org.uk/dnsmasq/docs/dnsmasq-man.html>), and its leases. Names are those of
-//! `dnsmasq_exporter` 0.3.
+//! `prometheus.exporter.dnsmasq`: cache statistics and DHCP leases of dnsmasq.
+//!
+//! The statistics come from DNS queries in the CHAOS class
+//! (<https://thekelleys.org.uk/dnsmasq/docs/dnsmasq-man.html>). Metric names match `dnsmasq_exporter` 0.3.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -12,20 +13,20 @@ use hickory_proto::rr::{DNSClass, Name, RData, RecordType};
 use syntax::Block;
 use tokio::net::UdpSocket;
 
-/// Shows metrics of a dnsmasq.
+/// Exposes the DNS cache statistics and DHCP leases of a dnsmasq server as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where it answers.
+    /// Address of the DNS server, as `HOST:PORT`.
     #[syntax(default = "localhost:53")]
     pub address: String,
-    /// Where it keeps its leases.
+    /// Path of the DHCP leases file. A missing file counts as no leases.
     #[syntax(default = "/var/lib/misc/dnsmasq.leases")]
     pub leases_file: String,
-    /// Whether each lease is shown.
+    /// Expose the expiry of each lease as its own series, in addition to the number of leases.
     pub expose_leases: bool,
 }
 
-/// See the module.
+/// The `prometheus.exporter.dnsmasq` component.
 pub struct Dnsmasq(Arguments);
 
 const NUMBERS: [(&str, &str); 6] = [
@@ -72,7 +73,7 @@ impl Dnsmasq {
                 out.gauge(format!("dnsmasq_{name}"), help).one(value);
             }
         }
-        // `8.8.8.8#53 12 0`
+        // Each record has the server, queries and failures, as in `8.8.8.8#53 12 0`.
         for text in texts(&self.0.address, "servers.bind.").await? {
             let mut words = text.split_whitespace();
             let (Some(server), Some(Ok(queries)), Some(Ok(failed))) =
@@ -90,7 +91,8 @@ impl Dnsmasq {
         Ok(())
     }
 
-    /// `1697052534 00:00:00:00:00:00 10.10.10.10 host-1 01:00:00:00:00:00:00`
+    /// Writes the lease metrics. Lines look like `1697052534 00:00:00:00:00:00 10.10.10.10 host-1
+    /// 01:00:00:00:00:00:00`.
     fn show_leases(&self, text: &str, out: &mut Families) {
         let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
         let leases: Vec<Vec<&str>> = lines.filter(|words| words.len() == 5).collect();
@@ -107,9 +109,9 @@ impl Dnsmasq {
     }
 }
 
-/// The texts that a name has in the class CHAOS. A lost question is asked again.
+/// Queries the TXT records of a name in the CHAOS class, with up to three attempts.
 async fn texts(address: &str, name: &str) -> Result<Vec<String>, String> {
-    /// As Go's client waits.
+    /// The timeout of each attempt, as in the Go client.
     const PATIENCE: Duration = Duration::from_secs(2);
     let failed = |error: &dyn std::fmt::Display| error.to_string();
     let mut query = Query::query(Name::from_ascii(name).map_err(|error| failed(&error))?, RecordType::TXT);

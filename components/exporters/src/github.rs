@@ -1,6 +1,8 @@
-//! `prometheus.exporter.github`: repositories on GitHub, and how many requests are left. Names and labels are
-//! those of github-exporter 1.3, which Alloy 1.18 has inside
-//! (<https://github.com/githubexporter/github-exporter>); the API is <https://docs.github.com/en/rest>.
+//! `prometheus.exporter.github`: repository statistics and API rate limits of GitHub.
+//!
+//! Metric names and labels match github-exporter 1.3, which Alloy 1.18 embeds
+//! (<https://github.com/githubexporter/github-exporter>). The API is documented at
+//! <https://docs.github.com/en/rest>.
 
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
@@ -14,38 +16,40 @@ use serde_json::{Value, json};
 use syntax::{Block, Secret};
 use url::Url;
 
-/// As the reference exporter waits.
+/// The request timeout, as in the reference exporter.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Requests at the same time: GitHub asks for few
+/// The number of concurrent requests. GitHub recommends keeping it low
 /// (<https://docs.github.com/en/rest/using-the-rest-api/best-practices-for-using-the-rest-api>).
 const AT_ONCE: usize = 4;
-/// An app's token lasts an hour.
+/// How long a GitHub App token is reused. It expires after an hour.
 const TOKEN: Duration = Duration::from_secs(50 * 60);
 
-/// Shows repositories on GitHub, and how many requests to it are left.
+/// Exposes the statistics of GitHub repositories, and the remaining API rate limit, as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The API.
+    /// Base URL of the GitHub API.
     #[syntax(default = "https://api.github.com")]
     pub api_url: String,
-    /// Repositories, as `owner/name`.
+    /// Repositories to report, as `owner/name`. Releases and pull requests are collected only for these.
     pub repositories: Vec<String>,
-    /// Organizations all of whose repositories are shown.
+    /// Organizations whose repositories are all reported.
     pub organizations: Vec<String>,
-    /// Users all of whose public repositories are shown.
+    /// Users whose public repositories are all reported.
     pub users: Vec<String>,
-    /// A token: without one, GitHub answers 60 requests an hour.
+    /// API token. Without authentication, GitHub allows 60 requests per hour. Mutually exclusive with the
+    /// GitHub App arguments.
     pub api_token: Secret,
-    /// The file with the token.
+    /// Path of a file that contains the API token. Used if `api_token` is empty.
     pub api_token_file: String,
-    /// The file with the private key of a GitHub App.
+    /// Path of the private key of a GitHub App. App authentication requires this, `github_app_id` and
+    /// `github_app_installation_id`.
     pub github_app_key_path: String,
-    /// The App's ID.
+    /// ID of the GitHub App.
     pub github_app_id: i64,
-    /// The ID of the App's installation.
+    /// Installation ID of the GitHub App.
     pub github_app_installation_id: i64,
-    /// Has no effect: the App's token is renewed before it ends.
+    /// Has no effect: the App's token is refreshed before it expires.
     pub github_rate_limit: f64,
 }
 
@@ -69,12 +73,12 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.github` component.
 pub struct Github {
     arguments: Arguments,
     client: Client,
     url: HttpUrl,
-    /// That of the App, and since when.
+    /// The cached GitHub App token and the time when it was issued.
     token: Mutex<Option<(Instant, String)>>,
 }
 
@@ -112,7 +116,7 @@ impl Exporter for Github {
                 Err(error) => out.trouble(format!("GitHub does not tell of {name}: {error}")),
             }
         }
-        // GitHub Enterprise may have no limits.
+        // GitHub Enterprise may have rate limiting disabled.
         if let Err(error) = api.rates(out).await {
             out.trouble(format!("GitHub does not tell its limits: {error}"));
         }
@@ -138,7 +142,7 @@ impl Github {
             return Ok(token.clone());
         }
         let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
-        // Dated back, as clocks differ, and for at most ten minutes.
+        // Backdate the JWT to allow for clock skew. GitHub limits its lifetime to ten minutes.
         let claims =
             json!({ "iat": now - 60, "exp": now + 540, "iss": self.arguments.github_app_id.to_string() });
         let signed = net::jwt::signed(&read(path).await?, None, &claims)
@@ -158,14 +162,14 @@ impl Github {
     }
 }
 
-/// The API, for one scrape.
+/// An authenticated API client for one scrape.
 struct Source {
     api: Api,
     limit: Duration,
 }
 
 impl Source {
-    /// A repository by its name, or all of an owner.
+    /// Fetches one repository, or all repositories of an organization or user.
     async fn of<'a>(&self, kind: &str, name: &'a str) -> (&'a str, Result<Vec<Repository>, Missing>) {
         let parts: Vec<&str> = std::iter::once(kind).chain(name.split('/')).collect();
         let found = async {
@@ -182,7 +186,7 @@ impl Source {
         (name, found.await)
     }
 
-    /// A list with all its pages.
+    /// Fetches all pages of a list.
     async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, Missing> {
         let next = |_: &Url, answer: &Answer, _: &Value| {
             answer.headers.get(header::LINK).and_then(|links| next_page(links.to_str().ok()?))
@@ -217,7 +221,8 @@ impl Source {
     }
 }
 
-/// `<https://api.github.com/…&page=2>; rel="next", <…>; rel="last"` (RFC 8288).
+/// Extracts the next page from a `Link` header (RFC 8288), such as `<https://api.github.com/…&page=2>;
+/// rel="next", <…>; rel="last"`.
 fn next_page(links: &str) -> Option<Url> {
     let mut links = links.split(',').filter_map(|link| link.split_once(';'));
     let (url, _) = links.find(|(_, relation)| relation.contains("rel=\"next\""))?;
@@ -256,7 +261,7 @@ impl Repository {
         add("forks", "Forks.", &labels, number("forks"));
         add("watchers", "Those who are told of changes.", &labels, number("subscribers_count"));
         add("size_kb", "Size in KiB.", &labels, number("size"));
-        // GitHub counts pull requests among them.
+        // GitHub's count of open issues includes pull requests.
         add("open_issues", "Issues that are open.", &labels, number("open_issues") - self.pulls);
         add("pull_request_count", "Pull requests that are open.", &short, self.pulls);
         for release in &self.releases {

@@ -1,13 +1,13 @@
-//! Single calls of gRPC: <https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>.
+//! Framing for unary gRPC calls (<https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md>).
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http::HeaderMap;
 use prost::Message;
 
-/// Bytes before a message: whether it is compressed, and its length.
+/// The size of the frame header: the compression flag and the message length.
 const HEAD: usize = 5;
 
-/// A request's body.
+/// Encodes a message as a request body.
 pub fn frame(message: &impl Message) -> Bytes {
     let length = message.encoded_len();
     let mut frame = BytesMut::with_capacity(HEAD + length);
@@ -17,12 +17,12 @@ pub fn frame(message: &impl Message) -> Bytes {
     frame.freeze()
 }
 
-/// The message in an answer's body; none if it has none, or one that can't be read.
+/// Decodes the message in a response body. Returns `None` if it is missing or invalid.
 pub fn message<M: Message + Default>(body: &[u8]) -> Option<M> {
     M::decode(body.get(HEAD..)?).ok()
 }
 
-/// How a call has ended, if these headers or trailers say it: 0 is well.
+/// Returns the gRPC status code in these headers or trailers, if present. 0 means success.
 pub fn code(headers: &HeaderMap) -> Option<u32> {
     headers.get("grpc-status")?.to_str().ok()?.parse().ok()
 }

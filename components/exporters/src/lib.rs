@@ -1,4 +1,4 @@
-//! The family `prometheus.exporter.*`: what machines and services say of themselves, as metrics.
+//! The `prometheus.exporter.*` components, which expose metrics of machines and services.
 
 pub mod apache;
 mod asked;
@@ -31,7 +31,7 @@ use component::exporter::{Exporting, Scrape};
 use net::HttpUrl;
 use unbuilt::Nothing;
 
-/// All components of the family.
+/// The components of this family.
 pub static COMPONENTS: &[Registration] = &[
     Registration::of::<own::ExporterSelf>(),
     Registration::of::<Exporting<apache::Apache>>(),
@@ -61,13 +61,13 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Exporting<windows::Windows>>(),
 ];
 
-/// Alloy's rule: `HOSTNAME` if it is set, else the system's name.
+/// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.
 fn hostname() -> String {
     let system = || std::fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned());
     std::env::var("HOSTNAME").or_else(|_| system()).unwrap_or_else(|_| "localhost".to_owned())
 }
 
-/// An address without user name and password, which have no place in labels.
+/// Removes the username and password from an address, so that it can be used in a label.
 fn without_login(address: &str) -> String {
     let (scheme, rest) = address.split_once("://").map_or(("", address), |(scheme, rest)| (scheme, rest));
     let end = rest.find('/').unwrap_or(rest.len());
@@ -75,7 +75,7 @@ fn without_login(address: &str) -> String {
     if scheme.is_empty() { host.to_owned() } else { format!("{scheme}://{host}") }
 }
 
-/// Host and port of an address; a name alone has the usual port.
+/// Splits an address into host and port. The port defaults to `usual`.
 fn host_and_port(address: &str, usual: u16) -> Result<(String, u16), String> {
     let wrong = || format!("{address:?} is no address: write host:{usual}");
     let (host, port) = match address.rsplit_once(':') {
@@ -88,14 +88,14 @@ fn host_and_port(address: &str, usual: u16) -> Result<(String, u16), String> {
     if host.is_empty() { Err(wrong()) } else { Ok((host.to_owned(), port)) }
 }
 
-/// Host and port as they are written in a URL.
+/// Returns the host and port of a URL as they were written.
 fn host_of(url: &HttpUrl) -> String {
     let text = without_login(url.as_written());
     let host = text.split_once("://").map_or(&*text, |(_, rest)| rest);
     host.split(['/', '?', '#']).next().unwrap_or_default().to_owned()
 }
 
-/// How long whoever scrapes still waits.
+/// Returns the time until the scrape's deadline.
 fn left(scrape: &Scrape) -> Duration {
     scrape.deadline.saturating_duration_since(Instant::now())
 }

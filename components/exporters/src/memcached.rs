@@ -1,5 +1,7 @@
-//! `prometheus.exporter.memcached`: what a memcached says of itself. Names and labels are those of
-//! `memcached_exporter` 0.13 (<https://github.com/prometheus/memcached_exporter>); what is asked is in
+//! `prometheus.exporter.memcached`: metrics of a memcached server.
+//!
+//! Metric names and labels match `memcached_exporter` 0.13
+//! (<https://github.com/prometheus/memcached_exporter>). The protocol is documented at
 //! <https://github.com/memcached/memcached/blob/master/doc/protocol.txt>.
 
 use std::collections::BTreeMap;
@@ -11,27 +13,27 @@ use net::{Dialer, TlsConfig, Wire};
 use syntax::Block;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
-/// Shows metrics of a memcached server.
+/// Exposes the metrics of a memcached server as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the server is, or the path of its Unix socket.
+    /// Address of the server as `HOST:PORT`, or the path of its Unix socket.
     #[syntax(default = "localhost:11211")]
     pub address: String,
-    /// How long connecting and asking may take together.
+    /// Total timeout for connecting and reading the statistics.
     #[syntax(default = Duration::from_secs(1))]
     pub timeout: Duration,
-    /// Speaks TLS with the server.
+    /// Enables TLS for TCP connections to the server.
     #[syntax(block)]
     pub tls_config: Option<TlsConfig>,
 }
 
-/// See the module.
+/// The `prometheus.exporter.memcached` component.
 pub struct Memcached {
     arguments: Arguments,
     dialer: Dialer,
 }
 
-/// Names and values.
+/// Statistics by name.
 type Stats = BTreeMap<String, String>;
 
 impl Exporter for Memcached {
@@ -103,9 +105,9 @@ impl Memcached {
     }
 }
 
-/// `STAT pid 1234` and so on, until `END`.
+/// Reads lines such as `STAT pid 1234` until `END`.
 async fn read(io: &mut BufReader<Wire>) -> Result<Stats, String> {
-    /// Some hundred thousand names; a server has some hundred.
+    /// The response size limit. It allows hundreds of thousands of lines; servers send a few hundred.
     const MAX_BYTES: u64 = 16 << 20;
     let (mut stats, mut line, mut io) = (Stats::new(), String::new(), io.take(MAX_BYTES));
     loop {
@@ -126,7 +128,7 @@ async fn read(io: &mut BufReader<Wire>) -> Result<Stats, String> {
 const COUNTER: Kind = Kind::Counter;
 const GAUGE: Kind = Kind::Gauge;
 
-/// What the server calls a number, and what the metric is called.
+/// The name of each statistic, with its metric name and type.
 const GENERAL: &[(&str, &str, Kind)] = &[
     ("uptime", "uptime_seconds", COUNTER),
     ("time", "time_seconds", GAUGE),
@@ -218,7 +220,7 @@ const SLABS: &[(&str, &str, Kind)] = &[
     ("mem_requested", "slab_mem_requested_bytes", GAUGE),
 ];
 
-/// Commands that find something or do not.
+/// Commands that have hit and miss counters.
 const FINDING: [&str; 6] = ["get", "delete", "incr", "decr", "cas", "touch"];
 
 fn number(stats: &Stats, name: &str) -> Option<f64> {
@@ -254,7 +256,7 @@ fn show(stats: &Stats, out: &mut Families) {
     }
     command("cas", "badval", number(stats, "cas_badval"));
     command("flush", "hit", number(stats, "cmd_flush"));
-    // The server counts each cas as a set too.
+    // The server also counts each cas as a set.
     let cas =
         ["cas_misses", "cas_hits", "cas_badval"].iter().filter_map(|name| number(stats, name)).sum::<f64>();
     command("set", "hit", number(stats, "cmd_set").map(|sets| sets - cas));
@@ -268,7 +270,7 @@ fn show_settings(settings: &Stats, out: &mut Families) {
     }
 }
 
-/// Numbers by slab: `items:1:number`, `1:chunk_size`.
+/// Groups statistics such as `items:1:number` and `1:chunk_size` by slab.
 fn by_slab(stats: &Stats) -> BTreeMap<u32, Stats> {
     let mut slabs: BTreeMap<u32, Stats> = BTreeMap::new();
     for (name, value) in stats {

@@ -1,4 +1,4 @@
-//! File systems that are mounted, and how full they are: any may fail to answer.
+//! Lists mounted file systems and reads their usage, tolerating mounts that hang.
 
 use std::collections::HashSet;
 use std::io;
@@ -9,27 +9,27 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rustix::fs::StatFs;
 
-/// File systems that ask others, who may not answer for long: their names begin so.
+/// Type prefixes of network and FUSE file systems, on which `statfs` can block for a long time.
 const REMOTE: [&str; 9] = ["nfs", "cifs", "smb", "fuse", "ceph", "gluster", "9p", "afs", "lustre"];
 
-/// File systems that know how full they are without asking a disk or anybody else.
+/// File system types that serve `statfs` from memory, without I/O.
 const PROMPT: [&str; 8] = ["ext2", "ext3", "ext4", "tmpfs", "ramfs", "rootfs", "erofs", "squashfs"];
 
 /// A mounted file system.
 #[derive(Debug, PartialEq)]
 pub struct Mount {
-    /// `8:1`
+    /// The device number, such as `8:1`.
     pub number: String,
     pub device: String,
     pub point: String,
     pub kind: String,
     pub is_read_only: bool,
-    /// Whether it, and every file system on the way to it, answers at once.
+    /// Whether `statfs` cannot block: this file system and all those above it are of a `PROMPT` type.
     is_prompt: bool,
 }
 
 impl Mount {
-    /// Those of a whole table.
+    /// Parses a whole mount table.
     pub fn all(table: &str, root: &Path) -> Vec<Self> {
         let mut mounts: Vec<Self> = table.lines().filter_map(|line| Self::read(line, root)).collect();
         let slow = mounts.iter().filter(|mount| !PROMPT.contains(&&*mount.kind));
@@ -40,8 +40,8 @@ impl Mount {
         mounts
     }
 
-    /// `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda1 rw`:
-    /// <https://man7.org/linux/man-pages/man5/proc_pid_mountinfo.5.html>
+    /// Parses a line such as `36 35 98:0 / /mnt rw,noatime shared:1 - ext4 /dev/sda1 rw`
+    /// (<https://man7.org/linux/man-pages/man5/proc_pid_mountinfo.5.html>).
     pub fn read(line: &str, root: &Path) -> Option<Self> {
         let (first, last) = line.split_once(" - ")?;
         let mut first = first.split(' ').skip(2);
@@ -50,7 +50,7 @@ impl Mount {
         let (point, options) = (decoded(first.next()?), first.next()?);
         let mut last = last.splitn(3, ' ');
         let (kind, device, own_options) = (last.next()?, last.next()?, last.next().unwrap_or_default());
-        // In a container, the host's root is mounted somewhere.
+        // In a container, the host's root is mounted at `root`, so strip that prefix.
         let point = match Path::new(&point).strip_prefix(root) {
             Ok(rest) => format!("/{}", rest.display()),
             Err(_) => point,
@@ -68,29 +68,31 @@ impl Mount {
     }
 }
 
-/// How full a file system is, or why it does not say so.
+/// The result of `statfs`.
 pub type State = Result<StatFs, String>;
 
-/// Mount points of which somebody wants to know, each by its place in a list, and who that is.
+/// A job for a worker thread: mount points with their indexes, and the channel for the results.
 type Question = (Vec<(usize, PathBuf)>, mpsc::Sender<(usize, State)>);
 
-/// Asks file systems how full they are.
+/// Calls `statfs` on mount points with a timeout.
 pub struct Asked {
     timeout: Duration,
-    /// Mount points that somebody still waits for.
+    /// Mount points on which a `statfs` call is still running.
     stuck: Arc<Mutex<HashSet<PathBuf>>>,
-    /// The thread that asked last, as beginning one takes longer than most answers.
+    /// An idle worker thread. It is reused because spawning one takes longer than most calls.
     idle: Mutex<Option<mpsc::Sender<Question>>>,
 }
 
 impl Asked {
-    /// Waits so long for all of them.
+    /// Creates an instance whose `timeout` applies to all mount points together.
     pub fn within(timeout: Duration) -> Self {
         Self { timeout, stuck: Arc::default(), idle: Mutex::default() }
     }
 
-    /// Asks each file system that asks others by itself, and the rest in a row. Any but the prompt ones may
-    /// fail to answer: then it is left alone until it does.
+    /// Returns the state of each mount.
+    ///
+    /// Each remote file system gets its own thread, and the other mounts that could block share one. A mount
+    /// whose call hangs is skipped until that call returns.
     pub fn states(&self, mounts: &[Mount], root: &Path) -> Vec<State> {
         let paths = mounts.iter().map(|mount| root.join(mount.point.trim_start_matches('/')));
         let mut states: Vec<State> = mounts.iter().map(|_| Err("mountpoint timeout".to_owned())).collect();
@@ -122,14 +124,14 @@ impl Asked {
                 Err(end) => break end,
             }
         };
-        // Nobody is stuck: one of them may go on.
+        // All workers have finished, so keep one for the next scrape.
         if end == mpsc::RecvTimeoutError::Disconnected {
             *self.idle.lock() = threads.pop();
         }
         states
     }
 
-    /// Gives a question to a thread that is idle, or else to a new one.
+    /// Sends a job to the idle worker, or to a new one. Returns that worker's channel.
     fn hand_on(
         &self,
         mut question: Question,
@@ -146,12 +148,12 @@ impl Asked {
         std::thread::spawn(move || {
             questions.into_iter().for_each(|(group, answers)| ask(group, &stuck, &answers));
         });
-        let _ = sender.send(question); // the thread has only just begun to listen
+        let _ = sender.send(question); // Cannot fail: the new thread holds the receiver.
         sender
     }
 }
 
-/// Asks file systems one after the other, as long as somebody wants to know.
+/// Calls `statfs` on each mount point in turn, until the result channel is closed.
 fn ask(
     group: Vec<(usize, PathBuf)>,
     stuck: &Mutex<HashSet<PathBuf>>,
@@ -171,13 +173,13 @@ fn state_of(path: &Path) -> State {
     rustix::fs::statfs(path).map_err(|error| told(&error.into()))
 }
 
-/// In the words of the system, without the number.
+/// Formats an OS error in lower case, without the error number.
 fn told(error: &io::Error) -> String {
     let text = error.to_string().to_lowercase();
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }
 
-/// Spaces and the like are written as `\040`.
+/// Decodes the octal escapes in a mount table, such as `\040` for a space.
 fn decoded(text: &str) -> String {
     [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")]
         .iter()

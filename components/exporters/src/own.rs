@@ -1,4 +1,4 @@
-//! `prometheus.exporter.self`: the collector's own metrics as a target.
+//! `prometheus.exporter.self`: the collector's own metrics as a scrape target.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use futures_util::future::BoxFuture;
 use http::StatusCode;
 use syntax::Block;
 
-/// The collector's own metrics as a target to scrape.
+/// Exposes the collector's own metrics as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {}
 
-/// The component.
+/// The `prometheus.exporter.self` component.
 pub struct ExporterSelf;
 
 impl Component for ExporterSelf {

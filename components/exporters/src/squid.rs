@@ -1,5 +1,7 @@
-//! `prometheus.exporter.squid`: what the cache manager of a Squid says. Names are those of squid-exporter
-//! 1.13, which Alloy 1.18 has inside (<https://github.com/boynux/squid-exporter>).
+//! `prometheus.exporter.squid`: metrics from the cache manager of a Squid proxy.
+//!
+//! Metric names match squid-exporter 1.13, which Alloy 1.18 embeds
+//! (<https://github.com/boynux/squid-exporter>).
 
 use component::exporter::{Exporter, Families, Kind, Scrape};
 use component::{BuildError, Setup};
@@ -7,14 +9,15 @@ use http::Request;
 use net::{BasicAuth, Client, ClientOptions, HttpClientConfig};
 use syntax::{Block, Secret};
 
-/// Shows metrics of a Squid, whose cache manager has to allow this machine.
+/// Exposes the metrics of a Squid proxy as a scrape target. Squid must allow this machine to access its cache
+/// manager.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the proxy is: host and port.
+    /// Address of the proxy, as `HOST:PORT`.
     #[syntax(required)]
     pub address: String,
-    /// User name for the cache manager.
+    /// Username for the cache manager. Used only if `password` is set too.
     pub username: String,
     /// Password for the cache manager.
     pub password: Secret,
@@ -30,7 +33,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.squid` component.
 pub struct Squid {
     arguments: Arguments,
     client: Client,
@@ -84,7 +87,7 @@ impl Squid {
     }
 }
 
-/// Counters by section, and how the metric's name ends.
+/// The section, name and metric suffix of each counter.
 const COUNTERS: &[(&str, &str, &str)] = &[
     ("client_http", "requests", "total"),
     ("client_http", "hits", "total"),
@@ -104,7 +107,7 @@ const OF_SERVERS: [(&str, &str); 4] = [
     ("kbytes_out", "kbytes_total"),
 ];
 
-/// `client_http.requests = 12`
+/// Converts lines such as `client_http.requests = 12`.
 fn show_counters(page: &str, out: &mut Families) {
     let of_servers =
         SERVERS.iter().flat_map(|section| OF_SERVERS.iter().map(|(name, suffix)| (*section, *name, *suffix)));
@@ -121,7 +124,8 @@ fn show_counters(page: &str, out: &mut Families) {
     }
 }
 
-/// `HTTP Requests (All):  5%   0.00000  0.00000` and, below it, ` 10%   0.00000  0.00000`.
+/// Converts lines such as `HTTP Requests (All): 5% 0.00000 0.00000`, and continuation lines such as `10%
+/// 0.00000 0.00000`.
 fn show_service_times(page: &str, out: &mut Families) {
     const KINDS: [&str; 5] = ["HTTP_Requests_All", "Cache_Misses", "Cache_Hits", "Near_Hits", "DNS_Lookups"];
     let mut kind = String::new();
@@ -141,7 +145,8 @@ fn show_service_times(page: &str, out: &mut Families) {
     }
 }
 
-/// `Number of clients accessing cache: 1` (with a tab) and, at the end, `  54 StoreEntries`.
+/// Converts lines such as `Number of clients accessing cache: 1` and, at the end of the page, `54
+/// StoreEntries`.
 fn show_info(page: &str, out: &mut Families) {
     let mut service: Vec<(&'static str, String)> = Vec::new();
     let mut add = |name: &str, value: Option<f64>| {
@@ -157,7 +162,7 @@ fn show_info(page: &str, out: &mut Families) {
             section = line;
             continue;
         }
-        // They are shown in more detail above.
+        // `show_service_times` exposes these in more detail.
         if section.starts_with("Median Service Times") {
             continue;
         }
@@ -190,7 +195,7 @@ fn show_info(page: &str, out: &mut Families) {
     out.gauge("squid_info_service", "Which Squid it is; the value is 1.").add(&labels, 1.0);
 }
 
-/// `12.5%, …`
+/// Parses the leading number of a string such as `12.5%, …`.
 fn first_number(text: &str) -> Option<f64> {
     text.split_whitespace().next()?.trim_end_matches([',', '%']).parse().ok()
 }

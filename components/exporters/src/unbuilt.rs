@@ -1,5 +1,7 @@
-//! Exporters that nobody has built, for services that no test can reach. The rest of a configuration that has
-//! one runs: it has no target, and says what to do instead.
+//! Placeholders for exporters that are not implemented, because tests cannot reach their services.
+//!
+//! A configuration that uses one still loads. The component exports no targets, and its health message names
+//! an alternative.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -9,17 +11,17 @@ use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup, Target};
 use syntax::{Block, Secret, Stability};
 
-/// What is known of such an exporter.
+/// Describes an exporter that is not implemented.
 pub trait Unbuilt: Block + Clone + PartialEq + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name.
     const NAME: &'static str;
-    /// How far Alloy's may be relied upon.
+    /// The stability level of Alloy's component.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// Another way to the same.
+    /// The suggested alternative.
     const INSTEAD: &'static str;
 }
 
-/// Such an exporter, by its arguments.
+/// The placeholder component for the arguments type `A`.
 pub struct Nothing<A>(PhantomData<fn() -> A>);
 
 impl<A: Unbuilt> Exporter for Nothing<A> {
@@ -45,8 +47,8 @@ impl<A: Unbuilt> Exporter for Nothing<A> {
     }
 }
 
-/// Has no targets: metrics of Azure are not built. Run azure-metrics-exporter, and scrape it with
-/// `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Azure metrics, run azure-metrics-exporter
+/// and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Azure {
     /// Has no effect.
@@ -89,8 +91,8 @@ impl Unbuilt for Azure {
     const INSTEAD: &'static str = "run azure-metrics-exporter and scrape it with prometheus.scrape";
 }
 
-/// Has no targets: metrics of Catchpoint are not built. Run catchpoint-prometheus-exporter, and scrape it
-/// with `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Catchpoint metrics, run
+/// catchpoint-prometheus-exporter and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Catchpoint {
     /// Has no effect.
@@ -107,8 +109,8 @@ impl Unbuilt for Catchpoint {
     const INSTEAD: &'static str = "run catchpoint-prometheus-exporter and scrape it with prometheus.scrape";
 }
 
-/// Has no targets: metrics of Databricks are not built. Run databricks-prometheus-exporter, and scrape it
-/// with `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Databricks metrics, run
+/// databricks-prometheus-exporter and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Databricks {
     /// Has no effect.
@@ -144,8 +146,8 @@ impl Unbuilt for Databricks {
     const INSTEAD: &'static str = "run databricks-prometheus-exporter and scrape it with prometheus.scrape";
 }
 
-/// Has no targets: metrics of Google Cloud are not built. Run stackdriver_exporter, and scrape it with
-/// `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Google Cloud metrics, run
+/// stackdriver_exporter and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Gcp {
     /// Has no effect.
@@ -173,8 +175,8 @@ impl Unbuilt for Gcp {
     const INSTEAD: &'static str = "run stackdriver_exporter and scrape it with prometheus.scrape";
 }
 
-/// Has no targets: metrics of Microsoft's SQL Server are not built. Run sql_exporter, and scrape it with
-/// `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Microsoft SQL Server metrics, run
+/// sql_exporter and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct MsSql {
     /// Has no effect.
@@ -199,8 +201,8 @@ impl Unbuilt for MsSql {
     const INSTEAD: &'static str = "run sql_exporter and scrape it with prometheus.scrape";
 }
 
-/// Has no targets: metrics of Oracle's database are not built. Run oracledb_exporter, and scrape it with
-/// `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Oracle Database metrics, run
+/// oracledb_exporter and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct OracleDb {
     /// Has no effect.
@@ -246,8 +248,8 @@ impl Unbuilt for OracleDb {
     const INSTEAD: &'static str = "run oracledb_exporter and scrape it with prometheus.scrape";
 }
 
-/// Has no targets: metrics of Snowflake are not built. Run snowflake-prometheus-exporter, and scrape it with
-/// `prometheus.scrape`.
+/// Not implemented: the component loads but exports no targets. For Snowflake metrics, run
+/// snowflake-prometheus-exporter and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Snowflake {
     /// Has no effect.

@@ -1,5 +1,5 @@
-//! `prometheus.exporter.windows`: here its target has no metrics, so that one configuration fits machines
-//! with Windows and with Linux, as in Alloy.
+//! `prometheus.exporter.windows`: a placeholder whose target has no metrics. As in Alloy, this lets Windows
+//! and Linux machines share one configuration.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
 use syntax::Block;
 
-/// Shows metrics of Windows. There is no build of the collector for Windows: the target has no metrics.
+/// Not implemented: the collector has no Windows build, so the component loads but its target has no metrics.
+/// Run windows_exporter on Windows machines and scrape it with `prometheus.scrape`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Arguments {
     /// Has no effect.
@@ -253,7 +254,7 @@ pub struct Net {
     pub include: String,
 }
 
-/// The component.
+/// The `prometheus.exporter.windows` component.
 pub struct Windows;
 
 impl Exporter for Windows {

@@ -1,4 +1,4 @@
-//! What `prometheus.exporter.blackbox` takes.
+//! The arguments of `prometheus.exporter.blackbox`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,37 +9,42 @@ use syntax::{Block, Secret};
 use super::config::Config;
 use crate::asked;
 
-/// Asks websites, ports, name servers and hosts, and shows how they answer.
+/// Probes endpoints over HTTP, TCP, ICMP, DNS or gRPC. It exports one scrape target per endpoint, and each
+/// scrape runs one probe.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// YAML file with the modules: how to ask, and which answers are right.
+    /// Path of a YAML file that defines the probe modules, in the format of `blackbox_exporter`. Set exactly
+    /// one of `config_file` and `config`.
     pub config_file: String,
-    /// The same as text. It can contain passwords, so it is never shown.
+    /// The module definitions as inline YAML. The value is treated as a secret because it can contain
+    /// passwords.
     pub config: Option<Secret>,
-    /// How much earlier than the scrape a probe ends.
+    /// Time subtracted from the scrape timeout to get the probe's deadline. Values below 500 ms act as 500
+    /// ms.
     #[syntax(default = Duration::from_millis(500))]
     pub probe_timeout_offset: Duration,
-    /// What is asked, as other components export it: `name`, `address` or `__address__`, and `module`; other
-    /// labels are kept.
+    /// Endpoints to probe, for example from a discovery component. Each needs the labels `name` and either
+    /// `address` or `__address__`, and may have `module`. Other labels are kept. Mutually exclusive with
+    /// `target` blocks.
     pub targets: Vec<BTreeMap<String, String>>,
-    /// What is asked.
+    /// An endpoint to probe. Repeat the block for more endpoints.
     #[syntax(block)]
     pub target: Vec<Asked>,
 }
 
-/// What is asked.
+/// An endpoint to probe. Repeat the block for more endpoints.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Asked {
-    /// Its name, the end of the label `job`.
+    /// Name of the target, appended to the `job` label.
     #[syntax(required)]
     pub name: String,
-    /// Where it is: a URL, a host, or host and port, as the module wants it.
+    /// Address to probe: a URL, a host, or `HOST:PORT`, depending on the module's prober.
     #[syntax(required)]
     pub address: String,
-    /// Labels for its metrics.
+    /// Additional labels for the target's metrics.
     pub labels: BTreeMap<String, String>,
-    /// How it is asked; `http_2xx` if nothing is given.
+    /// Name of the module to probe with. Defaults to `http_2xx`.
     pub module: String,
 }
 
@@ -68,7 +73,7 @@ impl Arguments {
         Config::parse(&text).map_err(|error| format!("{}: {error}", self.config_file))
     }
 
-    /// One for each that is asked. Its own labels give way to those of every exporter.
+    /// Builds one scrape target per endpoint. The exporter's base labels override the endpoint's labels.
     pub(super) fn targets_of(&self, base: &Target) -> Vec<Target> {
         let of_list = self.targets.iter().map(|target| {
             let text = |name: &str| target.get(name).cloned().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What is shown of a server's certificates.
+//! Metrics about a server's TLS certificates.
 
 use std::fmt::Write as _;
 
@@ -36,7 +36,7 @@ pub fn show(secured: &Secured, out: &mut Families) {
     gauge(out, "probe_ssl_last_chain_info", &labels, 1.0);
 }
 
-/// `CN=example.org,O=Example`, the last part first, as Go writes it (RFC 2253).
+/// Formats a distinguished name in reverse order, as Go does (RFC 2253): `CN=example.org,O=Example`.
 fn shown(name: &X509Name<'_>) -> String {
     const KINDS: [(&str, &str); 9] = [
         ("2.5.4.3", "CN"),

@@ -1,4 +1,4 @@
-//! Modules, in `blackbox_exporter`'s YAML
+//! Probe modules in the YAML format of `blackbox_exporter`
 //! (<https://github.com/prometheus/blackbox_exporter/blob/v0.24.0/CONFIGURATION.md>).
 
 use std::collections::BTreeMap;
@@ -74,7 +74,7 @@ impl Module {
         Ok(())
     }
 
-    /// What it has that no probe can do. Modules beside it work.
+    /// Returns an error message if the module uses an unsupported setting. Other modules remain usable.
     pub fn unsupported(&self) -> Option<&'static str> {
         let http = &self.http;
         let source = match self.prober {
@@ -164,7 +164,7 @@ impl Default for Http {
     }
 }
 
-/// A text that is never printed.
+/// A string that is never printed.
 #[derive(Clone, Debug, Default)]
 pub struct Hidden(pub Secret);
 
@@ -230,7 +230,7 @@ impl Default for Tcp {
     }
 }
 
-/// A line that is waited for, and one that is sent.
+/// One step of a TCP dialogue: a line to expect, a line to send, and optionally a TLS upgrade.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct QueryResponse {
@@ -304,7 +304,7 @@ impl Default for Dns {
     }
 }
 
-/// Which records are right.
+/// Validation rules for the records in one section of a DNS response.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Records {
@@ -367,7 +367,7 @@ impl Tls {
     }
 }
 
-/// A regular expression of Go, and what its groups are called.
+/// A regular expression in Go syntax, and the names of its groups.
 #[derive(Clone, Debug)]
 pub struct Pattern(pub Regex, pub Vec<Option<Box<str>>>);
 
@@ -379,7 +379,7 @@ impl<'de> Deserialize<'de> for Pattern {
     }
 }
 
-/// A part that is named but has nothing in it has its defaults.
+/// Deserializes a section that is present but empty as its default.
 fn present<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
     Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
 }
@@ -389,7 +389,7 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::E
     syntax::parse_duration(&text).map_err(de::Error::custom)
 }
 
-/// `10MB`, where M is 1024 × 1024, as in Go's `units.Base2Bytes`.
+/// Parses a size such as `10MB`, where M is 1024 × 1024, as in Go's `units.Base2Bytes`.
 fn size<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     let text = String::deserialize(deserializer)?;
     let digits = text.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(text.len());

@@ -1,4 +1,4 @@
-//! The prober `dns`.
+//! The `dns` prober.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -13,16 +13,16 @@ use tokio::net::UdpSocket;
 use super::config::{Dns, Records};
 use super::{Probe, gauge, place};
 
-/// How answers are called (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
+/// The names of the response codes (<https://www.iana.org/assignments/dns-parameters>, RCODEs).
 const CODES: [&str; 11] = [
     "NOERROR", "FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED", "YXDOMAIN", "YXRRSET", "NXRRSET",
     "NOTAUTH", "NOTZONE",
 ];
 
-/// What was seen so far.
+/// The measurements taken so far.
 #[derive(Default)]
 struct Seen {
-    /// Look-up, connecting, asking.
+    /// The durations of the resolve, connect and request phases.
     phases: [f64; 3],
     answer: Option<Message>,
 }
@@ -100,7 +100,7 @@ impl Records {
     }
 }
 
-/// As zone files have it, with tabs: `example.org. 300 IN A 192.0.2.1`.
+/// Formats a record as a tab-separated zone file line: `example.org. 300 IN A 192.0.2.1`.
 fn shown(record: &Record) -> String {
     let data = match &record.data {
         RData::TXT(text) => {
@@ -160,7 +160,7 @@ async fn over_udp(to: SocketAddr, question: &[u8], seen: &mut Seen) -> Result<Ve
     let mut buffer = vec![0; 64 << 10];
     loop {
         let length = socket.recv(&mut buffer).await.map_err(told)?;
-        // Others may send something too.
+        // Ignore datagrams whose ID does not match the query.
         if buffer[..length].starts_with(&question[..2]) {
             buffer.truncate(length);
             seen.phases[2] = start.elapsed().as_secs_f64();
@@ -189,7 +189,7 @@ async fn over_tcp(
     seen.phases[1] = start.elapsed().as_secs_f64();
     let start = Instant::now();
     let asked = async {
-        // Its length goes first (RFC 1035, 4.2.2).
+        // Over TCP, a message is prefixed with its length (RFC 1035, 4.2.2).
         wire.write_all(&(question.len() as u16).to_be_bytes()).await?;
         wire.write_all(question).await?;
         let mut answer = vec![0; usize::from(wire.read_u16().await?)];

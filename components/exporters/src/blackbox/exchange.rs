@@ -1,4 +1,4 @@
-//! One request over a connection of its own, with the time that each step took.
+//! Sends one HTTP request over a new connection and measures each phase.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use net::{Dialer, Secured, Wire};
 
-/// What a server has answered, and how long that took.
+/// A response and the duration of each phase in seconds.
 pub struct Exchanged {
     pub response: Response<Incoming>,
     pub secured: Option<Secured>,
@@ -19,13 +19,13 @@ pub struct Exchanged {
     pub processing: f64,
 }
 
-/// How to get there.
+/// The connection parameters of a request.
 pub struct Way<'a> {
     pub dialer: &'a Dialer,
     pub address: IpAddr,
-    /// The name that the certificate has to bear.
+    /// The name that the server's certificate must match.
     pub name: &'a str,
-    /// What may be spoken over TLS; without TLS, HTTP/2 is spoken if it is the only one.
+    /// The ALPN protocols to offer. Without TLS, HTTP/2 is used only if it is the sole entry.
     pub offered: &'a [&'a [u8]],
     pub deadline: tokio::time::Instant,
 }
@@ -63,7 +63,7 @@ async fn http1(wire: Wire, mut request: Request<Full<Bytes>>) -> Result<Response
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(wire)).await.map_err(told)?;
     tokio::spawn(connection);
-    // The request line has the path alone.
+    // The HTTP/1 request line contains only the path and query.
     let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
     *request.uri_mut() = path.parse::<Uri>().map_err(told)?;
     sender.send_request(request).await.map_err(told)
@@ -74,7 +74,7 @@ async fn http2(wire: Wire, mut request: Request<Full<Bytes>>) -> Result<Response
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), io).await.map_err(told)?;
     tokio::spawn(connection);
-    // There, the host is a part of the URL.
+    // In HTTP/2, the host belongs in the URI's authority.
     if let Some(host) = request.headers_mut().remove(http::header::HOST) {
         let mut parts = request.uri().clone().into_parts();
         parts.authority = host.to_str().ok().and_then(|host| host.parse().ok()).or(parts.authority);

@@ -1,4 +1,4 @@
-//! The prober `grpc`: asks for the health of a service
+//! The `grpc` prober, which calls the gRPC health checking service
 //! (<https://github.com/grpc/grpc/blob/master/doc/health-checking.md>).
 
 use std::time::Instant;
@@ -13,12 +13,12 @@ use super::exchange::Way;
 use super::{Probe, certificate, gauge, place};
 use crate::grpc;
 
-/// What a service can be, by number.
+/// The serving statuses, indexed by their enum value.
 const STATES: [&str; 4] = ["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
-/// gRPC's code for "the server can't be reached".
+/// The gRPC status code for an unreachable server.
 const UNAVAILABLE: f64 = 14.0;
 
-/// What was seen so far.
+/// The measurements taken so far.
 #[derive(Default)]
 struct Seen {
     resolve: f64,
@@ -82,14 +82,14 @@ async fn ask(probe: &Probe<'_>, module: &Grpc, seen: &mut Seen, out: &mut Famili
     Ok(())
 }
 
-/// The question.
+/// A `HealthCheckRequest`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Check {
     #[prost(string, tag = "1")]
     service: String,
 }
 
-/// The answer.
+/// A `HealthCheckResponse`.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Checked {
     #[prost(int32, tag = "1")]

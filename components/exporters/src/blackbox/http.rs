@@ -1,4 +1,4 @@
-//! The prober `http`.
+//! The `http` prober.
 
 use std::time::Instant;
 
@@ -17,13 +17,13 @@ use super::config::{HeaderMatch, Http};
 use super::exchange::Way;
 use super::{Probe, certificate, gauge, place};
 
-/// As many as Go follows.
+/// The redirect limit, as in Go's HTTP client.
 const MAX_REDIRECTS: usize = 10;
-/// Of a body that is looked into, if the module has no limit.
+/// The size limit for a buffered body if the module sets no `body_size_limit`.
 const MAX_BODY: usize = 256 << 20;
 const PHASES: [&str; 5] = ["resolve", "connect", "tls", "processing", "transfer"];
 
-/// What was seen so far. It is shown whatever fails.
+/// The measurements taken so far. They are exposed even if the probe fails.
 #[derive(Default)]
 struct Seen {
     phases: [f64; 5],
@@ -88,14 +88,14 @@ async fn ask(probe: &Probe<'_>, module: &Http, seen: &mut Seen, out: &mut Famili
     }
 }
 
-/// Where a redirect leads.
+/// Returns the target of a redirect.
 fn next(response: &Response<Incoming>, url: &Url) -> Option<Url> {
     let leads = matches!(response.status().as_u16(), 301 | 302 | 303 | 307 | 308);
     let place = response.headers().get(header::LOCATION).filter(|_| leads)?;
     url.join(place.to_str().ok()?).ok().filter(|next| matches!(next.scheme(), "http" | "https"))
 }
 
-/// A request and those that redirects make of it.
+/// The state of a request across its redirects.
 struct Trip<'a> {
     probe: &'a Probe<'a>,
     module: &'a Http,
@@ -104,7 +104,7 @@ struct Trip<'a> {
     headers: HeaderMap,
     host: Option<String>,
     body: Bytes,
-    /// What hosts want to get back: host, name, value.
+    /// Cookies set by earlier responses, as host, name and value.
     cookies: Vec<(String, String, String)>,
 }
 
@@ -157,7 +157,7 @@ impl<'a> Trip<'a> {
         let module = self.module;
         let host = url.host_str().unwrap_or_default();
         let is_first = host == first;
-        // Metrics of the look-up are those of the target itself.
+        // Only the first lookup, that of the target itself, produces DNS metrics.
         let mut other = Families::default();
         let into = if seen.redirects == 0 { out } else { &mut other };
         let (address, seconds) =
@@ -168,7 +168,7 @@ impl<'a> Trip<'a> {
         if let Some(headers) = request.headers_mut() {
             *headers = self.headers.clone();
             if !is_first {
-                headers.remove(header::AUTHORIZATION); // not meant for others
+                headers.remove(header::AUTHORIZATION); // Never send credentials to another host.
             }
             let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
             let shown = own.map_or_else(|| format!("{host}{port}"), str::to_owned);
@@ -208,7 +208,7 @@ impl<'a> Trip<'a> {
         }
     }
 
-    /// As Go does it: only 307 and 308 send the body again.
+    /// Adjusts the request for a redirect. As in Go, only 307 and 308 keep the method and body.
     fn turn(&mut self, status: StatusCode) {
         if !matches!(status.as_u16(), 307 | 308) {
             if self.method != Method::HEAD {
@@ -242,7 +242,7 @@ fn login(module: &Http) -> Result<Option<HeaderValue>, String> {
     Ok(Some(value))
 }
 
-/// Whether the answer is right.
+/// Reads the response and validates it against the module.
 async fn judge(response: Response<Incoming>, module: &Http, seen: &mut Seen) -> Result<(), String> {
     let start = Instant::now();
     let status = response.status();
@@ -290,7 +290,7 @@ async fn judge(response: Response<Incoming>, module: &Http, seen: &mut Seen) -> 
     }
 }
 
-/// The length of a body that nobody looks into.
+/// Consumes a body without buffering it, and returns its length.
 async fn counted(response: Response<Incoming>) -> Result<f64, String> {
     let (mut body, mut length) = (response.into_body(), 0.0);
     while let Some(frame) = body.frame().await {

@@ -1,5 +1,7 @@
-//! The prober `icmp`. Sockets for echo requests need no rights where `net.ipv4.ping_group_range` has this
-//! process's group; else they need `CAP_NET_RAW`.
+//! The `icmp` prober.
+//!
+//! It needs no privileges if `net.ipv4.ping_group_range` includes the process's group. Otherwise it needs
+//! `CAP_NET_RAW`.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,9 +14,9 @@ use tokio::net::UdpSocket;
 use super::config::Icmp;
 use super::{Probe, gauge, place};
 
-/// The reply to an echo request (RFC 792 and 4443).
+/// The echo reply types of ICMP and ICMPv6 (RFC 792 and RFC 4443).
 const REPLIES: [u8; 2] = [0, 129];
-/// Type, code, checksum, identifier, sequence.
+/// The header size: type, code, checksum, identifier and sequence number.
 const HEAD: usize = 8;
 
 pub async fn run(probe: &Probe<'_>, module: &Icmp, out: &mut Families) -> Result<(), String> {
@@ -29,7 +31,7 @@ pub async fn run(probe: &Probe<'_>, module: &Icmp, out: &mut Families) -> Result
     Ok(())
 }
 
-/// Gives how many hops the reply could still have made, if the socket tells.
+/// Sends an echo request and waits for the reply. Returns the reply's hop limit if the socket exposes it.
 async fn ask(
     probe: &Probe<'_>,
     module: &Icmp,
@@ -62,7 +64,7 @@ async fn ask(
     loop {
         let length = socket.recv(&mut buffer).await.map_err(told)?;
         let (packet, limit) = unwrapped(&buffer[..length], is_raw && address.is_ipv4());
-        // The kernel puts an identifier of its own into requests of unprivileged sockets.
+        // On unprivileged sockets, the kernel replaces the identifier, so it is not compared.
         let is_ours = packet.len() >= HEAD
             && REPLIES.contains(&packet[0])
             && packet[6..HEAD] == sequence.to_be_bytes()
@@ -74,7 +76,7 @@ async fn ask(
     }
 }
 
-/// A socket for echo requests, and whether it is a raw one.
+/// Opens an ICMP socket, and returns whether it is a raw socket.
 fn socket(address: IpAddr) -> io::Result<(UdpSocket, bool)> {
     let (family, protocol) = match address {
         IpAddr::V4(_) => (AddressFamily::INET, ipproto::ICMP),
@@ -94,14 +96,14 @@ fn request(is_v4: bool, id: u16, sequence: u16, payload: &[u8]) -> Vec<u8> {
     packet.extend(sequence.to_be_bytes());
     packet.extend(payload);
     if is_v4 {
-        // The kernel does it for IPv6.
+        // For IPv6, the kernel computes the checksum.
         let checksum = checksum(&packet);
         packet[2..4].copy_from_slice(&checksum.to_be_bytes());
     }
     packet
 }
 
-/// RFC 1071.
+/// Computes the Internet checksum (RFC 1071).
 fn checksum(packet: &[u8]) -> u16 {
     let word = |pair: &[u8]| u32::from(pair[0]) << 8 | pair.get(1).map_or(0, |byte| u32::from(*byte));
     let mut sum: u32 = packet.chunks(2).map(word).sum();
@@ -111,7 +113,7 @@ fn checksum(packet: &[u8]) -> u16 {
     !(sum as u16)
 }
 
-/// Raw sockets give the packet with its IPv4 header, which has the hops.
+/// Strips the IPv4 header that raw sockets include, and returns the packet and the header's TTL.
 fn unwrapped(packet: &[u8], has_header: bool) -> (&[u8], Option<u8>) {
     if !has_header {
         return (packet, None);

@@ -1,5 +1,6 @@
-//! `prometheus.exporter.blackbox`: asks websites, ports, name servers and hosts, and shows how they answer.
-//! Modules, metrics and labels are those of `blackbox_exporter` 0.24, which Alloy 1.18 has inside
+//! `prometheus.exporter.blackbox`: probes endpoints over HTTP, TCP, ICMP, DNS and gRPC.
+//!
+//! Modules, metrics and labels match `blackbox_exporter` 0.24, which Alloy 1.18 embeds
 //! (<https://github.com/prometheus/blackbox_exporter>).
 
 mod arguments;
@@ -22,16 +23,16 @@ use component::{BuildError, Setup, Target};
 use config::{Config, Prober};
 use parking_lot::Mutex;
 
-/// Failing targets that are known. Their names come from outside.
+/// The maximum number of tracked failing targets. Their names come from request parameters.
 const MAX_TROUBLES: usize = 10_000;
-/// The module of targets that name none.
+/// The module for targets that specify none.
 const DEFAULT_MODULE: &str = "http_2xx";
 
-/// See the module.
+/// The `prometheus.exporter.blackbox` component.
 pub struct Blackbox {
     arguments: Arguments,
     config: Config,
-    /// Why probes fail, so that the log has each cause once.
+    /// The last error by module and target, so that each failure is logged once.
     troubles: Mutex<HashMap<(String, String), String>>,
 }
 
@@ -69,7 +70,7 @@ impl Exporter for Blackbox {
         }
         let target = parameter("target").ok_or("the parameter target is missing")?;
         let start = Instant::now();
-        // What the scrape leaves for the way back is half a second.
+        // The scrape deadline already reserves half a second for the response.
         let way_back = self.arguments.probe_timeout_offset.saturating_sub(Duration::from_millis(500));
         let mut deadline = scrape.deadline.checked_sub(way_back).unwrap_or(start);
         if !module.timeout.is_zero() {
@@ -96,7 +97,7 @@ impl Blackbox {
         let key = (module.to_owned(), target.to_owned());
         let mut troubles = self.troubles.lock();
         if troubles.len() >= MAX_TROUBLES {
-            troubles.clear(); // each is told once more
+            troubles.clear(); // Ongoing failures are logged once more.
         }
         let before = match &trouble {
             Some(cause) => troubles.insert(key, cause.clone()),
@@ -112,23 +113,23 @@ impl Blackbox {
     }
 }
 
-/// One probe.
+/// The parameters of one probe.
 struct Probe<'a> {
     target: &'a str,
-    /// The name by which the target is asked, if it is not that of its address.
+    /// The hostname to present to the target, if it differs from the address.
     hostname: Option<&'a str>,
     deadline: tokio::time::Instant,
 }
 
 impl Probe<'_> {
-    /// Gives up when nobody waits any longer.
+    /// Runs `work` until the probe's deadline.
     async fn within<T>(&self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
         let done = tokio::time::timeout_at(self.deadline, work).await;
         done.unwrap_or_else(|_| Err("no answer in time".to_owned()))
     }
 }
 
-/// Adds a gauge, with its family if that is new.
+/// Adds a gauge sample, creating its family if needed.
 fn gauge(out: &mut Families, name: &'static str, labels: &[(&'static str, &str)], value: f64) {
     let help = name.trim_start_matches("probe_").replace('_', " ");
     out.more(name, format!("{help} of the probe."), Kind::Gauge).add(labels, value);

@@ -1,4 +1,4 @@
-//! Looks up the address that is asked.
+//! Resolves the address of a probe's target.
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -7,8 +7,8 @@ use component::exporter::Families;
 
 use super::gauge;
 
-/// The address of a host, and how long the look-up took. Without a preference, that is an IPv6 address if
-/// there is one.
+/// Resolves a host and returns its address and the lookup time. IPv6 is preferred unless `preferred` is
+/// `ip4`.
 pub async fn resolve(
     host: &str,
     preferred: &str,
@@ -43,7 +43,7 @@ pub async fn resolve(
     chosen.map(|address| (address, seconds))
 }
 
-/// FNV-1a, by which a change of the address is seen.
+/// Hashes an address with FNV-1a, so that a metric reveals address changes.
 fn hash(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }

@@ -1,4 +1,4 @@
-//! The prober `tcp`.
+//! The `tcp` prober.
 
 use component::exporter::Families;
 use model::re2::Template;
@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use super::config::Tcp;
 use super::{Probe, certificate, gauge, place};
 
-/// As Go's scanner has it.
+/// The maximum line length, as in Go's `bufio.Scanner`.
 const MAX_LINE: u64 = 64 << 10;
 
 pub async fn run(probe: &Probe<'_>, module: &Tcp, out: &mut Families) -> Result<(), String> {
@@ -55,7 +55,7 @@ async fn ask(
                 }
             };
             *failed_by_pattern = false;
-            // What is sent may repeat a part of it.
+            // The line to send may reference capture groups of the expected line.
             if let Some(found) = expected.0.captures(&line) {
                 let mut expanded = String::new();
                 let template = Template::new(&send, &expected.1);

@@ -1,4 +1,4 @@
-//! Probes of servers on loopback.
+//! Tests that probe servers on loopback.
 
 use std::path::Path;
 
@@ -28,7 +28,7 @@ fn exporter(arguments: &str) -> Result<Blackbox, String> {
     Blackbox::new(&arguments, &setup).map_err(|error| error.to_string())
 }
 
-/// What a probe shows; the server gives each connection one answer after it has said something, if it has to.
+/// Runs a probe and returns its metrics in the text format.
 async fn probed(module: &str, target: &str) -> String {
     let exporter = exporter(&format!("config = {MODULES:?}")).unwrap();
     let mut scrape = Scrape::within(Duration::from_secs(60));

@@ -1,5 +1,5 @@
-//! What containerd knows of a container, as far as it is shown:
-//! <https://github.com/containerd/containerd/tree/main/api/services>.
+//! A client for the container details that the exporter needs from containerd
+//! (<https://github.com/containerd/containerd/tree/main/api/services>).
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,13 +14,13 @@ use serde::Deserialize;
 use super::runtimes::Known;
 use crate::grpc;
 
-/// As cAdvisor's client has it.
+/// The response size limit, as in cAdvisor's client.
 const MAX_ANSWER: usize = 16 << 20;
 const PATIENCE: Duration = Duration::from_secs(2);
-/// gRPC's code for what does not exist.
+/// The gRPC status code `NOT_FOUND`.
 const NOT_FOUND: u32 = 5;
 
-/// The daemon.
+/// A client of the containerd daemon.
 pub struct Containerd {
     client: Client,
     socket: PathBuf,
@@ -44,7 +44,8 @@ impl Containerd {
         self.socket.exists()
     }
 
-    /// A container; none if it is in another namespace. `shown` chooses among its variables.
+    /// Looks up a container. Returns `None` if it is not in this namespace. `shown` filters its environment
+    /// variables.
     pub async fn container(
         &self,
         id: &str,
@@ -55,7 +56,7 @@ impl Containerd {
         let Some(container) = found.and_then(|found| found.container) else { return Ok(None) };
         let task: Option<Tasked> = self.call("tasks.v1.Tasks/Get", &asked).await?;
         let spec = container.spec.map(|spec| serde_json::from_slice::<Spec>(&spec.value).unwrap_or_default());
-        // The other containers of a pod are in the network of its sandbox.
+        // The other containers of a pod share the network namespace of its sandbox.
         let kind = container.labels.get("io.cri-containerd.kind").map(String::as_str);
         Ok(Some(Known {
             name: container.id,
@@ -68,7 +69,7 @@ impl Containerd {
         }))
     }
 
-    /// None if there is no such thing.
+    /// Calls a method. Returns `None` if the object does not exist.
     async fn call<M: Message + Default>(&self, method: &str, asked: &ById) -> Result<Option<M>, String> {
         let failed = |error: &dyn std::fmt::Display| format!("{}: {error}", self.socket.display());
         let request = Request::post(format!("http://containerd/containerd.services.{method}"))
@@ -136,7 +137,8 @@ struct Process {
     pid: u32,
 }
 
-/// How the container was made: <https://github.com/opencontainers/runtime-spec/blob/main/config.md>.
+/// The container's OCI runtime specification
+/// (<https://github.com/opencontainers/runtime-spec/blob/main/config.md>).
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Spec {

@@ -1,25 +1,24 @@
-//! Control groups of both versions of the kernel's interface, as files:
-//! <https://docs.kernel.org/admin-guide/cgroup-v1/index.html>,
-//! <https://docs.kernel.org/admin-guide/cgroup-v2.html>.
+//! Reads the files of cgroup v1 (<https://docs.kernel.org/admin-guide/cgroup-v1/index.html>) and cgroup v2
+//! (<https://docs.kernel.org/admin-guide/cgroup-v2.html>).
 
 use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// What is read in the first version, each in a hierarchy of its own.
+/// The cgroup v1 controllers that are read. Each has its own hierarchy.
 const CONTROLLERS: [&str; 7] = ["cpu", "cpuacct", "memory", "blkio", "pids", "hugetlb", "devices"];
 
-/// All control groups of the machine.
+/// All cgroups of the machine.
 #[derive(Clone, Debug)]
 pub struct Tree {
     root: PathBuf,
-    /// Whether there is one hierarchy for everything: version 2.
+    /// Whether this is the unified hierarchy of cgroup v2.
     pub is_unified: bool,
 }
 
 impl Tree {
-    /// Those below a folder, which is usually `/sys/fs/cgroup`.
+    /// Opens the cgroups mounted at `root`, usually `/sys/fs/cgroup`.
     pub fn at(root: &Path) -> Result<Self, String> {
         let is_unified = root.join("cgroup.controllers").exists();
         if !is_unified && !CONTROLLERS.iter().any(|controller| root.join(controller).exists()) {
@@ -28,7 +27,8 @@ impl Tree {
         Ok(Self { root: root.to_owned(), is_unified })
     }
 
-    /// All groups, the machine's first. Those that systemd keeps for mounts say nothing.
+    /// Lists all cgroups, root first. The `.mount` units of systemd are skipped because they have no useful
+    /// data.
     pub fn names(&self) -> io::Result<Vec<String>> {
         let mut names = BTreeSet::from(["/".to_owned()]);
         let roots: Vec<PathBuf> = if self.is_unified {
@@ -56,7 +56,7 @@ fn below(folder: &Path, name: &str, names: &mut BTreeSet<String>) -> io::Result<
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) && !own.ends_with(".mount") {
             let name = format!("{name}/{own}");
             match below(&entry.path(), &name, names) {
-                // It has ended meanwhile.
+                // The cgroup was removed in the meantime.
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 result => result?,
             }
@@ -66,11 +66,11 @@ fn below(folder: &Path, name: &str, names: &mut BTreeSet<String>) -> io::Result<
     Ok(())
 }
 
-/// A control group.
+/// A cgroup.
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
     pub tree: &'a Tree,
-    /// Its path, from `/` on.
+    /// The cgroup's path, starting with `/`.
     pub name: &'a str,
 }
 
@@ -79,7 +79,7 @@ impl Group<'_> {
         self.name == "/"
     }
 
-    /// The folders in which it is, by controller.
+    /// Returns the cgroup's directory in each hierarchy.
     pub fn folders(&self) -> Vec<PathBuf> {
         let controllers = if self.tree.is_unified { &[""][..] } else { &CONTROLLERS };
         controllers.iter().map(|controller| self.folder(controller)).collect()
@@ -91,22 +91,22 @@ impl Group<'_> {
         root.join(self.name.trim_start_matches('/'))
     }
 
-    /// Whether a controller has it.
+    /// Returns whether the cgroup exists in a controller's hierarchy.
     pub fn is_in(&self, controller: &str) -> bool {
         self.folder(controller).exists()
     }
 
-    /// A file of a controller; none if the group has no such file.
+    /// Reads a controller's file. Returns `None` if it cannot be read.
     pub fn text(&self, controller: &str, file: &str) -> Option<String> {
         fs::read_to_string(self.folder(controller).join(file)).ok()
     }
 
-    /// The number in a file; `max` is infinite.
+    /// Reads a file that holds one number. `max` is infinity.
     pub fn number(&self, controller: &str, file: &str) -> Option<f64> {
         number(self.text(controller, file)?.trim())
     }
 
-    /// The lines of a file, each a name and a number.
+    /// Reads a file with one name and number per line.
     pub fn fields(&self, controller: &str, file: &str) -> Option<Fields> {
         let text = self.text(controller, file)?;
         let line = |line: &str| {
@@ -115,7 +115,7 @@ impl Group<'_> {
         Some(Fields(text.lines().filter_map(line).collect()))
     }
 
-    /// Its processes, those of groups inside it aside.
+    /// Returns the IDs of the cgroup's processes, excluding those of child cgroups.
     pub fn processes(&self) -> Vec<String> {
         let text = self.text("cpu", "cgroup.procs").unwrap_or_default();
         text.lines().map(str::to_owned).collect()
@@ -127,7 +127,7 @@ impl Group<'_> {
 pub struct Fields(pub HashMap<String, f64>);
 
 impl Fields {
-    /// A number; 0 if there is none.
+    /// Returns a field's value, or 0 if it is missing.
     pub fn of(&self, name: &str) -> f64 {
         self.0.get(name).copied().unwrap_or_default()
     }

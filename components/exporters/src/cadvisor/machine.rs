@@ -1,4 +1,4 @@
-//! The machine: what it is, its file systems and its disks.
+//! Machine information: hardware, file systems and disks.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs;
@@ -11,15 +11,15 @@ use rustix::fs::StatFs;
 use super::Places;
 use crate::mounts::{Asked, Mount};
 
-/// How long file systems may take, which may ask others.
+/// The timeout for file system statistics, which can block on network file systems.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// File systems that are shown, and with `ext` and `nfs` all whose names begin so.
+/// The file system types that are reported, in addition to those that start with `ext` or `nfs`.
 const KINDS: [&str; 5] = ["btrfs", "overlay", "tmpfs", "xfs", "zfs"];
 const NO_NVM: &str = "Always 0, as in Alloy: persistent memory is not looked at.";
 
 pub struct Machine {
     pub places: Places,
-    /// When it was started, as a Unix time in whole minutes.
+    /// The boot time as a Unix timestamp, rounded down to a minute.
     pub boot: f64,
     ids: [(&'static str, String); 3],
     asked: Asked,
@@ -29,7 +29,7 @@ pub struct Machine {
 pub struct Filesystem {
     pub device: String,
     pub state: StatFs,
-    /// The columns of its disk, if it is on one.
+    /// The `/proc/diskstats` columns of its disk, if it has one.
     pub disk: Option<Vec<f64>>,
 }
 
@@ -51,7 +51,7 @@ impl Machine {
         Self { places, boot, ids, asked: Asked::within(PATIENCE) }
     }
 
-    /// A number of `/proc/meminfo`, in bytes.
+    /// Returns a field of `/proc/meminfo` in bytes.
     pub fn memory(&self, name: &str) -> f64 {
         let text = fs::read_to_string(self.places.proc.join("meminfo")).unwrap_or_default();
         let number =
@@ -91,7 +91,7 @@ impl Machine {
         }
     }
 
-    /// Logical processors, their cores, and the sockets of those.
+    /// Returns the numbers of logical CPUs, physical cores and sockets.
     fn processors(&self) -> (f64, f64, f64) {
         let names = crate::unix::names(&self.places.sys.join("devices/system/cpu")).unwrap_or_default();
         let (mut count, mut cores, mut sockets) = (0_u32, BTreeSet::new(), BTreeSet::new());
@@ -99,7 +99,7 @@ impl Machine {
             let is_one = name.strip_prefix("cpu").is_some_and(|number| number.parse::<u32>().is_ok());
             let folder = self.places.sys.join("devices/system/cpu").join(&name).join("topology");
             let of = |file| fs::read_to_string(folder.join(file)).ok();
-            // A processor that is switched off has no place.
+            // An offline CPU has no topology files.
             if is_one && let (Some(socket), Some(core)) = (of("physical_package_id"), of("core_id")) {
                 count += 1;
                 cores.insert((socket.clone(), core));
@@ -109,7 +109,7 @@ impl Machine {
         (f64::from(count), cores.len() as f64, sockets.len() as f64)
     }
 
-    /// The name of a disk or file system by its number, `8:0`.
+    /// Returns the name of a disk or file system by its device number, such as `8:0`.
     pub fn device(&self, number: &str) -> Option<String> {
         let link = fs::read_link(self.places.sys.join("dev/block").join(number));
         let disk = link.ok().and_then(|link| Some(format!("/dev/{}", link.file_name()?.to_str()?)));
@@ -117,9 +117,9 @@ impl Machine {
         disk.or_else(|| Some(device_of(&mounted()?)))
     }
 
-    /// Each file system once, by its device.
+    /// Lists the reported file systems, once per device.
     fn mounts(&self) -> Vec<Mount> {
-        // What this process sees, as the others' mounts may be out of its reach.
+        // Use this process's mounts, because those of other mount namespaces may be inaccessible.
         let text = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
         let mounts = text.lines().filter_map(|line| Mount::read(line, Path::new("/")));
         let is_shown = |mount: &Mount| {
@@ -141,7 +141,7 @@ impl Machine {
         all.collect()
     }
 
-    /// The columns of `/proc/diskstats` by the disks' numbers.
+    /// Returns the columns of `/proc/diskstats` by device number.
     fn disks(&self) -> HashMap<String, Vec<f64>> {
         let text = fs::read_to_string(self.places.proc.join("diskstats")).unwrap_or_default();
         let disk = |line: &str| {
@@ -153,7 +153,7 @@ impl Machine {
     }
 }
 
-/// How a file system is called: those without a device by where they are, or by their number.
+/// Returns the `device` label of a file system. tmpfs is named by its mount point and overlay by its number.
 fn device_of(mount: &Mount) -> String {
     match &*mount.kind {
         "tmpfs" => mount.point.clone(),
@@ -162,7 +162,7 @@ fn device_of(mount: &Mount) -> String {
     }
 }
 
-/// Columns of `/proc/diskstats`, their metrics, and what one of it is worth
+/// The columns of `/proc/diskstats`, each with its metric and scale factor
 /// (<https://docs.kernel.org/admin-guide/iostats.html>).
 pub const COLUMNS: [(&str, &str, Kind, f64); 11] = [
     ("container_fs_reads_total", "Reads.", Kind::Counter, 1.0),

@@ -1,9 +1,12 @@
-//! `prometheus.exporter.cadvisor`: what containers and other control groups use. Names and labels are those
-//! of cAdvisor 0.54 (<https://github.com/google/cadvisor/blob/master/docs/storage/prometheus.md>).
+//! `prometheus.exporter.cadvisor`: resource usage of containers and other cgroups.
 //!
-//! It departs from cAdvisor where that says what is not so: what is not known, such as the load or the
-//! reads of a tmpfs, is left out rather than 0; times of disks are in seconds, as their names say; and a
-//! container's disks show what the container does, not all that the disk does.
+//! Metric names and labels match cAdvisor 0.54
+//! (<https://github.com/google/cadvisor/blob/master/docs/storage/prometheus.md>). The exporter differs where
+//! cAdvisor's values are incorrect:
+//!
+//! - Unknown values, such as the load or the reads of a tmpfs, are omitted instead of reported as 0.
+//! - Disk times are in seconds, as the metric names state.
+//! - A container's disk metrics cover only that container's I/O, not that of the whole disk.
 
 mod containerd;
 mod group;
@@ -27,57 +30,62 @@ use runtimes::{Known, Runtimes};
 use syntax::Block;
 use written::Written;
 
-/// Shows what containers and other control groups of the machine use.
+/// Exposes the resource usage of the machine's containers and other cgroups as a scrape target, with
+/// cAdvisor's metric names.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Whether all labels of containers become labels of their metrics.
+    /// Add all container labels to the metrics, as `container_label_NAME`.
     #[syntax(default = true)]
     pub store_container_labels: bool,
-    /// Labels of containers that become labels of their metrics, if not all do.
+    /// Container labels to add to the metrics if `store_container_labels` is `false`.
     pub allowlisted_container_labels: Vec<String>,
-    /// Beginnings of the names of containers' variables that become labels.
+    /// Name prefixes of the container environment variables to add to the metrics, as `container_env_NAME`.
     pub env_metadata_allowlist: Vec<String>,
-    /// Beginnings of the names of control groups that are shown, containers aside; without any, all are.
+    /// Path prefixes of the non-container cgroups to report. If empty, all are reported unless `docker_only`
+    /// is set.
     pub raw_cgroup_prefix_allowlist: Vec<String>,
-    /// Has no effect: events of the processor are not counted.
+    /// Has no effect: perf events are not collected.
     pub perf_events_config: String,
     /// Has no effect: `resctrl` is not read.
     pub resctrl_interval: Duration,
-    /// Kinds of metrics that are not shown, in place of those that are usually not.
+    /// Metric groups to turn off. A non-empty list replaces the default list, and so enables `tcp`, `udp` and
+    /// `process` unless it names them. Ignored if `enabled_metrics` is set.
     pub disabled_metrics: Vec<String>,
-    /// Kinds of metrics that are shown, and no others.
+    /// The only metric groups to collect. Supported are `cpu`, `percpu`, `memory`, `disk`, `diskIO`,
+    /// `network`, `oom_event` and `pressure`, which are on by default, and `tcp`, `udp` and `process`.
+    /// cAdvisor's other groups are accepted but produce no metrics.
     pub enabled_metrics: Vec<String>,
-    /// Has no effect: the groups are read when somebody asks.
+    /// Has no effect: cgroups are read at scrape time.
     #[syntax(default = Duration::from_secs(120))]
     pub storage_duration: Duration,
-    /// The socket of containerd.
+    /// Path of the containerd socket.
     #[syntax(default = "/run/containerd/containerd.sock")]
     pub containerd_host: String,
-    /// The namespace of its containers.
+    /// containerd namespace in which containers are looked up.
     #[syntax(default = "k8s.io")]
     pub containerd_namespace: String,
-    /// The Docker Engine.
+    /// Address of the Docker Engine, as a `unix://` or `tcp://` URL.
     #[syntax(default = "unix:///var/run/docker.sock")]
     pub docker_host: String,
-    /// Whether the engine is asked over TLS.
+    /// Connect to the Docker Engine over TLS.
     pub use_docker_tls: bool,
-    /// The certificate to show to it.
+    /// Path of the client certificate for `use_docker_tls`.
     #[syntax(default = "cert.pem")]
     pub docker_tls_cert: String,
-    /// The certificate's key.
+    /// Path of the client key for `use_docker_tls`.
     #[syntax(default = "key.pem")]
     pub docker_tls_key: String,
-    /// Who must have signed the engine's certificate.
+    /// Path of the CA certificate that verifies the Docker Engine.
     #[syntax(default = "ca.pem")]
     pub docker_tls_ca: String,
-    /// Whether only containers and the whole machine are shown.
+    /// Report only containers, the root cgroup and the cgroups in `raw_cgroup_prefix_allowlist`.
     pub docker_only: bool,
-    /// Whether the whole machine is left out.
+    /// Omit the root cgroup, which represents the whole machine.
     pub disable_root_cgroup_stats: bool,
 }
 
-/// What can be shown, and whether it usually is.
+/// The metric groups, and whether each is enabled by default.
 const KINDS: [(&str, bool); 22] = [
     ("cpu", true),
     ("percpu", true),
@@ -90,7 +98,7 @@ const KINDS: [(&str, bool); 22] = [
     ("tcp", false),
     ("udp", false),
     ("process", false),
-    // Known to cAdvisor, and not shown here.
+    // The remaining groups exist in cAdvisor but are not implemented.
     ("cpuLoad", true),
     ("app", true),
     ("perf_event", true),
@@ -103,7 +111,7 @@ const KINDS: [(&str, bool); 22] = [
     ("resctrl", false),
     ("cpuset", false),
 ];
-/// How many of them are shown here.
+/// The number of leading entries in `KINDS` that are implemented.
 const SUPPORTED: usize = 11;
 
 impl Arguments {
@@ -120,8 +128,8 @@ impl Arguments {
         Ok(())
     }
 
-    /// As in Alloy, what is enabled counts more than what is disabled, and a list of what is disabled
-    /// replaces the usual one.
+    /// Returns the enabled groups. As in Alloy, `enabled_metrics` takes precedence, and `disabled_metrics`
+    /// replaces the default list of disabled groups.
     fn kinds(&self) -> Kinds {
         let has = |names: &[String], kind: &str| names.iter().any(|name| name == kind);
         let shows = |kind: &str, is_usual| match (&*self.enabled_metrics, &*self.disabled_metrics) {
@@ -139,7 +147,7 @@ impl Arguments {
     }
 }
 
-/// Which kinds of metrics are shown.
+/// The enabled metric groups.
 #[derive(Clone, Debug)]
 struct Kinds(Vec<&'static str>);
 
@@ -149,7 +157,8 @@ impl Kinds {
     }
 }
 
-/// Where the kernel tells what. In a container, the machine's root is mounted at `/rootfs`, as with cAdvisor.
+/// The paths of the kernel's file systems. In a container, the host's root is expected at `/rootfs`, as with
+/// cAdvisor.
 #[derive(Clone, Debug)]
 struct Places {
     groups: PathBuf,
@@ -167,7 +176,7 @@ impl Places {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.cadvisor` component.
 pub struct Cadvisor {
     arguments: Arc<Arguments>,
     kinds: Kinds,
@@ -222,7 +231,7 @@ impl Exporter for Cadvisor {
     }
 }
 
-/// What reading needs, on a thread that may wait.
+/// The state that collection needs on a blocking thread.
 struct Shown {
     arguments: Arc<Arguments>,
     kinds: Kinds,
@@ -283,7 +292,7 @@ impl Shown {
     }
 }
 
-/// A name as labels may have it.
+/// Converts a name to a valid label name.
 fn word(name: &str) -> String {
     name.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
 }

@@ -1,10 +1,10 @@
-//! Metrics of one control group after the other, in common families.
+//! Adds the metrics of each cgroup to shared metric families.
 
 use std::collections::BTreeMap;
 
 use component::exporter::{Families, Kind, Metric, Points, Word};
 
-/// Where the metrics of a group are written.
+/// Writes metrics with the labels of one cgroup.
 pub struct Page<'a> {
     out: &'a mut Families,
     labels: Vec<(Word, String)>,
@@ -23,7 +23,7 @@ impl<'a> Page<'a> {
         self.add(name, help, Kind::Counter, &[], value);
     }
 
-    /// With labels of its own.
+    /// Adds a sample with additional labels.
     pub fn add(
         &mut self,
         name: &'static str,

@@ -1,4 +1,4 @@
-//! Which control groups are containers, as Docker and containerd know them.
+//! Maps cgroups to containers by querying Docker and containerd.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
@@ -14,38 +14,38 @@ use parking_lot::Mutex;
 use super::Arguments;
 use super::containerd::Containerd;
 
-/// For how long is believed what was said of a container: its health may have changed since.
+/// How long container details are cached. They expire because the health status can change.
 const FRESH: Duration = Duration::from_secs(60);
-/// Containers that are asked for at the same time.
+/// The number of concurrent container lookups.
 const AT_ONCE: usize = 8;
-/// How long an ID is, in characters: 32 bytes as hexadecimal digits.
+/// The length of a container ID: 32 bytes in hexadecimal.
 const ID: usize = 64;
 
-/// What a runtime knows of a container.
+/// The details of a container, as reported by its runtime.
 #[derive(Clone, Debug, Default)]
 pub struct Known {
     pub name: String,
     pub image: String,
     pub labels: BTreeMap<String, String>,
-    /// Variables that are to be shown.
+    /// The environment variables that become labels.
     pub variables: BTreeMap<String, String>,
-    /// A process of it; 0 if none is known.
+    /// The ID of one of its processes, or 0 if unknown.
     pub pid: u32,
-    /// Whether it has a network of its own, rather than that of another container.
+    /// Whether it has its own network namespace instead of sharing another container's.
     pub has_network: bool,
-    /// When it was made, as a Unix time.
+    /// The creation time as a Unix timestamp.
     pub created: Option<f64>,
     /// Whether it has a health check that succeeds.
     pub is_healthy: bool,
-    /// Folders with what it has written; the first is that of its files.
+    /// The directories that count towards its disk usage. The first is its writable layer.
     pub written: Vec<PathBuf>,
 }
 
-/// Docker, containerd, and what they said.
+/// The Docker and containerd clients, and a cache of their responses.
 pub struct Runtimes {
     id: Box<str>,
     docker: Engine,
-    /// The engine's socket, if it has one.
+    /// The Docker socket, if `docker_host` is a Unix socket.
     socket: Option<PathBuf>,
     containerd: Containerd,
     variables: Vec<String>,
@@ -54,7 +54,7 @@ pub struct Runtimes {
 
 #[derive(Default)]
 struct Memory {
-    /// By ID, and since when; none is a group that no runtime knows.
+    /// The lookup time and result by container ID. `None` means that no runtime knows the ID.
     known: HashMap<String, (Instant, Option<Known>)>,
     docker_version: Option<String>,
     told: Told,
@@ -84,12 +84,12 @@ impl Runtimes {
         })
     }
 
-    /// The version of the engine, if it was reached.
+    /// Returns the Docker version, or an empty string if Docker has not been reached.
     pub fn docker_version(&self) -> String {
         self.memory.lock().docker_version.clone().unwrap_or_default()
     }
 
-    /// The containers among control groups, by the groups' names.
+    /// Returns the details of the cgroups that are containers, keyed by cgroup name.
     pub async fn look(&self, groups: &[String], scrape: &Scrape) -> BTreeMap<String, Known> {
         let ids: HashSet<&str> = groups.iter().filter_map(|group| id_of(group)).collect();
         let is_fresh = |id: &str, memory: &Memory| {
@@ -101,13 +101,13 @@ impl Runtimes {
             ids.iter().filter(|id| !is_fresh(id, &memory)).map(|id| (*id).to_owned()).collect()
         };
         if !asked.is_empty() {
-            // Without an answer, names are missing, and no more than that.
+            // A timeout only leaves containers without names and labels.
             let until = scrape.deadline - crate::left(scrape) / 2;
             let _ = tokio::time::timeout_at(until.into(), self.ask(asked)).await;
         }
         let memory = self.memory.lock();
         let known = |id| memory.known.get(id).and_then(|(_, known)| known.clone());
-        // One that was made inside another group has several names with the first version of control groups.
+        // With cgroup v1, a container that was created inside another cgroup has several names.
         groups.iter().filter_map(|group| Some((group.clone(), known(id_of(group)?)?))).collect()
     }
 
@@ -152,7 +152,7 @@ impl Runtimes {
         if let Ok(Some(details)) = of_docker {
             return Ok(Some(self.of_docker(details)));
         }
-        // A socket of Docker may be left over, or closed to us.
+        // Try containerd even after a Docker error, because the Docker socket may be stale or inaccessible.
         if has_containerd && let Some(known) = self.containerd.container(id, |all| self.shown(all)).await? {
             return Ok(Some(known));
         }
@@ -177,12 +177,12 @@ impl Runtimes {
             has_network: !details.host_config.network_mode.starts_with("container:"),
             created: created.ok().map(|time| time.as_second() as f64),
             is_healthy: details.state.health.status == "healthy",
-            // Without the first, nobody knows where its files are.
+            // Without the upper directory, the location of the container's files is unknown.
             written: upper.map(|upper| std::iter::once(upper).chain(log).collect()).unwrap_or_default(),
         }
     }
 
-    /// Those of a container's variables that are to be shown.
+    /// Filters a container's environment variables by `env_metadata_allowlist`.
     fn shown(&self, all: Vec<String>) -> BTreeMap<String, String> {
         let variables = all.iter().filter_map(|variable| variable.split_once('='));
         variables
@@ -192,7 +192,7 @@ impl Runtimes {
     }
 }
 
-/// The ID in a group's name: `/docker/ID`, `/system.slice/docker-ID.scope`,
+/// Extracts the container ID from a cgroup name such as `/docker/ID`, `/system.slice/docker-ID.scope` or
 /// `/kubepods/…/cri-containerd-ID.scope`.
 fn id_of(group: &str) -> Option<&str> {
     let name = group.rsplit('/').next()?;

@@ -1,4 +1,4 @@
-//! Containers of a recorded machine, as cAdvisor shows them.
+//! Tests that compare the metrics for a recorded machine with cAdvisor's.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +7,7 @@ use component::exporter::text;
 
 use super::*;
 
-/// A machine made of files, and what is shown of it.
+/// Creates a mock machine from files and returns its metrics.
 fn shown(files: &[(&str, &str)], known: &BTreeMap<String, Known>, arguments: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     for (path, content) in files {

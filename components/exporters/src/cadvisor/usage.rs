@@ -1,4 +1,4 @@
-//! What one control group uses.
+//! Reads the resource usage of one cgroup.
 
 use std::fs;
 use std::path::PathBuf;
@@ -14,11 +14,11 @@ use super::page::Page;
 use super::runtimes::Known;
 use super::written::Written;
 
-/// Ticks per second in files of the kernel.
+/// Clock ticks per second in the kernel's files (`USER_HZ`).
 const TICKS: f64 = 100.0;
-/// Limits above it are none: version 1 writes the largest number of pages.
+/// Limits above this value mean "unlimited", which cgroup v1 encodes as the maximum page count.
 const MAX_LIMIT: f64 = (1_u64 << 62) as f64;
-/// States of TCP by their numbers from 1 on, which the kernel writes in hexadecimal.
+/// The TCP states in the order of their numbers, starting at 1. The kernel writes the numbers in hexadecimal.
 const STATES: [&str; 11] = [
     "established",
     "synsent",
@@ -41,7 +41,7 @@ pub struct Reader<'a> {
     pub written: &'a Arc<Written>,
 }
 
-/// Shows one kind of usage.
+/// A function that writes one group of metrics.
 type Show<'a> = fn(&Reader<'a>, &mut Page<'_>);
 
 impl Reader<'_> {
@@ -84,7 +84,8 @@ impl Reader<'_> {
         page.gauge("container_health_state", help, f64::from(u8::from(is_healthy)));
     }
 
-    /// When the oldest of its folders changed. Groups inside it change the folder, but not a file in it.
+    /// Estimates the creation time from the oldest modification time. Child cgroups update the directory's
+    /// time, so a file in it is checked too.
     fn oldest(&self) -> f64 {
         let file = if self.is_unified() { "cgroup.events" } else { "cgroup.clone_children" };
         let paths = self.group.folders().into_iter().flat_map(|folder| [folder.join(file), folder]);
@@ -103,12 +104,12 @@ impl Reader<'_> {
         }
     }
 
-    /// How much it may run.
+    /// Writes the CPU shares, quota and period.
     fn shares(&self, page: &mut Page<'_>) {
         let number = |controller, file| self.group.number(controller, file).unwrap_or_default();
         let (shares, (quota, period)) = if self.is_unified() {
             let weight = number("", "cpu.weight");
-            // From 1 to 10,000 there, from 2 to 262,144 here.
+            // Convert the v2 weight (1 to 10,000) to v1 shares (2 to 262,144).
             let shares =
                 if weight > 0.0 { 2.0 + ((weight - 1.0) * 262_142.0 / 9_999.0).floor() } else { 0.0 };
             (shares, self.quota())
@@ -122,7 +123,7 @@ impl Reader<'_> {
         }
     }
 
-    /// How much memory it may have.
+    /// Writes the memory limits.
     fn bounds(&self, page: &mut Page<'_>) {
         let number = |controller, file| self.group.number(controller, file).unwrap_or_default();
         let [limit, swap, reserved] = match (self.group.is_root(), self.is_unified()) {
@@ -147,7 +148,7 @@ impl Reader<'_> {
         }
     }
 
-    /// How long it may run, and in which period; 0 without a limit.
+    /// Returns the CPU quota and its period in microseconds. The quota is 0 if there is no limit.
     fn quota(&self) -> (f64, f64) {
         let finite = |number: f64| if number.is_finite() && number > 0.0 { number } else { 0.0 };
         if self.is_unified() {
@@ -246,7 +247,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Version 1 tells it among other things.
+    /// Writes the OOM kill count, which cgroup v1 reports in `memory.oom_control`.
     fn killed(&self, page: &mut Page<'_>) {
         let file = if self.is_unified() { "memory.events" } else { "memory.oom_control" };
         if let Some(events) = self.group.fields("memory", file) {
@@ -255,8 +256,8 @@ impl Reader<'_> {
         }
     }
 
-    /// `some avg10=0.00 avg60=0.00 avg300=0.00 total=0`, in microseconds
-    /// (<https://docs.kernel.org/accounting/psi.html>).
+    /// Writes pressure stall information. Lines look like `some avg10=0.00 avg60=0.00 avg300=0.00 total=0`,
+    /// with the total in microseconds (<https://docs.kernel.org/accounting/psi.html>).
     fn pressure(&self, page: &mut Page<'_>) {
         const NAMES: [(&str, [&str; 2]); 3] = [
             (
@@ -299,7 +300,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The machine has file systems; a container has what it has written.
+    /// Writes disk usage: all file systems for the root cgroup, or the written data for a container.
     fn disk(&self, page: &mut Page<'_>) {
         let mut add = |name, help, device: &str, value: f64| {
             page.add(name, help, Kind::Gauge, &[("device", device)], value);
@@ -363,7 +364,7 @@ impl Reader<'_> {
                     let (name, help) = ("container_fs_writes_bytes_total", "Bytes that were written.");
                     page.add(name, help, Kind::Counter, &labels, transfer.value);
                 }
-                // The machine's disks have said it already.
+                // For the root cgroup, these series were already written from the disk statistics.
                 (false, "Read") if !self.group.is_root() => {
                     page.add(COLUMNS[0].0, COLUMNS[0].1, Kind::Counter, &labels, transfer.value);
                 }
@@ -386,10 +387,11 @@ impl Reader<'_> {
         }
     }
 
-    /// What went to and from disks.
+    /// Reads the cgroup's block I/O counters.
     fn transferred(&self) -> Vec<Transfer> {
         if self.is_unified() {
-            // `8:0 rbytes=90430464 wbytes=299008000 rios=8950 wios=1252 dbytes=50331648 dios=3021`
+            // Lines look like `8:0 rbytes=90430464 wbytes=299008000 rios=8950 wios=1252 dbytes=50331648
+            // dios=3021`.
             const NAMES: [(&str, bool, &str); 6] = [
                 ("rbytes", true, "Read"),
                 ("wbytes", true, "Write"),
@@ -410,7 +412,7 @@ impl Reader<'_> {
             };
             return disks.flat_map(of_disk).collect();
         }
-        // `8:0 Read 4096`; each scheduler has files of its own.
+        // Lines look like `8:0 Read 4096`. Each I/O scheduler has its own files.
         let of = |is_bytes: bool| {
             let what = if is_bytes { "io_service_bytes" } else { "io_serviced" };
             let files = ["bfq.", "throttle."].map(|scheduler| format!("blkio.{scheduler}{what}_recursive"));
@@ -429,7 +431,7 @@ impl Reader<'_> {
         [of(true), of(false)].concat()
     }
 
-    /// A file of a process of it, if it has a network of its own.
+    /// Reads a file below `/proc/PID/net`, for the root cgroup or a container with its own network namespace.
     fn of_network(&self, file: &str) -> Option<String> {
         let pid = match self.container {
             _ if self.group.is_root() => 1,
@@ -440,7 +442,7 @@ impl Reader<'_> {
     }
 
     fn network(&self, page: &mut Page<'_>) {
-        /// Column, metric, and what it is.
+        /// The column index, metric name and help text.
         const COLUMNS: [(usize, &str, &str); 8] = [
             (0, "container_network_receive_bytes_total", "Bytes that were received."),
             (1, "container_network_receive_packets_total", "Packets that were received."),
@@ -451,7 +453,7 @@ impl Reader<'_> {
             (10, "container_network_transmit_errors_total", "Packets that could not be sent."),
             (11, "container_network_transmit_packets_dropped_total", "Packets that were dropped, not sent."),
         ];
-        /// Devices that only lead to others.
+        /// Prefixes of loopback and virtual interfaces, which are skipped.
         const PASSING: [&str; 4] = ["lo", "veth", "docker", "nerdctl"];
         let text = self.of_network("dev").unwrap_or_default();
         for (device, numbers) in text.lines().skip(2).filter_map(|line| line.split_once(':')) {
@@ -495,7 +497,7 @@ impl Reader<'_> {
             for words in text.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>()) {
                 open += 1.0;
                 let hex = |text: &str| u32::from_str_radix(text, 16).map_or(0.0, f64::from);
-                // Sent and received, in hexadecimal: `00000000:00000000`.
+                // The transmit and receive queue sizes, in hexadecimal: `00000000:00000000`.
                 let queues = words.get(4).and_then(|queues| queues.split_once(':')).unwrap_or_default();
                 (sent, received) = (sent + hex(queues.0), received + hex(queues.1));
                 dropped += words.get(12).and_then(|word| word.parse::<f64>().ok()).unwrap_or_default();
@@ -549,12 +551,12 @@ impl Reader<'_> {
     }
 }
 
-/// What went to or from a disk.
+/// One block I/O counter of a disk.
 #[derive(Clone, Debug)]
 struct Transfer {
-    /// `8:0`
+    /// The device number, such as `8:0`.
     disk: String,
-    /// Or else how often.
+    /// Whether the value counts bytes rather than operations.
     is_bytes: bool,
     operation: String,
     value: f64,
@@ -567,14 +569,14 @@ impl Transfer {
     }
 }
 
-/// The number of the device that a folder is on, `8:1`.
+/// Returns the number of the device that holds a directory, such as `8:1`.
 fn device_number(folder: &std::path::Path) -> std::io::Result<String> {
     use std::os::unix::fs::MetadataExt as _;
     let device = fs::metadata(folder)?.dev();
     Ok(format!("{}:{}", rustix::fs::major(device), rustix::fs::minor(device)))
 }
 
-/// Memory in the words of both versions.
+/// Memory usage, normalised across cgroup v1 and v2.
 struct Memory {
     usage: f64,
     rss: f64,
@@ -602,7 +604,7 @@ impl Memory {
                 inactive: of("total_inactive_file"),
             };
         }
-        // The machine's own group has no such files.
+        // The root cgroup has no such files, so fall back to `/proc/meminfo`.
         let of_machine = |all, free| reader.machine.memory(all) - reader.machine.memory(free);
         Self {
             usage: number("memory.current").unwrap_or_else(|| of_machine("MemTotal", "MemFree")),

@@ -1,4 +1,5 @@
-//! How much containers have written: their folders are walked now and then, as that takes long.
+//! The disk usage of containers. Walking their directories is slow, so it runs in the background and the
+//! results are cached.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -10,17 +11,17 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// How long a size counts, as with cAdvisor.
+/// How long a size is cached, as in cAdvisor.
 const FRESH: Duration = Duration::from_secs(60);
 
-/// What is in a folder.
+/// The disk usage of a directory tree.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size {
     pub bytes: u64,
     pub files: u64,
 }
 
-/// The sizes of folders that somebody asks for.
+/// A cache of the sizes of the directories that scrapes have requested.
 #[derive(Default)]
 pub struct Written {
     sizes: Mutex<HashMap<PathBuf, Seen>>,
@@ -30,12 +31,12 @@ pub struct Written {
 #[derive(Default)]
 struct Seen {
     size: Option<(Instant, Size)>,
-    /// Whether it was asked for since the last walk.
+    /// Whether the size was requested since the last refresh.
     is_wanted: bool,
 }
 
 impl Written {
-    /// What the last walk found, if there was one.
+    /// Returns the cached size, if any, and marks the directory for the next refresh.
     pub fn size(&self, folder: &Path) -> Option<Size> {
         let mut sizes = self.sizes.lock();
         let seen = sizes.entry(folder.to_owned()).or_default();
@@ -43,7 +44,7 @@ impl Written {
         seen.size.map(|(_, size)| size)
     }
 
-    /// Walks what is old, on a thread of its own, unless one still does.
+    /// Measures the stale directories on a new thread, unless an earlier walk is still running.
     pub fn refresh(self: &Arc<Self>) {
         if self.is_walking.swap(true, Ordering::AcqRel) {
             return;
@@ -71,7 +72,7 @@ impl Written {
     }
 }
 
-/// All files below a folder that are on its device; one with several names counts once.
+/// Sums the files below a directory that are on the same device. Hard links count once.
 fn size_of(folder: &Path) -> Size {
     let Ok(root) = fs::symlink_metadata(folder) else { return Size::default() };
     let (mut size, mut linked) = (Size { bytes: root.blocks() * 512, files: 1 }, HashSet::new());

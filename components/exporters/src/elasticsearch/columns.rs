@@ -1,12 +1,11 @@
-//! Which numbers of an answer become which metrics: the ends of their names, and where they are.
-//! Those that are in milliseconds there are in seconds here.
+//! Tables that map fields of Elasticsearch responses to metrics. Milliseconds are converted to seconds.
 
 use component::exporter::Kind::{self, Counter, Gauge};
 
-/// The end of a metric's name, its type, and the names that lead to its number.
+/// A metric name suffix, the metric type, and the dotted path of the field.
 pub type Column = (&'static str, Kind, &'static str);
 
-/// Of a node.
+/// Node metrics.
 pub const NODES: &[Column] = &[
     ("os_load1", Gauge, "os.cpu.load_average.1m"),
     ("os_load5", Gauge, "os.cpu.load_average.5m"),
@@ -103,7 +102,7 @@ pub const NODES: &[Column] = &[
     ("transport_tx_size_bytes_total", Counter, "transport.tx_size_in_bytes"),
 ];
 
-/// Of a node, each with a label of its own.
+/// Node metrics that have an additional label, with its name and value.
 pub const PARTS: &[(Column, &str, &str)] = &[
     (("indices_query_cache_count", Counter, "indices.query_cache.hit_count"), "cache", "hit"),
     (("indices_query_miss_count", Counter, "indices.query_cache.miss_count"), "cache", "miss"),
@@ -139,7 +138,7 @@ pub const PARTS: &[(Column, &str, &str)] = &[
     (("jvm_uptime_seconds", Gauge, "jvm.uptime_in_millis"), "type", "mapped"),
 ];
 
-/// Of an index.
+/// Index metrics.
 pub const INDICES: &[Column] = &[
     ("indices_docs_primary", Gauge, "primaries.docs.count"),
     ("indices_deleted_docs_primary", Gauge, "primaries.docs.deleted"),

@@ -1,6 +1,7 @@
-//! `prometheus.exporter.elasticsearch`: what an Elasticsearch or OpenSearch says of its cluster, nodes and
-//! indices. Names and labels are those of `elasticsearch_exporter` 1.5, which Alloy 1.18 has inside
-//! (<https://github.com/prometheus-community/elasticsearch_exporter>); the answers are described at
+//! `prometheus.exporter.elasticsearch`: cluster, node and index metrics of Elasticsearch and OpenSearch.
+//!
+//! Metric names and labels match `elasticsearch_exporter` 1.5, which Alloy 1.18 embeds
+//! (<https://github.com/prometheus-community/elasticsearch_exporter>). The API is documented at
 //! <https://www.elastic.co/guide/en/elasticsearch/reference/current/rest-apis.html>.
 
 mod columns;
@@ -16,50 +17,50 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use syntax::Block;
 
-/// Shows metrics of an Elasticsearch or OpenSearch.
+/// Exposes the metrics of an Elasticsearch or OpenSearch cluster as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// A node of the cluster.
+    /// URL of a node of the cluster.
     #[syntax(default = "http://localhost:9200")]
     pub address: String,
-    /// How long an answer may take.
+    /// Timeout of each API request.
     #[syntax(default = Duration::from_secs(5))]
     pub timeout: Duration,
-    /// Whether all nodes of the cluster are shown, rather than `node`.
+    /// Collect the statistics of all nodes in the cluster. Takes precedence over `node`.
     pub all: bool,
-    /// The name of the node that is shown; `_local` is the one that answers.
+    /// Name of the node whose statistics are collected. `_local` is the node at `address`.
     #[syntax(default = "_local")]
     pub node: String,
-    /// Whether indices are shown.
+    /// Collect the statistics of each index.
     pub indices: bool,
-    /// Whether settings of indices are shown.
+    /// Collect the settings of each index.
     pub indices_settings: bool,
-    /// Whether settings of the cluster are shown.
+    /// Collect the cluster settings.
     pub cluster_settings: bool,
-    /// Whether shards are shown, and indices with them.
+    /// Collect the statistics of each shard. Implies `indices`.
     pub shards: bool,
-    /// Whether aliases of indices are shown.
+    /// Include index aliases if `indices` or `shards` is set.
     #[syntax(default = true)]
     pub aliases: bool,
-    /// Whether snapshots are shown.
+    /// Collect the statistics of snapshot repositories.
     pub snapshots: bool,
-    /// After how long the cluster's name and version are asked again.
+    /// How long the cluster's name and version are cached.
     #[syntax(default = Duration::from_secs(300))]
     pub clusterinfo_interval: Duration,
-    /// The file with who must have signed the server's certificate.
+    /// Path of the CA certificate that verifies the server.
     pub ca: String,
-    /// The file with the key of `client_cert`.
+    /// Path of the private key of the client certificate.
     pub client_private_key: String,
-    /// The file with the certificate to show to the server.
+    /// Path of the client certificate for mutual TLS.
     pub client_cert: String,
     /// Disables validation of the server certificate.
     pub ssl_skip_verify: bool,
-    /// Whether data streams are shown.
+    /// Collect the statistics of data streams.
     pub data_stream: bool,
-    /// Whether the life cycle of snapshots is shown.
+    /// Collect the statistics of snapshot lifecycle management (SLM).
     pub slm: bool,
-    /// User name and password.
+    /// Credentials for HTTP Basic authentication.
     #[syntax(block)]
     pub basic_auth: Option<BasicAuth>,
 }
@@ -74,19 +75,19 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.elasticsearch` component.
 pub struct Elasticsearch {
     arguments: Arguments,
     api: Api,
     memory: Mutex<Memory>,
 }
 
-/// What counts on between scrapes.
+/// State that persists between scrapes.
 #[derive(Default)]
 struct Memory {
-    /// How often a part was asked for, and how often the answer was no JSON.
+    /// The numbers of requests and of JSON parse failures, by collector.
     asked: BTreeMap<&'static str, (f64, f64)>,
-    /// What the cluster says of itself, and since when that is known.
+    /// The cached cluster information and the time when it was fetched.
     info: Option<(Instant, Value)>,
 }
 
@@ -149,7 +150,7 @@ impl Exporter for Elasticsearch {
 }
 
 impl Elasticsearch {
-    /// What is shown, by the names that its metrics have.
+    /// Returns the enabled collectors, each with the name that its metrics use.
     fn parts(&self) -> Vec<(&'static str, Show)> {
         let of = &self.arguments;
         let all: [(bool, &'static str, Show); 8] = [
@@ -181,7 +182,7 @@ impl Elasticsearch {
                 let repositories = get(&["_snapshot"], "").await?;
                 let mut all = serde_json::Map::new();
                 for name in repositories.as_object().into_iter().flat_map(|all| all.keys()) {
-                    // One that can't be read does not hide the others.
+                    // Skip an unreadable repository, so that the others are still reported.
                     if let Ok(snapshots) = get(&["_snapshot", name, "_all"], "").await {
                         all.insert(name.clone(), snapshots);
                     }
@@ -202,7 +203,7 @@ impl Elasticsearch {
         self.api.get(path, query, self.arguments.timeout.min(crate::left(scrape))).await
     }
 
-    /// What the cluster says of itself, which seldom changes.
+    /// Returns the cluster information, which is cached because it rarely changes, and writes its metrics.
     async fn info(&self, scrape: &Scrape, out: &mut Families) -> Option<Value> {
         let known = self.memory.lock().info.clone();
         let info = match known {

@@ -1,4 +1,4 @@
-//! Answers as metrics.
+//! Converts API responses to metrics.
 
 use std::time::UNIX_EPOCH;
 
@@ -9,7 +9,7 @@ use super::columns::{Column, INDICES, NODES, PARTS};
 
 type Labels<'a> = Vec<(&'static str, &'a str)>;
 
-/// The number that a path leads to. What this version does not tell is 0, as with the reference exporter.
+/// Returns the number at a dotted path. A missing field is 0, as in the reference exporter.
 fn number(value: &Value, path: &str) -> f64 {
     match path.split('.').fold(value, |value, name| &value[name]) {
         Value::Bool(is_so) => f64::from(u8::from(*is_so)),
@@ -21,7 +21,7 @@ fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value[name].as_str().unwrap_or_default()
 }
 
-/// Numbers of one thing; milliseconds become seconds.
+/// Writes one metric per column. Milliseconds are converted to seconds.
 fn columns(prefix: &str, columns: &[Column], value: &Value, labels: &Labels<'_>, out: &mut Families) {
     for (name, kind, path) in columns {
         let unit = if path.ends_with("_in_millis") { 1e-3 } else { 1.0 };
@@ -29,7 +29,7 @@ fn columns(prefix: &str, columns: &[Column], value: &Value, labels: &Labels<'_>,
     }
 }
 
-/// The help names the place in the answer, where Elasticsearch's manual describes it.
+/// Adds a sample. The help text names the response field, which the Elasticsearch manual documents.
 fn add(name: impl Into<Word>, kind: Kind, path: &str, labels: &Labels<'_>, value: f64, out: &mut Families) {
     out.more(name, format!("{path} of the answer."), kind).add(labels, value);
 }
@@ -55,7 +55,7 @@ pub fn info(info: Option<&Value>, url: &str, out: &mut Families) {
         ("version", text(version, "number")),
         ("lucene_version", text(version, "lucene_version")),
     ];
-    // The reference never gives it a value.
+    // The reference exporter never sets this gauge, so it is 0.
     out.gauge("elasticsearch_clusterinfo_version_info", "Which version runs; the value is 0.")
         .add(&labels, 0.0);
 }
@@ -86,7 +86,7 @@ pub fn health(health: &Value, _: &str, out: &mut Families) {
     }
 }
 
-/// What a node does: master, data, ingest, and client, which means that it answers over HTTP.
+/// Returns a node's roles: master, data, ingest, and client, which means that it serves HTTP.
 fn roles(node: &Value) -> [(&'static str, bool); 4] {
     let has = |role: &str| match (node["roles"].as_array(), node["attributes"].as_object()) {
         (Some(roles), _) if !roles.is_empty() => roles.iter().any(|given| given == role),
@@ -127,7 +127,7 @@ pub fn nodes(stats: &Value, _: &str, out: &mut Families) {
     }
 }
 
-/// What a node has several of.
+/// Writes the metrics of a node's garbage collectors, circuit breakers, thread pools and disks.
 fn groups(node: &Value, labels: &Labels<'_>, out: &mut Families) {
     use Kind::{Counter, Gauge};
     const GROUPS: [(&str, &str, &str, &[Column]); 3] = [
@@ -248,7 +248,7 @@ pub fn snapshots(repositories: &Value, _: &str, out: &mut Families) {
 }
 
 pub fn cluster_settings(settings: &Value, _: &str, out: &mut Families) {
-    // A setting counts in this order, and is written with dots or as objects.
+    // The levels are in order of precedence. A setting is either a dotted key or nested objects.
     let setting = |path: &str| {
         ["transient", "persistent", "defaults"].into_iter().find_map(|level| {
             let nested = path.split('.').fold(&settings[level], |value, name| &value[name]);
@@ -277,7 +277,7 @@ pub fn data_streams(stats: &Value, _: &str, out: &mut Families) {
 }
 
 pub fn indices_settings(indices: &Value, _: &str, out: &mut Families) {
-    /// What Elasticsearch allows if nothing else is set.
+    /// Elasticsearch's default field limit.
     const USUAL_FIELDS: f64 = 1000.0;
     let mut read_only = 0.0;
     for (index, found) in indices.as_object().into_iter().flatten() {

@@ -1,4 +1,4 @@
-//! A small cluster, as it answers.
+//! Tests with the responses of a small cluster.
 
 use component::exporter::text;
 use serde_json::json;

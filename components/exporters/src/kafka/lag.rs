@@ -1,17 +1,17 @@
-//! How late groups are, in time: when was the message written that a group has read last?
+//! Estimates consumer lag in time: how long ago the last message that a group consumed was produced.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use super::questions::Place;
 
-/// The ends of partitions, and when a scrape has last found each.
+/// The history of each partition's end offsets, with the time when a scrape last observed each.
 pub struct Lags {
     seen: BTreeMap<Place, VecDeque<(i64, Instant)>>,
     most: usize,
 }
 
-/// A guess, and whether the offset was between two that are known.
+/// An estimated lag, and whether it was interpolated rather than extrapolated.
 #[derive(Debug, PartialEq)]
 pub struct Lag {
     pub time: Duration,
@@ -23,16 +23,17 @@ impl Lags {
         Self { seen: BTreeMap::new(), most: most.max(2) }
     }
 
-    /// Remembers where partitions end now; others are forgotten.
+    /// Records the current end offsets, and drops the partitions that are not in `ends`.
     pub fn see(&mut self, ends: &BTreeMap<Place, i64>, now: Instant) {
         self.seen.retain(|place, _| ends.contains_key(place));
         for (place, end) in ends {
             let seen = self.seen.entry(place.clone()).or_default();
-            // A topic that was made anew begins at 0.
+            // A recreated topic restarts at offset 0.
             if seen.back().is_some_and(|(last, _)| last > end) {
                 seen.clear();
             }
-            // A message that comes after a quiet day is not a day old.
+            // Keep the latest time for an unchanged offset, or a message after an idle day would seem a day
+            // old.
             seen.pop_back_if(|(last, _)| last == end);
             seen.push_back((*end, now));
             if seen.len() > self.most {
@@ -41,7 +42,7 @@ impl Lags {
         }
     }
 
-    /// How late a group is that has read up to an offset; none if too little is known.
+    /// Estimates the lag of a group at `offset`. Returns `None` until two different end offsets are known.
     pub fn of(&self, place: &Place, offset: i64, now: Instant) -> Option<Lag> {
         let seen = self.seen.get(place)?;
         let ((first, since), (last, until)) = (*seen.front()?, *seen.back()?);
@@ -52,7 +53,7 @@ impl Lags {
             return Some(Lag { time: Duration::ZERO, is_between: true });
         }
         let after = seen.partition_point(|(known, _)| *known <= offset);
-        // Before all that is known, the average speed counts.
+        // For an offset before the recorded history, extrapolate from the average rate.
         let (low, high) =
             if after == 0 { ((first, since), (last, until)) } else { (seen[after - 1], seen[after]) };
         let per_message = (high.1 - low.1).as_secs_f64() / (high.0 - low.0) as f64;

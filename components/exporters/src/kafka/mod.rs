@@ -1,5 +1,6 @@
-//! `prometheus.exporter.kafka`: what the brokers of a Kafka know of topics and groups of consumers. Names and
-//! labels are those of Grafana's `kafka_exporter`, which Alloy 1.18 has inside
+//! `prometheus.exporter.kafka`: topic and consumer group metrics of a Kafka cluster.
+//!
+//! Metric names and labels match Grafana's `kafka_exporter`, which Alloy 1.18 embeds
 //! (<https://github.com/grafana/kafka_exporter>).
 
 mod lag;
@@ -16,88 +17,90 @@ use parking_lot::Mutex;
 use regex::Regex;
 use syntax::{Block, Secret};
 
-/// Shows topics, offsets and groups of consumers of a Kafka.
+/// Exposes the topics, partition offsets and consumer group lag of a Kafka cluster as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The label `instance`; needed if there are several `kafka_uris`.
+    /// Value of the `instance` label. Required if `kafka_uris` has several entries; with one entry, that
+    /// address is used instead.
     pub instance: String,
-    /// Brokers to begin with: host and port.
+    /// Bootstrap brokers as `HOST:PORT`. The port defaults to 9092. At least one is required.
     pub kafka_uris: Vec<String>,
-    /// Whether the brokers want a login.
+    /// Authenticate with SASL.
     pub use_sasl: bool,
-    /// Has no effect: all brokers since 0.10 have this handshake.
+    /// Has no effect: the SASL handshake, which brokers support since 0.10, is always used.
     #[syntax(default = true)]
     pub use_sasl_handshake: bool,
-    /// The user's name.
+    /// SASL username.
     pub sasl_username: String,
-    /// The user's password.
+    /// SASL password.
     pub sasl_password: Secret,
-    /// `plain`, `scram-sha256` or `scram-sha512`; `gssapi` is not supported.
+    /// SASL mechanism: `plain` (the default), `scram-sha256` or `scram-sha512`. `gssapi` is not supported.
     pub sasl_mechanism: String,
-    /// Has no effect: it is for `gssapi`.
+    /// Has no effect: `gssapi` is not supported.
     pub sasl_disable_pafx_fast: bool,
-    /// Whether the brokers are asked over TLS.
+    /// Connect to the brokers over TLS.
     pub use_tls: bool,
-    /// The name that the brokers' certificates must have.
+    /// Name to verify the brokers' certificates against, instead of their hostnames.
     pub tls_server_name: String,
-    /// The file with who must have signed them.
+    /// Path of the CA certificate that verifies the brokers.
     pub ca_file: String,
-    /// The file with the certificate to show to the brokers.
+    /// Path of the client certificate for mutual TLS.
     pub cert_file: String,
-    /// The file with the certificate's key.
+    /// Path of the private key of the client certificate.
     pub key_file: String,
     /// Disables validation of the brokers' certificates.
     pub insecure_skip_verify: bool,
-    /// Has no effect: all brokers since 2.0 understand what is asked.
+    /// Has no effect: the exporter uses API versions that all brokers since 2.0 support.
     #[syntax(default = "2.0.0")]
     pub kafka_version: String,
-    /// Whether groups in ZooKeeper are shown, which is not supported.
+    /// Not supported: consumer groups that store offsets in ZooKeeper are never reported.
     pub use_zookeeper_lag: bool,
-    /// Has no effect: ZooKeeper is not asked.
+    /// Has no effect: ZooKeeper is not queried.
     pub zookeeper_uris: Vec<String>,
-    /// Labels for all metrics: `cluster=main,tier=a`.
+    /// Labels to add to the Kafka metrics, as comma-separated pairs such as `cluster=main,tier=a`.
     pub kafka_cluster_name: String,
-    /// Has no effect: topics are asked for at each scrape.
+    /// Has no effect: metadata is fetched on every scrape.
     #[syntax(default = "1m")]
     pub metadata_refresh_interval: String,
-    /// Has no effect: it is for `gssapi`.
+    /// Has no effect: `gssapi` is not supported.
     pub gssapi_service_name: String,
-    /// Has no effect: it is for `gssapi`.
+    /// Has no effect: `gssapi` is not supported.
     pub gssapi_kerberos_config_path: String,
-    /// Has no effect: it is for `gssapi`.
+    /// Has no effect: `gssapi` is not supported.
     pub gssapi_realm: String,
-    /// Has no effect: it is for `gssapi`.
+    /// Has no effect: `gssapi` is not supported.
     pub gssapi_key_tab_path: String,
-    /// Has no effect: it is for `gssapi`.
+    /// Has no effect: `gssapi` is not supported.
     pub gssapi_kerberos_auth_type: String,
-    /// Whether offsets are shown that no member of a group is responsible for.
+    /// Report a group's offsets for all partitions. If `false`, only partitions that are currently assigned
+    /// to a member are reported.
     #[syntax(default = true)]
     pub offset_show_all: bool,
-    /// Has no effect: one question asks for all topics of a broker.
+    /// Has no effect: one request covers all topics of a broker.
     #[syntax(default = 100)]
     pub topic_workers: i64,
-    /// Has no effect: each scrape asks by itself.
+    /// Has no effect: every scrape queries the brokers independently.
     #[syntax(default = true)]
     pub allow_concurrency: bool,
-    /// Has no effect: no question of the exporter makes a topic.
+    /// Has no effect: the exporter never creates topics.
     pub allow_auto_topic_creation: bool,
-    /// Offsets that are remembered of each partition, to tell how late a group is.
+    /// Number of end offsets to remember per partition, for estimating consumer lag in time.
     #[syntax(default = 1000)]
     pub max_offsets: usize,
     /// Has no effect, as in Alloy.
     #[syntax(default = 30)]
     pub prune_interval_seconds: i64,
-    /// Topics that are shown.
+    /// Regular expression for the topics to report.
     #[syntax(default = ".*")]
     pub topics_filter_regex: String,
-    /// Topics that are not.
+    /// Regular expression for the topics to exclude.
     #[syntax(default = "^$")]
     pub topics_exclude_regex: String,
-    /// Groups that are shown.
+    /// Regular expression for the consumer groups to report.
     #[syntax(default = ".*")]
     pub groups_filter_regex: String,
-    /// Groups that are not.
+    /// Regular expression for the consumer groups to exclude.
     #[syntax(default = "^$")]
     pub groups_exclude_regex: String,
 }
@@ -145,7 +148,7 @@ impl Arguments {
     }
 }
 
-/// What is shown.
+/// The compiled topic and group filters.
 struct Filters {
     topics: Regex,
     no_topics: Regex,
@@ -163,7 +166,7 @@ impl Filters {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.kafka` component.
 pub struct Kafka {
     arguments: Arguments,
     filters: Filters,

@@ -1,4 +1,4 @@
-//! What the brokers are asked. All questions are in versions that brokers from 2.0 to 4.x understand
+//! Requests to the brokers. All use API versions that Kafka 2.0 to 4.x support
 //! (<https://kafka.apache.org/protocol#protocol_api_keys>).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,16 +17,16 @@ use tokio::time::Instant;
 
 use super::Kafka;
 
-/// A partition of a topic.
+/// A topic name and partition index.
 pub type Place = (String, i32);
 
-/// What all brokers have said.
+/// The combined responses of all brokers.
 #[derive(Default)]
 pub struct Cluster {
     pub brokers: BTreeMap<i32, String>,
     pub partitions: BTreeMap<Place, Partition>,
     pub groups: BTreeMap<String, Group>,
-    /// Why some brokers have not answered.
+    /// Errors of the brokers and groups that could not be queried.
     pub troubles: Vec<String>,
 }
 
@@ -39,15 +39,15 @@ pub struct Partition {
     pub oldest: Option<i64>,
 }
 
-/// A group of consumers.
+/// A consumer group.
 #[derive(Default)]
 pub struct Group {
     pub members: usize,
-    /// Committed offsets; -1 where it has read nothing yet.
+    /// The committed offsets, or -1 for partitions without one.
     pub offsets: BTreeMap<Place, i64>,
 }
 
-/// What `ListOffsets` takes for a time (<https://kafka.apache.org/protocol#The_Messages_ListOffsets>).
+/// The special timestamps of `ListOffsets` (<https://kafka.apache.org/protocol#The_Messages_ListOffsets>).
 const NEWEST: i64 = -1;
 const OLDEST: i64 = -2;
 
@@ -74,7 +74,7 @@ impl Kafka {
         Ok(cluster)
     }
 
-    /// The first broker that answers knows all of them.
+    /// Fetches the cluster metadata from the first bootstrap broker that responds.
     async fn metadata(&self, deadline: Instant) -> Result<MetadataResponse, String> {
         let question = MetadataRequest::default().with_topics(None).with_allow_auto_topic_creation(false);
         let mut errors = Vec::new();
@@ -110,8 +110,8 @@ impl Kafka {
         cluster
     }
 
-    /// Offsets of the partitions that a broker leads, the groups that it coordinates, and what it does not
-    /// tell of them.
+    /// Queries one broker. Returns the offsets of the partitions that it leads, the groups that it
+    /// coordinates, and any errors about those groups.
     async fn broker(
         &self,
         broker: &MetadataResponseBroker,
@@ -189,7 +189,7 @@ fn by_topic<'a>(places: impl IntoIterator<Item = &'a Place>) -> BTreeMap<TopicNa
     topics
 }
 
-/// The newest or oldest offsets of partitions.
+/// Fetches the newest or oldest offsets of partitions.
 async fn ends(
     broker: &mut Broker,
     places: &BTreeMap<TopicName, Vec<i32>>,
@@ -217,11 +217,12 @@ async fn ends(
     Ok(found.collect())
 }
 
-/// The partitions of a group's member (`ConsumerProtocolAssignment`). Groups of other protocols write
-/// something else there, so it is read here: the library reserves memory for whatever it takes for a count,
-/// and the process ends if there is not as much.
+/// Decodes the partitions of a group member (`ConsumerProtocolAssignment`).
+///
+/// Groups with other protocols store different data in this field. The library's decoder would allocate
+/// memory for any value that it reads as a count, and abort the process if that fails.
 fn assigned(text: &[u8]) -> Option<Vec<Place>> {
-    // Behind the version; all versions begin alike.
+    // Skip the version. All versions start with the same fields.
     let mut text = text.get(2..)?;
     let mut places = Vec::new();
     for _ in 0..text.try_get_i32().ok()? {

@@ -1,4 +1,4 @@
-//! What the brokers have said, as metrics.
+//! Converts the brokers' responses to metrics.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -62,7 +62,7 @@ fn groups(cluster: &Cluster, ends: &BTreeMap<Place, i64>, lags: &Lags, now: Inst
         out.more("kafka_consumergroup_members", "Members of a group.", Kind::Gauge)
             .add(&[own], group.members as f64);
         let mut sums: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
-        // A topic of which it has read nothing is not its own.
+        // Skip the topics for which the group has no committed offset.
         let reads = |topic: &str| group.offsets.iter().any(|((of, _), offset)| of == topic && *offset >= 0);
         for (place, offset) in group.offsets.iter().filter(|((topic, _), _)| reads(topic)) {
             let (topic, index) = (&*place.0, place.1.to_string());

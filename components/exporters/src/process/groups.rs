@@ -1,5 +1,5 @@
-//! Processes from one look to the next, and what their groups have used in all. A group's counts go on though
-//! its processes end.
+//! Tracks processes across scrapes and accumulates the usage of their groups. A group's counters keep their
+//! values when its processes exit.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
@@ -16,9 +16,9 @@ pub struct Tracker {
     arguments: Arguments,
     matchers: Vec<Matcher>,
     proc: PathBuf,
-    /// When the first look was, as a Unix time: what began later is counted from its start.
+    /// The Unix time of the first scan. Processes that started later are counted from their start.
     began: f64,
-    /// Processes in groups, and those in none.
+    /// The tracked processes. `None` marks a process that belongs to no group.
     known: HashMap<Id, Option<Process>>,
     groups: BTreeMap<String, Group>,
     read_errors: f64,
@@ -31,7 +31,7 @@ struct Process {
     threads: HashMap<Id, Counts>,
 }
 
-/// What is there now, and the sums.
+/// The accumulated counters and current gauges of a group.
 #[derive(Default)]
 struct Group {
     counts: Counts,
@@ -43,17 +43,17 @@ struct Group {
 struct Now {
     processes: f64,
     threads: f64,
-    /// Resident, virtual, swapped, proportional, and that swapped.
+    /// Resident, virtual, swapped, proportional resident and proportional swapped memory.
     memory: [f64; 5],
     files: f64,
     worst_ratio: f64,
     oldest: Option<f64>,
-    /// Running, sleeping, waiting, zombies, others.
+    /// The numbers of tasks that are running, sleeping, waiting, zombies or in another state.
     states: [f64; 5],
     waits: BTreeMap<String, f64>,
 }
 
-/// What is seen of a process in one look.
+/// A process as found in one scan.
 struct Seen {
     stat: Stat,
     folder: PathBuf,
@@ -67,7 +67,7 @@ impl Tracker {
         Self { arguments, matchers, proc, began, known, groups, read_errors: 0.0, partial_errors: 0.0 }
     }
 
-    /// Looks at all processes.
+    /// Scans all processes and updates the groups.
     pub fn look(&mut self) -> io::Result<()> {
         let boot = std::fs::read_to_string(self.proc.join("stat"))?;
         let boot = boot.lines().find_map(|line| line.strip_prefix("btime ")?.parse().ok()).unwrap_or(0.0);
@@ -80,7 +80,7 @@ impl Tracker {
             group.threads.values_mut().for_each(|(count, _)| *count = 0.0);
         }
         for seen in seen.values() {
-            // One that ends meanwhile is no error.
+            // A process that exits during the scan is not an error.
             if let Err(error) = self.add(seen, new.get(&seen.stat.id).copied(), boot)
                 && error.kind() != io::ErrorKind::NotFound
                 && error.raw_os_error() != Some(rustix::io::Errno::SRCH.raw_os_error())
@@ -97,7 +97,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Finds the groups of new processes. Gives when each of them has started.
+    /// Assigns new processes to groups, and returns the start time of each new process.
     fn assign(&mut self, seen: &BTreeMap<u32, Seen>, boot: f64) -> HashMap<Id, f64> {
         let mut new = HashMap::new();
         let mut groups: HashMap<u32, Option<String>> = HashMap::new();
@@ -113,7 +113,7 @@ impl Tracker {
         }
         for id in new.keys() {
             let mut pid = id.pid;
-            // Up to the first that has a group, or is known to have none.
+            // Walk up to the first ancestor that has a group or is known to have none.
             let mut steps = 0;
             while self.arguments.track_children && !groups.contains_key(&pid) && steps < 10_000 {
                 let Some(parent) = seen.get(&pid).map(|seen| seen.parent) else { break };
@@ -129,7 +129,7 @@ impl Tracker {
         new
     }
 
-    /// Adds a process to its group. `started` is given if it is new.
+    /// Adds a process's usage to its group. `started` is set if the process is new.
     fn add(&mut self, seen: &Seen, started: Option<f64>, boot: f64) -> io::Result<()> {
         let Seen { stat, folder, .. } = seen;
         let Some(Some(process)) = self.known.get_mut(&stat.id) else { return Ok(()) };
@@ -205,7 +205,7 @@ impl Group {
         gauge("num_threads", None, now.threads);
         gauge("open_filedesc", None, now.files);
         gauge("worst_fd_ratio", None, now.worst_ratio);
-        // As Go has the time of nobody.
+        // An empty group reports Go's zero time, as the reference exporter does.
         gauge("oldest_start_time_seconds", None, now.oldest.map_or(-62_135_596_800.0, f64::floor));
         let kinds = ["resident", "virtual", "swapped", "proportionalResident", "proportionalSwapped"];
         let shown = if arguments.gather_smaps { 5 } else { 3 };
@@ -265,7 +265,7 @@ fn add(
     out.more(format!("namedprocess_namegroup_{metric}"), help, kind).add(&labels, value);
 }
 
-/// Which of the five states it is.
+/// Returns the index of a state letter in `Now::states`.
 fn state(letter: char) -> usize {
     "RSDZ".find(letter).unwrap_or(4)
 }
@@ -281,7 +281,7 @@ fn processes(proc: &Path) -> io::Result<BTreeMap<u32, Seen>> {
     Ok(folders.filter_map(process).collect())
 }
 
-/// Those of a process; one that ends meanwhile is left out.
+/// Reads the threads of a process, skipping those that exit in the meantime.
 fn threads(folder: &Path) -> Vec<(Stat, Counts)> {
     let folders = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let thread = |entry: std::fs::DirEntry| {

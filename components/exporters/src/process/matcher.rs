@@ -1,4 +1,4 @@
-//! Which processes are looked at, and in which group.
+//! Selects processes and names their groups.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
@@ -10,11 +10,11 @@ use regex::Regex;
 use super::MatcherArguments;
 use super::read::Origin;
 
-/// One matcher.
+/// A compiled `matcher` block.
 pub struct Matcher {
     comm: Vec<String>,
     exe: Vec<String>,
-    /// With the names of their groups.
+    /// The regular expressions and the names of their capture groups.
     cmdline: Vec<(Regex, Vec<Option<Box<str>>>)>,
     name: Template,
 }
@@ -36,7 +36,7 @@ impl Matcher {
         Ok(Self { comm: given.comm.clone(), exe: given.exe.clone(), cmdline, name })
     }
 
-    /// The name of the group, if the process fits.
+    /// Returns the group name if the process matches.
     pub fn group(&self, process: &Origin) -> Option<String> {
         let program = process.cmdline.first().map(String::as_str);
         if !self.comm.is_empty() && !self.comm.contains(&process.comm) {
@@ -77,12 +77,12 @@ impl Matcher {
     }
 }
 
-/// The last part of a path.
+/// Returns the last component of a path.
 fn base(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 
-/// The name of a user, or the ID if there is none.
+/// Returns the name of a user, or the ID if it is not in `/etc/passwd`.
 fn user(uid: &str) -> &str {
     static USERS: OnceLock<HashMap<String, String>> = OnceLock::new();
     let users = USERS.get_or_init(|| {

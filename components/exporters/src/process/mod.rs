@@ -1,5 +1,6 @@
-//! `prometheus.exporter.process`: what groups of processes use. Names and labels are those of
-//! process-exporter 0.8 (<https://github.com/ncabatoff/process-exporter>).
+//! `prometheus.exporter.process`: resource usage of groups of processes.
+//!
+//! Metric names and labels match process-exporter 0.8 (<https://github.com/ncabatoff/process-exporter>).
 
 mod groups;
 mod matcher;
@@ -15,44 +16,48 @@ use matcher::Matcher;
 use parking_lot::Mutex;
 use syntax::Block;
 
-/// Shows what groups of processes use. Those of other users need root, or the capabilities `SYS_PTRACE` and
-/// `DAC_READ_SEARCH`.
+/// Exposes the resource usage of groups of processes as a scrape target. Reading other users' processes
+/// requires root, or the capabilities `SYS_PTRACE` and `DAC_READ_SEARCH`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where `/proc` is: in a container, that of the machine is mounted somewhere.
+    /// Mount point of procfs. In a container, set this to where the host's `/proc` is mounted.
     #[syntax(default = "/proc")]
     pub procfs_path: String,
-    /// Whether processes belong to the group of those that have started them, if no matcher fits them.
+    /// Count a process that matches no `matcher` in the group of its nearest tracked ancestor.
     #[syntax(default = true)]
     pub track_children: bool,
-    /// Whether threads are shown by their names.
+    /// Expose metrics per thread name.
     #[syntax(default = true)]
     pub track_threads: bool,
-    /// Whether memory that processes share is divided between them, which takes the kernel longer.
+    /// Collect proportional memory, which divides shared pages among their processes. This costs more kernel
+    /// time.
     #[syntax(default = true)]
     pub gather_smaps: bool,
-    /// Whether processes that fitted no matcher are tried again, as they may have changed their names.
+    /// Match ungrouped processes again on every scrape, for processes that change their name.
     pub recheck_on_scrape: bool,
-    /// Whether a group vanishes with its last process.
+    /// Remove a group's metrics when its last process exits.
     pub remove_empty_groups: bool,
-    /// Chooses processes; the first that fits names the group.
+    /// A rule that assigns processes to a group. It needs at least one of `comm`, `exe` and `cmdline`, and
+    /// all that are set must match. The first matching rule applies.
     #[syntax(block)]
     pub matcher: Vec<MatcherArguments>,
 }
 
-/// Chooses processes by all that is given.
+/// A rule that assigns processes to a group. It needs at least one of `comm`, `exe` and `cmdline`, and all
+/// that are set must match. The first matching rule applies.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct MatcherArguments {
-    /// The group's name: a template with `.Comm`, `.ExeBase`, `.ExeFull`, `.Username`, `.PID`, `.StartTime`,
-    /// `.Cgroups` and `.Matches`, the named groups of `cmdline`.
+    /// Go template for the group name. It can use `.Comm`, `.ExeBase`, `.ExeFull`, `.Username`, `.PID`,
+    /// `.StartTime`, `.Cgroups` and `.Matches`, which holds the named capture groups of `cmdline`.
     #[syntax(default = "{{.ExeBase}}")]
     pub name: String,
-    /// Names as the kernel has them, up to 15 characters.
+    /// Process names as the kernel reports them, truncated to 15 characters. One must match.
     pub comm: Vec<String>,
-    /// Programs, with their whole path or without it.
+    /// Executables, as a full path or a base name, compared with the first command-line argument. One must
+    /// match.
     pub exe: Vec<String>,
-    /// Regular expressions, all of which the command line has to fit.
+    /// Regular expressions that must all match the command line.
     pub cmdline: Vec<String>,
 }
 
@@ -66,7 +71,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.process` component.
 pub struct Processes(Arc<Mutex<Tracker>>);
 
 impl Exporter for Processes {
@@ -76,7 +81,7 @@ impl Exporter for Processes {
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let matchers = arguments.matchers().map_err(BuildError::new)?;
         let mut tracker = Tracker::new(arguments.clone(), matchers, PathBuf::from(&arguments.procfs_path));
-        // What processes use is counted from here on.
+        // This first scan sets the baseline of the counters.
         tracker.look().map_err(|error| BuildError::new(format!("{}: {error}", arguments.procfs_path)))?;
         Ok(Self(Arc::new(Mutex::new(tracker))))
     }

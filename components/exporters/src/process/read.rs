@@ -1,4 +1,4 @@
-//! What the kernel says of a process (<https://man7.org/linux/man-pages/man5/proc_pid.5.html>).
+//! Reads the procfs files of a process (<https://man7.org/linux/man-pages/man5/proc_pid.5.html>).
 
 use std::fs;
 use std::io;
@@ -7,18 +7,18 @@ use std::path::Path;
 
 use crate::unix::number;
 
-/// Ticks per second in files of the kernel.
+/// Clock ticks per second in the kernel's files (`USER_HZ`).
 const TICKS: f64 = 100.0;
 
-/// A process, also after another one has got its number.
+/// Identifies a process even if its PID is reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Id {
     pub pid: u32,
-    /// Ticks between the machine's start and its own.
+    /// The start time in clock ticks since boot.
     pub start: u64,
 }
 
-/// What does not change.
+/// The properties of a process that are read once, for matching.
 #[derive(Debug)]
 pub struct Origin {
     pub pid: u32,
@@ -26,7 +26,7 @@ pub struct Origin {
     pub cmdline: Vec<String>,
     pub cgroups: Vec<String>,
     pub uid: String,
-    /// As a Unix time.
+    /// The start time as a Unix timestamp.
     pub started: f64,
 }
 
@@ -46,7 +46,7 @@ impl Origin {
                 .lines()
                 .filter_map(|line| Some(line.splitn(3, ':').nth(2)?.to_owned()))
                 .collect(),
-            uid: ids.split_whitespace().nth(1).unwrap_or_default().to_owned(), // the effective one
+            uid: ids.split_whitespace().nth(1).unwrap_or_default().to_owned(), // The effective UID.
             started: boot + stat.id.start as f64 / TICKS,
         })
     }
@@ -56,7 +56,7 @@ impl Origin {
     }
 }
 
-/// What only grows.
+/// The monotonic counters of a process or thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Counts {
     pub user: f64,
@@ -83,7 +83,7 @@ impl Counts {
         }
     }
 
-    /// What came since then.
+    /// Returns the increase since `before`.
     pub fn since(self, before: Self) -> Self {
         self.zip(before, |now, before| (now - before).max(0.0))
     }
@@ -95,7 +95,7 @@ impl AddAssign for Counts {
     }
 }
 
-/// The line in `stat`, of a process or a thread.
+/// The contents of the `stat` file of a process or thread.
 pub struct Stat {
     pub id: Id,
     pub comm: String,
@@ -112,10 +112,10 @@ impl Stat {
         let text = fs::read(folder.join("stat"))?;
         let text = String::from_utf8_lossy(&text);
         let wrong = || io::Error::new(io::ErrorKind::InvalidData, "stat is strange");
-        // Names may have brackets and spaces.
+        // The name may contain parentheses and spaces.
         let (start, end) = text.find('(').zip(text.rfind(')')).ok_or_else(wrong)?;
         let fields: Vec<&str> = text.get(end + 2..).unwrap_or_default().split_ascii_whitespace().collect();
-        // Fields have the numbers of the manual, where the state is the third.
+        // Fields are numbered as in the man page, where the state is field 3.
         let field = |number_: usize| fields.get(number_ - 3).ok_or_else(wrong).and_then(|text| number(text));
         Ok(Self {
             id: Id { pid: number(&text[..start])? as u32, start: field(22)? as u64 },
@@ -136,7 +136,7 @@ impl Stat {
     }
 }
 
-/// What only grows, and the swapped memory. The second part says whether something could not be read.
+/// Returns the counters, the swapped memory in bytes, and whether the I/O counters were unreadable.
 pub fn counts(folder: &Path, stat: &Stat) -> io::Result<(Counts, f64, bool)> {
     let status = fs::read_to_string(folder.join("status"))?;
     let io = fs::read_to_string(folder.join("io"));
@@ -152,13 +152,13 @@ pub fn counts(folder: &Path, stat: &Stat) -> io::Result<(Counts, f64, bool)> {
     Ok((counts, of_status("VmSwap:") * 1024.0, io.is_err()))
 }
 
-/// Memory and swap, of which shared parts are divided between those that share them.
+/// Returns the proportional set size and proportional swap, in bytes.
 pub fn proportional(folder: &Path) -> io::Result<[f64; 2]> {
     let text = fs::read_to_string(folder.join("smaps_rollup"))?;
     Ok(["Pss:", "SwapPss:"].map(|name| field(&text, name).and_then(first).unwrap_or_default() * 1024.0))
 }
 
-/// How many files are open, and how many may be.
+/// Returns the number of open files, if readable, and its soft limit.
 pub fn files(folder: &Path) -> io::Result<(Option<f64>, f64)> {
     let open = fs::read_dir(folder.join("fd")).map(|entries| entries.count() as f64).ok();
     let limits = fs::read_to_string(folder.join("limits"))?;
@@ -166,7 +166,7 @@ pub fn files(folder: &Path) -> io::Result<(Option<f64>, f64)> {
     Ok((open, limit))
 }
 
-/// Where in the kernel it waits.
+/// Returns the kernel function in which the task is waiting.
 pub fn waits_in(folder: &Path) -> Option<String> {
     fs::read_to_string(folder.join("wchan")).ok().filter(|name| !matches!(&**name, "" | "0"))
 }

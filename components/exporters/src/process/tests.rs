@@ -1,4 +1,4 @@
-//! This process and its children.
+//! Tests that observe the test process and its children.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What `INFO` says (<https://redis.io/docs/latest/commands/info/>).
+//! Converts the output of `INFO` to metrics (<https://redis.io/docs/latest/commands/info/>).
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
@@ -8,7 +8,7 @@ use component::exporter::{Kind, Metric, Points};
 
 use super::page::Page;
 
-/// What fields are called as metrics.
+/// The metric type and name for each field.
 static NAMES: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
     let lines = include_str!("names.txt").lines();
     lines
@@ -21,10 +21,10 @@ static NAMES: LazyLock<HashMap<&str, (Kind, &str)>> = LazyLock::new(|| {
         .collect()
 });
 
-/// Percentiles by command: `p50=0.001,p99=1.003`.
+/// Latency percentiles by command, parsed from `p50=0.001,p99=1.003`.
 type Percentiles = BTreeMap<String, Vec<(f64, f64)>>;
 
-/// All sections.
+/// Converts all sections.
 pub fn all(text: &str, shows_system: bool, page: &mut Page<'_>) {
     let mut section = "";
     let mut fields: HashMap<&str, &str> = HashMap::new();
@@ -114,14 +114,14 @@ fn instance(fields: &HashMap<&str, &str>, page: &mut Page<'_>) {
     }
 }
 
-/// What a cluster says of itself.
+/// Converts the output of `CLUSTER INFO`.
 pub fn cluster(text: &str, page: &mut Page<'_>) {
     for (field, value) in text.lines().filter_map(|line| line.trim().split_once(':')) {
         one(field, value, false, page);
     }
 }
 
-/// A field that is a metric as it stands.
+/// Converts a field that maps directly to one metric.
 pub fn one(field: &str, value: &str, shows_system: bool, page: &mut Page<'_>) {
     let (kind, name) = match NAMES.get(field) {
         Some(found) => *found,
@@ -156,7 +156,8 @@ fn server(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     false
 }
 
-/// Whom it follows, and who follows it. `KeyDB` has several masters, with numbers in their fields.
+/// Converts a field about the server's master or replicas, and returns whether it was handled. `KeyDB`
+/// supports several masters and numbers their fields.
 fn replication(field: &str, value: &str, master: &[String; 2], page: &mut Page<'_>) -> bool {
     let of_master = [("master_host", &*master[0]), ("master_port", &*master[1])];
     let name = match field {
@@ -175,7 +176,7 @@ fn replication(field: &str, value: &str, master: &[String; 2], page: &mut Page<'
     true
 }
 
-/// `slave0:ip=10.254.11.1,port=6379,state=online,offset=1751844676,lag=0`
+/// Converts a replica line such as `slave0:ip=10.254.11.1,port=6379,state=online,offset=1751844676,lag=0`.
 fn follower(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     let is_numbered =
         field.strip_prefix("slave").is_some_and(|number| number.starts_with(|c: char| c.is_ascii_digit()));
@@ -189,8 +190,9 @@ fn follower(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     true
 }
 
-/// `cmdstat_get:calls=21,usec=175,usec_per_call=8.33,rejected_calls=0,failed_calls=0`. Gives the name, the
-/// number of calls, and their microseconds.
+/// Converts a line such as
+/// `cmdstat_get:calls=21,usec=175,usec_per_call=8.33,rejected_calls=0,failed_calls=0`. Returns the command,
+/// its number of calls and their total microseconds.
 fn command<'a>(field: &'a str, value: &str, page: &mut Page<'_>) -> Option<(&'a str, (f64, f64))> {
     let command = field.strip_prefix("cmdstat_")?;
     let (calls, microseconds) = (number(value, "calls")?, number(value, "usec")?);
@@ -207,7 +209,7 @@ fn command<'a>(field: &'a str, value: &str, page: &mut Page<'_>) -> Option<(&'a 
     Some((command, (calls, microseconds)))
 }
 
-/// `db0:keys=1,expires=0,avg_ttl=0,cached_keys=0`
+/// Converts a keyspace line such as `db0:keys=1,expires=0,avg_ttl=0,cached_keys=0`.
 fn database(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     let (Some(keys), Some(expiring)) = (number(value, "keys"), number(value, "expires")) else {
         return false;
@@ -224,7 +226,8 @@ fn database(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     true
 }
 
-/// `master0:name=user03,status=sdown,address=192.169.2.52:6381,slaves=1,sentinels=5`
+/// Converts a Sentinel line such as
+/// `master0:name=user03,status=sdown,address=192.169.2.52:6381,slaves=1,sentinels=5`.
 fn sentinel(field: &str, value: &str, page: &mut Page<'_>) -> bool {
     const PLAIN: [&str; 5] = [
         "sentinel_masters",

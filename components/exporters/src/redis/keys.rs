@@ -1,4 +1,4 @@
-//! Keys that somebody wants to see.
+//! Metrics for the configured keys, streams and key groups.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
@@ -14,7 +14,7 @@ pub struct Key {
     name: String,
 }
 
-/// `key`, or `db3=key`; with `%xx` for characters that have a meaning.
+/// Parses entries of the form `key` or `db3=key`. Special characters are percent-encoded.
 pub fn parse(list: &[String]) -> Result<Vec<Key>, String> {
     let given = list.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|text| !text.is_empty());
     given
@@ -37,11 +37,11 @@ fn is_pattern(name: &str) -> bool {
     name.contains(['?', '*', '[', ']', '^'])
 }
 
-/// Looks for keys, in a cluster on the node that has them.
+/// Queries keys. In a cluster, it follows redirects to the node that owns each key.
 pub struct Finder<'a> {
     redis: &'a Redis,
     connection: &'a mut Connection,
-    /// Other nodes of the cluster, by address.
+    /// Connections to other cluster nodes, by address.
     nodes: HashMap<String, Connection>,
     /// The database that the connection has selected.
     database: String,
@@ -79,7 +79,7 @@ impl<'a> Finder<'a> {
         self.select("0").await
     }
 
-    /// Keys with their names, and those that patterns fit.
+    /// Returns the `plain` keys and the keys that match `patterns`.
     async fn expanded(&mut self, plain: &[String], patterns: &[String]) -> Result<Vec<Key>, String> {
         let mut keys = parse(plain)?;
         for key in parse(patterns)? {
@@ -93,7 +93,7 @@ impl<'a> Finder<'a> {
         Ok(keys)
     }
 
-    /// Hands on the names that a pattern fits, in parts.
+    /// Scans for the keys that match a pattern, and passes them to `take` in batches.
     async fn scan(
         &mut self,
         database: &str,
@@ -115,7 +115,8 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// A cluster has one database. Not every user may select one, so it is asked for when it is another only.
+    /// Selects a database. A cluster has only one. `SELECT` is sent only if the database changes, because
+    /// some users are not allowed to run it.
     async fn select(&mut self, database: &str) -> Result<(), String> {
         if self.redis.arguments.is_cluster || self.database == database {
             return Ok(());
@@ -155,7 +156,7 @@ impl<'a> Finder<'a> {
         types: &[String],
         page: &mut Page<'_>,
     ) -> Result<(), String> {
-        // HyperLogLogs call themselves strings; only they can be counted.
+        // HyperLogLogs have the type `string`. PFCOUNT succeeds only for them.
         let questions = names.iter().zip(types).filter_map(|(name, kind)| {
             let command = match &**kind {
                 "string" => {
@@ -196,12 +197,13 @@ impl<'a> Finder<'a> {
         Ok(())
     }
 
-    /// Questions about keys, which are their last words.
+    /// Runs pipelined key commands, following `MOVED` redirects in a cluster.
     async fn ask_all(&mut self, questions: Vec<Vec<&str>>) -> Result<Vec<Result<Reply, String>>, String> {
         let mut answers = self.connection.ask_all(&questions).await.map_err(Failure::text)?;
         for (question, answer) in questions.iter().zip(&mut answers) {
             let Err(why) = answer else { continue };
-            // `MOVED 3999 127.0.0.1:6381` (https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/)
+            // A redirect looks like `MOVED 3999 127.0.0.1:6381`
+            // (https://redis.io/docs/latest/operate/oss_and_stack/reference/cluster-spec/).
             let node = why.strip_prefix("MOVED ").and_then(|moved| moved.split(' ').nth(1));
             if let Some(node) = node.filter(|_| self.redis.arguments.is_cluster).map(str::to_owned) {
                 *answer = self.at(&node).await?.ask(question).await.map_err(Failure::text);
@@ -214,7 +216,7 @@ impl<'a> Finder<'a> {
         if !self.nodes.contains_key(node) {
             let (host, port) = node.rsplit_once(':').ok_or_else(|| format!("{node:?} is no address"))?;
             let port = port.parse().map_err(|_| format!("{node:?} is no address"))?;
-            // A node may not know its own name.
+            // The host is empty if the node does not know its own address.
             let host = match &self.redis.address.place {
                 Place::Tcp(own, _) if host.is_empty() => own,
                 _ => host,
@@ -275,8 +277,8 @@ impl<'a> Finder<'a> {
         Ok(())
     }
 
-    /// Counts all keys of a database by what the patterns capture. The server goes through them itself, a
-    /// batch at a time, as patterns are Lua's.
+    /// Groups all keys of a database by the captures of the patterns. These are Lua patterns, so a script on
+    /// the server evaluates them, one batch at a time.
     async fn show_groups(&mut self, database: usize, page: &mut Page<'_>) -> Result<(), String> {
         let arguments = &self.redis.arguments;
         self.select(&database.to_string()).await?;
@@ -322,14 +324,14 @@ impl<'a> Finder<'a> {
     }
 }
 
-/// The milliseconds in the ID of an entry: `1526919030474-55`.
+/// Returns the milliseconds part of a stream entry ID such as `1526919030474-55`.
 fn time(id: Option<&Reply>) -> f64 {
     let id = id.map(Reply::text).unwrap_or_default();
     id.split('-').next().and_then(|milliseconds| milliseconds.parse().ok()).unwrap_or(0.0)
 }
 
-/// Takes a cursor, the size of a batch, and patterns. A key is in the group of the first pattern that fits,
-/// named by its captures.
+/// The grouping script. Its arguments are a cursor, the batch size and the patterns. A key belongs to the
+/// group named by the captures of the first matching pattern.
 const GROUPS: &str = r#"
 local page = redis.call("SCAN", ARGV[1], "COUNT", ARGV[2])
 local counts, bytes = {}, {}

@@ -1,5 +1,7 @@
-//! `prometheus.exporter.redis`: what a Redis, Valkey, `KeyDB` or Tile38 says of itself. Names and labels are
-//! those of `redis_exporter` 1.86, which Alloy 1.18 has inside (<https://github.com/oliver006/redis_exporter>).
+//! `prometheus.exporter.redis`: metrics of Redis, Valkey, `KeyDB` and Tile38.
+//!
+//! Metric names and labels match `redis_exporter` 1.86, which Alloy 1.18 embeds
+//! (<https://github.com/oliver006/redis_exporter>).
 
 mod info;
 mod keys;
@@ -20,55 +22,62 @@ use protocol::{Connection, Failure};
 use syntax::{Block, Secret};
 use url::Url;
 
-/// Shows metrics of a Redis server.
+/// Exposes the metrics of a Redis, Valkey, `KeyDB` or Tile38 server as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Has no effect: the collector's own metrics are those of `prometheus.exporter.self`.
+    /// Has no effect: use `prometheus.exporter.self` for the collector's own metrics.
     pub include_exporter_metrics: bool,
-    /// Where the server is: `localhost:6379`, `redis://host:6379/0`, `rediss://` for TLS, `unix:///path`.
+    /// Address of the server: `HOST:PORT`, `redis://host:6379/0`, `rediss://host:6379` for TLS, or
+    /// `unix:///path`. Credentials in the URL take precedence over the other arguments.
     #[syntax(required)]
     pub redis_addr: String,
-    /// User name, since Redis 6.
+    /// ACL username, for Redis 6 and later.
     pub redis_user: String,
-    /// Password.
+    /// Password to authenticate with, if no password file is set.
     pub redis_password: Secret,
-    /// File that holds the password. It is read for each scrape.
+    /// Path of a file that contains the password. It is read on every scrape. Mutually exclusive with
+    /// `redis_password_map_file`.
     pub redis_password_file: String,
-    /// JSON file with passwords by address. It is read for each scrape.
+    /// Path of a JSON file that maps addresses, such as `redis://host:6379`, to passwords. It is read on
+    /// every scrape.
     pub redis_password_map_file: String,
-    /// What the metrics' names begin with.
+    /// Prefix of the metric names.
     #[syntax(default = "redis")]
     pub namespace: String,
-    /// How the command `CONFIG` is called there; `-` if it may not be asked.
+    /// Name of the `CONFIG` command, if the server has renamed it. `-` skips the command.
     #[syntax(default = "CONFIG")]
     pub config_command: String,
-    /// Keys whose size and value are shown, also patterns: `db0=user_count` or `sessions:*`.
+    /// Keys or glob patterns whose size and value are exposed, as `KEY` or `dbN=KEY`, such as
+    /// `db0=user_count` or `sessions:*`. Patterns are expanded with `SCAN`.
     pub check_keys: Vec<String>,
-    /// Lua patterns by whose captures all keys are counted in groups. Every key is looked at.
+    /// Lua patterns that group keys by their captures, to report the key count and memory of each group. This
+    /// scans every key.
     pub check_key_groups: Vec<String>,
-    /// How many keys are looked at in one go.
+    /// Number of keys per `SCAN` batch.
     #[syntax(default = 10_000)]
     pub check_key_groups_batch_size: u32,
-    /// How many groups are shown; the rest, with the least memory, is added up as `overflow`.
+    /// Maximum number of key groups to report. The groups with the least memory are merged into `overflow`.
     #[syntax(default = 100)]
     pub max_distinct_key_groups: usize,
-    /// Keys whose size and value are shown, without patterns, which costs less.
+    /// Keys whose size and value are exposed, as `KEY` or `dbN=KEY`. Cheaper than patterns in `check_keys`
+    /// because it needs no `SCAN`.
     pub check_single_keys: Vec<String>,
-    /// Streams that are shown, also patterns.
+    /// Streams or glob patterns whose length, groups and consumers are exposed, as `KEY` or `dbN=KEY`.
     pub check_streams: Vec<String>,
-    /// Streams that are shown, without patterns.
+    /// Like `check_streams`, but with exact names only.
     pub check_single_streams: Vec<String>,
-    /// Whether the values of keys are shown.
+    /// Expose the values of the checked string keys. Non-numeric values become a label.
     #[syntax(default = true)]
     pub export_key_values: bool,
-    /// Patterns whose keys are counted.
+    /// Glob patterns whose matching keys are counted, as `PATTERN` or `dbN=PATTERN`.
     pub count_keys: Vec<String>,
-    /// File with a Lua script that returns names and numbers.
+    /// Path of a Lua script to run on every scrape. It must return alternating names and numbers. Mutually
+    /// exclusive with `script_paths`.
     pub script_path: String,
-    /// Several such files.
+    /// Paths of several Lua scripts, each as for `script_path`.
     pub script_paths: Vec<String>,
-    /// How long connecting and each answer may take.
+    /// Timeout for connecting and for each command.
     #[syntax(default = Duration::from_secs(15))]
     pub connection_timeout: Duration,
     /// Key file for client authentication.
@@ -77,22 +86,22 @@ pub struct Arguments {
     pub tls_client_cert_file: String,
     /// CA certificate to validate the server with.
     pub tls_ca_cert_file: String,
-    /// Whether the connection calls itself `redis_exporter` in the server's list of clients.
+    /// Set the connection's client name to `redis_exporter`.
     #[syntax(default = true)]
     pub set_client_name: bool,
-    /// Whether it is a Tile38.
+    /// Also collect the metrics that are specific to Tile38.
     pub is_tile38: bool,
-    /// Whether it is a Redis cluster: keys are looked for on the node that has them.
+    /// Treat the server as a Redis Cluster node, and follow redirects when checking keys.
     pub is_cluster: bool,
-    /// Whether each client is shown.
+    /// Expose metrics for each connected client (`CLIENT LIST`).
     pub export_client_list: bool,
-    /// Whether clients have their port as a label, which makes a series for each connection.
+    /// Add the client's port as a label to `connected_client_info`. This creates a series per connection.
     pub export_client_port: bool,
-    /// Has no effect: the exporter shows no metrics of its own process.
+    /// Has no effect: the exporter exposes no metrics of its own process.
     pub redis_metrics_only: bool,
-    /// Whether a PING is measured.
+    /// Send a `PING` after connecting, and expose its duration.
     pub ping_on_connect: bool,
-    /// Whether the machine's memory is shown.
+    /// Expose the total memory of the server's machine.
     pub incl_system_metrics: bool,
     /// Disables validation of the server certificate.
     pub skip_tls_verification: bool,
@@ -133,7 +142,7 @@ impl Arguments {
     }
 }
 
-/// Where the server is, and what the address says of the login.
+/// A parsed `redis_addr`, including any credentials in it.
 #[derive(Clone, Debug, PartialEq)]
 struct Address {
     place: Place,
@@ -173,7 +182,7 @@ impl Address {
                 .map(|text| text.into_owned())
                 .map_err(|_| wrong())
         };
-        // A name without a password is one, as before Redis 6.
+        // User info without a colon is a password, as before Redis 6.
         let (user, password) = match url.password() {
             Some(password) => (decoded(url.username())?, decoded(password)?),
             None => (String::new(), decoded(url.username())?),
@@ -186,7 +195,7 @@ impl Address {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.redis` component.
 pub struct Redis {
     arguments: Arguments,
     address: Address,
@@ -194,7 +203,7 @@ pub struct Redis {
     runs: Mutex<Runs>,
 }
 
-/// What it counts of its own work.
+/// The number and total duration of scrapes.
 #[derive(Default)]
 struct Runs {
     count: u64,
@@ -278,13 +287,13 @@ impl Redis {
             if let Ok(reply) = connection.ask(&["CLUSTER", "INFO"]).await {
                 info::cluster(&reply.text(), page);
             }
-            1 // a cluster has no more
+            1 // A cluster has only one database.
         } else {
             databases
         };
         info::all(&all, arguments.incl_system_metrics, page);
         server::latencies(&all, &mut connection, page).await?;
-        // What the user may not ask, or scripts can't do, leaves the rest as it is.
+        // A failed key check, for example because of ACLs or a script error, does not affect other metrics.
         let keys = keys::Finder::new(self, &mut connection).all(databases, page).await;
         page.lacks("keys", keys);
         server::slow_log(&mut connection, page).await?;
@@ -306,7 +315,7 @@ impl Redis {
         Ok(())
     }
 
-    /// A connection that has logged in.
+    /// Opens and authenticates a connection.
     async fn connect(&self, place: &Place) -> Result<Connection, String> {
         let limit = self.arguments.connection_timeout;
         let deadline = tokio::time::Instant::now() + limit;
@@ -331,7 +340,7 @@ impl Redis {
             connection.ask(&words).await.map_err(|error| format!("login: {}", error.text()))?;
         }
         if self.arguments.set_client_name {
-            // Old servers know no names.
+            // Old servers reject this command, which is harmless.
             if let Err(Failure::Broken(why)) = connection.ask(&["CLIENT", "SETNAME", "redis_exporter"]).await
             {
                 return Err(why);
@@ -343,7 +352,7 @@ impl Redis {
         Ok(connection)
     }
 
-    /// What the address says goes before the arguments.
+    /// Returns the username and password. Credentials in the address take precedence over the arguments.
     fn login(&self) -> Result<(String, String), String> {
         let arguments = &self.arguments;
         if !self.address.password.is_empty() {
@@ -364,7 +373,7 @@ impl Redis {
         Ok((arguments.redis_user.clone(), password))
     }
 
-    /// As files of passwords name the server.
+    /// Returns the keys under which the password map file may list this server.
     fn names(&self) -> impl Iterator<Item = String> {
         let address = &self.arguments.redis_addr;
         let (scheme, host) = address.split_once("://").unwrap_or(("redis", address));

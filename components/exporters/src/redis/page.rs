@@ -1,4 +1,4 @@
-//! Metrics whose names begin with a namespace.
+//! Writes metrics with a namespace prefix.
 
 use component::exporter::{Families, Family, Kind};
 
@@ -7,7 +7,7 @@ pub struct Page<'a> {
     pub namespace: &'a str,
 }
 
-/// What can be a value.
+/// A type that can be a sample value.
 pub trait Number {
     fn number(self) -> f64;
 }
@@ -31,7 +31,7 @@ impl Page<'_> {
         self.families.more(full, format!("{} of the server.", name.replace('_', " ")), kind)
     }
 
-    /// Tells a part that is missing, and why.
+    /// Reports that a group of metrics is missing if `result` is an error.
     pub fn lacks(&mut self, what: &str, result: Result<(), String>) {
         if let Err(error) = result {
             self.families.trouble(format!("{what}: {error}"));

@@ -1,4 +1,4 @@
-//! The protocol of Redis, version 2 (<https://redis.io/docs/latest/develop/reference/protocol-spec/>).
+//! A client for RESP2, the Redis protocol (<https://redis.io/docs/latest/develop/reference/protocol-spec/>).
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -7,14 +7,15 @@ use futures_util::future::BoxFuture;
 use net::Wire;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
-/// The longest text of an answer: a list of some hundred thousand clients. Redis itself has 512 MiB.
+/// The maximum size of a bulk string, enough for a list of several hundred thousand clients. Redis itself
+/// allows 512 MiB.
 const MAX_TEXT: usize = 64 << 20;
 const MAX_LIST: usize = 10_000_000;
 const MAX_LINE: u64 = 64 << 10;
-/// Answers of modules lie within each other; none so deep.
+/// The maximum nesting depth. Module replies are nested, but not this deeply.
 const MAX_DEPTH: usize = 16;
 
-/// What a server says.
+/// A reply from the server.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     Nothing,
@@ -23,12 +24,12 @@ pub enum Reply {
     List(Vec<Reply>),
 }
 
-/// Why there is no answer.
+/// The reason why a command failed.
 #[derive(Clone, Debug)]
 pub enum Failure {
-    /// The server does not want to, or can't: a further question may be answered.
+    /// The server returned an error. The connection remains usable.
     Refused(String),
-    /// The connection is of no more use.
+    /// The connection is no longer usable.
     Broken(String),
 }
 
@@ -49,7 +50,7 @@ impl Reply {
         }
     }
 
-    /// A number, also if it was sent as text.
+    /// Returns the reply as a number, parsing it if it is a string.
     pub fn number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number as f64),
@@ -62,21 +63,21 @@ impl Reply {
         if let Self::List(list) = self { list } else { &[] }
     }
 
-    /// Names and values that follow each other.
+    /// Iterates over a list of alternating names and values.
     pub fn pairs(&self) -> impl Iterator<Item = (String, &Reply)> {
         self.list().chunks_exact(2).map(|pair| (pair[0].text(), &pair[1]))
     }
 
-    /// What follows a name.
+    /// Looks up a value in a list of alternating names and values.
     pub fn get(&self, name: &str) -> Option<&Reply> {
         self.pairs().find(|(found, _)| found == name).map(|(_, value)| value)
     }
 }
 
-/// A connection.
+/// A connection to a server.
 pub struct Connection {
     io: BufReader<Wire>,
-    /// For each answer.
+    /// The timeout of each write and each reply.
     limit: Duration,
 }
 
@@ -85,21 +86,23 @@ impl Connection {
         Self { io: BufReader::with_capacity(16 << 10, wire), limit }
     }
 
-    /// Asks one thing.
+    /// Runs one command.
     ///
     /// # Errors
+    ///
     /// See [`Failure`].
     pub async fn ask(&mut self, words: &[&str]) -> Result<Reply, Failure> {
         self.send(std::iter::once(words)).await?;
         self.answer().await
     }
 
-    /// Asks many things at once, for the time of one.
+    /// Runs commands in a pipeline.
     ///
     /// # Errors
-    /// The connection broke. What the server refuses is among the answers.
+    ///
+    /// Fails if the connection breaks. Errors from the server are returned per command.
     pub async fn ask_all(&mut self, questions: &[Vec<&str>]) -> Result<Vec<Result<Reply, String>>, Failure> {
-        /// Answers to more would fill the server's memory.
+        /// The pipeline depth, which limits the memory that the server needs for pending replies.
         const AT_ONCE: usize = 500;
         let mut answers = Vec::with_capacity(questions.len());
         for part in questions.chunks(AT_ONCE) {
@@ -139,7 +142,7 @@ impl Connection {
     }
 }
 
-/// An answer or a refusal; the outer error is that of the connection.
+/// Reads a reply. The outer error is a connection failure, and the inner error is an error reply.
 fn read(io: &mut BufReader<Wire>, depth: usize) -> BoxFuture<'_, Result<Result<Reply, String>, String>> {
     Box::pin(async move {
         let mut line = Vec::new();

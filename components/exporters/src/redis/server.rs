@@ -1,4 +1,4 @@
-//! What is asked for beside `INFO`. What a server does not know, or does not allow, is left out.
+//! Metrics from commands other than `INFO`. Commands that the server does not support or allow are skipped.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -8,7 +8,7 @@ use super::info::one;
 use super::page::Page;
 use super::protocol::{Connection, Failure, Reply};
 
-/// An answer, or nothing if the server refuses.
+/// Runs a command, and treats an error reply as an empty one.
 async fn asked(connection: &mut Connection, words: &[&str]) -> Result<Reply, String> {
     match connection.ask(words).await {
         Ok(reply) => Ok(reply),
@@ -20,7 +20,8 @@ async fn asked(connection: &mut Connection, words: &[&str]) -> Result<Reply, Str
     }
 }
 
-/// Limits that are configured. Gives the number of databases: 16 if it is not told, as is Redis' default.
+/// Writes the configured limits. Returns the number of databases, or Redis' default of 16 if it is
+/// unavailable.
 pub async fn configuration(
     command: &str,
     connection: &mut Connection,
@@ -46,7 +47,7 @@ pub async fn configuration(
     Ok(databases)
 }
 
-/// `normal 0 0 0 slave 268435456 67108864 60`
+/// Converts a value such as `normal 0 0 0 slave 268435456 67108864 60`.
 fn buffer_limits(value: &str, page: &mut Page<'_>) {
     let words: Vec<&str> = value.split(' ').collect();
     for class in words.chunks_exact(4) {
@@ -62,7 +63,7 @@ fn buffer_limits(value: &str, page: &mut Page<'_>) {
     }
 }
 
-/// How long commands take, and what has been slow.
+/// Writes the latency spikes and the latency histogram of each command.
 pub async fn latencies(info: &str, connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
     for event in asked(connection, &["LATENCY", "LATEST"]).await?.list() {
         if let [name, last, milliseconds, ..] = event.list() {
@@ -84,7 +85,7 @@ pub async fn latencies(info: &str, connection: &mut Connection, page: &mut Page<
     Ok(())
 }
 
-/// What a command and its subcommands have taken in all.
+/// Returns the total microseconds spent in a command and its subcommands.
 fn microseconds(info: &str, command: &str) -> f64 {
     let of_command = |line: &&str| {
         let rest = line.strip_prefix("cmdstat_").and_then(|line| line.strip_prefix(command));
@@ -110,7 +111,7 @@ pub async fn slow_log(connection: &mut Connection, page: &mut Page<'_>) -> Resul
     Ok(())
 }
 
-/// Masters as a Sentinel sees them.
+/// Writes the state of the masters that a Sentinel monitors.
 pub async fn sentinel(connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
     let masters = asked(connection, &["SENTINEL", "MASTERS"]).await?;
     for master in masters.list() {
@@ -135,20 +136,21 @@ pub async fn sentinel(connection: &mut Connection, page: &mut Page<'_>) -> Resul
             page.add(metric, &labels, text(field).parse().unwrap_or(0.0) / divisor);
         }
         let others = asked(connection, &["SENTINEL", "SENTINELS", &name]).await?;
-        page.add("sentinel_master_ok_sentinels", &labels, 1.0 + up(&others)); // with the one that is asked
+        page.add("sentinel_master_ok_sentinels", &labels, 1.0 + up(&others)); // Plus the queried Sentinel.
         let replicas = asked(connection, &["SENTINEL", "SLAVES", &name]).await?;
         page.add("sentinel_master_ok_slaves", &labels, up(&replicas));
     }
     Ok(())
 }
 
-/// How many are not down, in anybody's opinion.
+/// Counts the instances that are neither subjectively nor objectively down.
 fn up(list: &Reply) -> f64 {
     let flags = list.list().iter().filter_map(|one| one.get("flags")).map(Reply::text);
     flags.filter(|flags| !flags.contains("o_down") && !flags.contains("s_down")).count() as f64
 }
 
-/// `id=11 addr=127.0.0.1:63508 name= age=6321 idle=6320 flags=N db=0 sub=0 …`
+/// Converts `CLIENT LIST`, whose lines look like `id=11 addr=127.0.0.1:63508 name= age=6321 idle=6320 flags=N
+/// db=0 sub=0 …`.
 pub async fn clients(
     shows_port: bool,
     connection: &mut Connection,
@@ -182,7 +184,7 @@ pub async fn clients(
             ("watch", "shard_channel_watched_keys"),
         ] {
             let value = field(name).and_then(|text| text.parse::<f64>().ok());
-            // The last two came with Redis 7.
+            // These two fields were added in Redis 7.
             if matches!(name, "ssub" | "watch") && value.is_none() {
                 continue;
             }
@@ -202,9 +204,9 @@ pub async fn tile38(connection: &mut Connection, page: &mut Page<'_>) -> Result<
     Ok(())
 }
 
-/// What a script of the user returns: names and numbers.
+/// Runs a user script and writes the names and numbers that it returns.
 pub async fn script(path: &str, connection: &mut Connection, page: &mut Page<'_>) -> Result<(), String> {
-    /// As `redis_exporter` has them.
+    /// The values of `script_result`, as in `redis_exporter`.
     const FAILED: f64 = 0.0;
     const GOOD: f64 = 1.0;
     const EMPTY: f64 = 2.0;

@@ -1,4 +1,4 @@
-//! What can be told without a server; `tests/it/redis.rs` has one.
+//! Tests that need no server.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Modules and logins, in the YAML of `snmp_exporter`
+//! Modules and authentication settings in the YAML format of `snmp_exporter`
 //! (<https://github.com/prometheus/snmp_exporter/tree/main/generator>).
 
 use std::collections::BTreeMap;
@@ -13,8 +13,8 @@ use regex::Regex;
 use serde::{Deserialize, Deserializer, de};
 use syntax::Secret;
 
-/// What `snmp_exporter` 0.29 has by default (Apache License 2.0), without the texts from the MIBs: 49
-/// modules, as JSON.
+/// The 49 default modules of `snmp_exporter` 0.29 (Apache License 2.0), as JSON and without the MIB
+/// descriptions.
 const USUAL: &[u8] = include_bytes!("modules.json.gz");
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -37,7 +37,7 @@ impl Config {
         Ok(config)
     }
 
-    /// The modules that everybody has, read once.
+    /// Returns the built-in configuration, which is parsed once.
     pub fn usual() -> Result<Arc<Self>, String> {
         static READ: OnceLock<Result<Arc<Config>, String>> = OnceLock::new();
         let read = || {
@@ -53,7 +53,7 @@ impl Config {
     }
 }
 
-/// A login.
+/// Authentication settings.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Auth {
@@ -145,22 +145,22 @@ impl Auth {
     }
 }
 
-/// What a device is asked for.
+/// The OIDs to query and the metrics to derive from them.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Module {
-    /// Everything below these places.
+    /// Subtrees to walk.
     pub walk: Vec<Oid>,
-    /// The values at these places.
+    /// Single OIDs to get.
     pub get: Vec<Oid>,
     pub metrics: Vec<Metric>,
     #[serde(flatten)]
     pub walk_params: WalkParams,
-    /// Rows of tables that are left out.
+    /// Filters that restrict which table rows are queried.
     pub filters: Vec<Filter>,
 }
 
-/// How a device is asked.
+/// The request parameters of a walk.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default)]
 pub struct WalkParams {
@@ -182,7 +182,7 @@ impl Default for WalkParams {
     }
 }
 
-/// Only rows whose value fits are asked for.
+/// Restricts `targets` to the rows in which the value at `oid` matches one of `values`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Filter {
@@ -218,10 +218,10 @@ pub struct Metric {
     pub scale: f64,
 }
 
-/// What numbers are called.
+/// The names of enumeration values.
 pub type Names = BTreeMap<i64, String>;
 
-/// A part of a value's place that becomes a label.
+/// A part of an OID's index that becomes a label.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Index {
@@ -236,7 +236,7 @@ pub struct Index {
     pub enum_values: Names,
 }
 
-/// A label that is the value at another place.
+/// A label whose value is looked up at another OID.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Lookup {
@@ -249,7 +249,7 @@ pub struct Lookup {
     pub kind: String,
 }
 
-/// A number in a text.
+/// A rule that extracts a number from a string value.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Extract {
@@ -262,7 +262,7 @@ fn first() -> String {
     "$1".to_owned()
 }
 
-/// A place in the tree of all values: `1.3.6.1.2.1`.
+/// An object identifier, such as `1.3.6.1.2.1`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Oid(pub Vec<u32>);
 
@@ -284,7 +284,7 @@ impl<'de> Deserialize<'de> for Pattern {
     }
 }
 
-/// One that has to fit all of a text.
+/// A regular expression that must match the whole string.
 #[derive(Clone, Debug)]
 pub struct Whole(pub Regex);
 
@@ -306,7 +306,7 @@ fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Secret, D::Error
     String::deserialize(deserializer).map(|text| text.as_str().into())
 }
 
-/// JSON has numbers as texts where they name something.
+/// Deserializes a map with integer keys, which JSON encodes as strings.
 fn numbered<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Names, D::Error> {
     let texts: BTreeMap<String, String> = BTreeMap::deserialize(deserializer)?;
     let number = |(number, name): (String, String)| {

@@ -1,5 +1,7 @@
-//! `prometheus.exporter.snmp`: asks network devices by SNMP. Modules, metrics and labels are those of
-//! `snmp_exporter` 0.29, which Alloy 1.18 has inside (<https://github.com/prometheus/snmp_exporter>).
+//! `prometheus.exporter.snmp`: metrics of network devices, queried over SNMP.
+//!
+//! Modules, metrics and labels match `snmp_exporter` 0.29, which Alloy 1.18 embeds
+//! (<https://github.com/prometheus/snmp_exporter>).
 
 mod config;
 mod session;
@@ -19,66 +21,75 @@ use syntax::{Block, Secret};
 
 use crate::asked;
 
-/// Asks network devices by SNMP.
+/// Queries network devices over SNMP. It exports one scrape target per device, and each scrape queries that
+/// device.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The file with modules and logins, as `snmp_exporter`'s generator writes it. Without one there are the
-    /// usual modules, from `if_mib` to `synology`, and the logins `public_v1` and `public_v2`.
+    /// Path of a YAML file with `modules` and `auths`, as the `snmp_exporter` generator writes it. Without a
+    /// configuration, the built-in modules, such as `if_mib` and `synology`, and the auths `public_v1` and
+    /// `public_v2` are available.
     pub config_file: String,
-    /// Modules of a device that are asked for at the same time.
+    /// Number of modules that are queried concurrently per device.
     #[syntax(default = 1)]
     pub concurrency: usize,
-    /// The text of `config_file`. It can contain passwords, so it is never shown.
+    /// The configuration as inline YAML. Mutually exclusive with `config_file`. The value is treated as a
+    /// secret because it can contain passwords.
     pub config: Option<Secret>,
-    /// Whether the given modules and logins `replace` the usual ones, or are added to them: `merge`.
+    /// `replace` uses only the configured modules and auths. `merge` adds them to the built-in ones,
+    /// overriding those with the same name.
     #[syntax(default = "replace")]
     pub config_merge_strategy: String,
-    /// Devices, as other components export them: `name`, `address` or `__address__`, `module`, `auth`,
-    /// `walk_params` and `snmp_context`; other labels are kept.
+    /// Devices to query, for example from a discovery component. Each needs the labels `name` and either
+    /// `address` or `__address__`, and may have `module`, `auth`, `walk_params` and `snmp_context`. Other
+    /// labels are kept. Mutually exclusive with `target` blocks.
     pub targets: Vec<asked::Labels>,
-    /// A device.
+    /// A device to query. Repeat the block for more devices.
     #[syntax(block)]
     pub target: Vec<Device>,
-    /// How devices are asked, other than their modules say.
+    /// A named set of request parameters that overrides those of the modules. Targets select it with
+    /// `walk_params`.
     #[syntax(block)]
     pub walk_param: Vec<WalkParam>,
 }
 
-/// A device.
+/// A device to query. Repeat the block for more devices.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Device {
-    /// Its name, the end of the label `job`.
+    /// Name of the device, appended to the `job` label.
     #[syntax(label)]
     pub name: String,
-    /// Where it is: a host, and a port if that is not 161. `tcp://` before it chooses TCP.
+    /// Address as `HOST` or `HOST:PORT`. The port defaults to 161. The prefix `tcp://` selects TCP instead of
+    /// UDP.
     #[syntax(required)]
     pub address: String,
-    /// What is asked for, names with commas between them; `if_mib` if nothing is given.
+    /// Comma-separated names of the modules to query. Defaults to `if_mib`.
     pub module: String,
-    /// The login; `public_v2` if nothing is given.
+    /// Name of the entry in `auths` to authenticate with. Defaults to `public_v2`.
     pub auth: String,
-    /// The name of a block `walk_param`.
+    /// Name of the `walk_param` block to apply.
     pub walk_params: String,
-    /// The context, for SNMP 3.
+    /// SNMPv3 context name. Overrides the `context_name` of the auth.
     pub snmp_context: String,
-    /// Labels for its metrics.
+    /// Additional labels for the device's metrics.
     pub labels: asked::Labels,
 }
 
-/// How a device is asked.
+/// A named set of request parameters that overrides those of the modules. Targets select it with
+/// `walk_params`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct WalkParam {
-    /// Its name.
+    /// Name by which targets reference this block.
     #[syntax(label)]
     pub name: String,
-    /// Values that are asked for at once.
+    /// Number of values to request at once. 0 keeps the module's setting.
     pub max_repetitions: u32,
-    /// How often a question is asked again.
+    /// Number of retries after a timeout. This always overrides the module's setting, so the default of 0
+    /// disables retries.
     pub retries: u32,
-    /// How long an answer may take.
+    /// Timeout of each request. 0 keeps the module's setting.
     pub timeout: Duration,
-    /// Whether answers may come from another address. Has no effect: they may not.
+    /// Has no effect: responses from an address other than the device's are never accepted.
     pub use_unconnected_udp_socket: bool,
 }
 
@@ -135,7 +146,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.snmp` component.
 pub struct Snmp {
     arguments: Arguments,
     config: Arc<Config>,
@@ -170,7 +181,7 @@ impl Exporter for Snmp {
         let parameter =
             |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let target = parameter("target").ok_or("the parameter target is missing")?;
-        // A name will do as well.
+        // The target may be a device name instead of an address.
         let device = self.devices.iter().find(|device| device.name == target);
         let address = device.map_or(target, |device| &device.address);
         let auth = parameter("auth").unwrap_or("public_v2");
@@ -210,7 +221,8 @@ impl Exporter for Snmp {
 }
 
 impl Snmp {
-    /// How a module is asked for. What a block leaves out stays as the module has it.
+    /// Returns a module's walk parameters with the named `walk_param` block applied. `retries` is always
+    /// overridden; the other values only if the block sets them.
     fn walk_params(&self, module: &Module, name: Option<&str>) -> Result<WalkParams, String> {
         let mut walk = module.walk_params.clone();
         if let Some(name) = name {
@@ -225,7 +237,7 @@ impl Snmp {
     }
 }
 
-/// Values by the places that they have.
+/// Values by OID.
 type Values = BTreeMap<Vec<u32>, async_snmp::Value>;
 
 #[cfg(test)]

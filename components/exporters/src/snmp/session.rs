@@ -1,4 +1,4 @@
-//! Questions to a device, one after the other. Lost ones are asked again here, so that they are counted.
+//! Sequential SNMP requests to one device. Retries are implemented here so that they can be counted.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -12,16 +12,16 @@ use super::Values;
 use super::config::{Filter, Module, WalkParams};
 use super::text;
 
-/// Values of one module; a device that never ends is given up.
+/// The maximum number of values per module, which ends a walk that would never finish.
 const MAX_VALUES: usize = 1_000_000;
 const PORT: u16 = 161;
 
-/// What a scrape took.
+/// Request statistics of a scrape.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
     pub sent: f64,
     pub retried: f64,
-    /// How long the answers took, in seconds.
+    /// The duration of each successful request in seconds.
     pub times: Vec<f64>,
 }
 
@@ -45,10 +45,10 @@ pub struct Session {
     pub counts: Counts,
 }
 
-/// What is asked.
+/// An SNMP request.
 enum Question<'a> {
     Get(&'a [Oid]),
-    /// What follows, so many values at once.
+    /// Requests up to this many values after an OID.
     Next(&'a Oid, u32),
 }
 
@@ -62,7 +62,7 @@ impl Session {
         let (transport, address) = address.split_once("://").unwrap_or(("udp", address));
         let (host, port) = crate::host_and_port(address, PORT)?;
         let version = auth.version();
-        // Nothing takes longer than whoever scrapes waits.
+        // A request's timeout never exceeds the time left for the scrape.
         let timeout = walk.timeout.min(deadline.saturating_duration_since(tokio::time::Instant::now()));
         let timeout = timeout.max(Duration::from_millis(1));
         let builder = Client::builder((host, port), auth).request_timeout(timeout).retry(Retry::none());
@@ -75,11 +75,11 @@ impl Session {
         Ok(Self { connection, version, walk: walk.clone(), counts: Counts::default() })
     }
 
-    /// All that a module wants to know.
+    /// Fetches all values that a module needs.
     pub async fn ask(&mut self, module: &Module) -> Result<Values, String> {
         let (mut get, mut walk) = (module.get.clone(), module.walk.clone());
         for filter in &module.filters {
-            // Without an answer, all rows are asked for.
+            // If the filter query fails, all rows are requested.
             if let Ok(rows) = self.rows(filter).await {
                 walk.retain(|oid| !filter.targets.contains(oid));
                 get.retain(|oid| !filter.targets.iter().any(|target| oid.0.starts_with(&target.0)));
@@ -100,7 +100,7 @@ impl Session {
         Ok(values)
     }
 
-    /// Rows of a table whose value fits.
+    /// Returns the indexes of the table rows whose value matches the filter.
     async fn rows(&mut self, filter: &Filter) -> Result<Vec<u32>, String> {
         let mut values = Values::new();
         self.below(&filter.oid.0, &mut values).await?;
@@ -115,7 +115,7 @@ impl Session {
             .collect())
     }
 
-    /// Everything below a place, or what is there if that is a single value.
+    /// Walks the subtree at `root`. If it is empty, gets `root` as a single value.
     async fn below(&mut self, root: &[u32], values: &mut Values) -> Result<(), String> {
         let mut last = Oid::from_slice(root);
         let (mut is_first, mut seen) = (true, HashSet::new());
@@ -134,7 +134,7 @@ impl Session {
                     ));
                 }
                 is_first = false;
-                // What repeats itself would go on for ever.
+                // Stop at a repeated OID, because the walk would loop forever.
                 let ends = self.walk.allow_nonincreasing_oids && !seen.insert(oid.clone());
                 values.insert(oid.arcs().to_vec(), value);
                 if values.len() > MAX_VALUES || ends {
@@ -169,7 +169,7 @@ impl Session {
                 Err(error) if error.kind() == ErrorKind::Timeout && left > 0 => {
                     (left, self.counts.retried) = (left - 1, self.counts.retried + 1.0);
                 }
-                // SNMP 1 has no other way to say that a value is missing.
+                // SNMPv1 reports a missing value as an error.
                 Err(error) if is_missing(&error) && self.version == Version::V1 => return Ok(Vec::new()),
                 Err(error) => return Err(error.to_string()),
             }
@@ -193,7 +193,7 @@ fn is_missing(error: &async_snmp::Error) -> bool {
     matches!(error, async_snmp::Error::Snmp { status: ErrorStatus::NoSuchName, .. })
 }
 
-/// Keeps values that are there.
+/// Stores the returned values, skipping the markers for missing ones.
 fn keep(found: Vec<VarBind>, values: &mut Values) {
     let is_there =
         |value: &Value| !matches!(value, Value::NoSuchObject | Value::NoSuchInstance | Value::EndOfMibView);

@@ -1,4 +1,4 @@
-//! Values as metrics, as a module describes them.
+//! Converts SNMP values to the metrics that a module defines.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
@@ -13,7 +13,7 @@ use super::text::{self, Part};
 
 type Labels = BTreeMap<String, String>;
 
-/// The metrics of a device. Modules may have some in common.
+/// The metrics of a device. Several modules may define the same metric.
 #[derive(Default)]
 pub struct Page(BTreeMap<String, Sent>);
 
@@ -58,7 +58,7 @@ impl Page {
     }
 
     pub fn write(self, counts: &Counts, out: &mut Families) {
-        /// From 0.1 ms on, each twice the one before.
+        /// The number of histogram buckets. Their bounds start at 0.1 ms and double.
         const BUCKETS: i32 = 15;
         out.gauge("snmp_request_in_flight", "Always 0, as the scrape is over.").one(0.0);
         out.counter("snmp_unexpected_pdu_type_total", "Always 0: values of unknown types are left out.")
@@ -92,11 +92,11 @@ impl Page {
     }
 }
 
-/// A value that a metric describes.
+/// A value and the metric definition that matches its OID.
 struct Reading<'a> {
     metric: &'a Metric,
     value: &'a Value,
-    /// Where it is in its table.
+    /// The value's table index: the part of its OID after the metric's OID.
     index: &'a [u32],
     values: &'a Values,
 }
@@ -135,7 +135,7 @@ impl Reading<'_> {
         page.put(name, shown, &help, labels, value * scale + self.metric.offset);
     }
 
-    /// Labels that are parts of the value's place, and those that are found with their help.
+    /// Returns the labels from the index and from lookups.
     fn labels(&self) -> Labels {
         let (mut labels, mut places) = (Labels::new(), BTreeMap::<&str, Vec<u32>>::new());
         let mut rest = self.index;
@@ -174,7 +174,7 @@ impl Reading<'_> {
         labels
     }
 
-    /// What a type is that the column before it decides.
+    /// Resolves a type such as `InetAddress`, whose concrete type is given by the preceding column.
     fn decided<'k>(&self, kind: &'k str, column: &[u32], index: &[u32]) -> &'k str {
         let Some(types) = text::decided(kind) else { return kind };
         let mut before = column.to_vec();
@@ -239,7 +239,8 @@ fn named(names: &Names, number: i64) -> String {
     names.get(&number).cloned().unwrap_or_else(|| number.to_string())
 }
 
-/// RFC 2579: year, month, day, hour, minute, second, tenths, and the difference from UTC if it is known.
+/// Converts a `DateAndTime` (RFC 2579) to a Unix timestamp. The fields are year, month, day, hour, minute,
+/// second, tenths, and an optional UTC offset.
 fn date_and_time(bytes: &[u8]) -> Option<f64> {
     let [high, low, month, day, hour, minute, second, _, zone @ ..] = bytes else { return None };
     let year = i16::from_be_bytes([*high, *low]);
@@ -259,7 +260,7 @@ fn date_and_time(bytes: &[u8]) -> Option<f64> {
     Some((seconds - ahead) as f64)
 }
 
-/// RFC 5905: seconds since 1900, and a part of one.
+/// Converts an NTP timestamp (RFC 5905), which counts seconds since 1900, to whole Unix seconds.
 fn ntp(bytes: &[u8]) -> Option<f64> {
     const SEVENTY_YEARS: f64 = 2_208_988_800.0;
     let seconds = u32::from_be_bytes(bytes.get(..4)?.try_into().ok()?);

@@ -1,4 +1,4 @@
-//! A table as a device has it.
+//! Tests with a sample device table.
 
 use async_snmp::Value;
 use component::exporter::text;
@@ -58,7 +58,7 @@ fn parts_of_places_are_read_by_their_type() {
     assert_eq!(read("PhysAddress48", 0, false, &[0, 1, 2, 255]), ("00:01:02:FF:00:00".to_owned(), 6));
     assert_eq!(read("DisplayString", 0, false, &[2, 97, 98, 7]), ("ab".to_owned(), 3));
     assert_eq!(read("OctetString", 0, true, &[97, 98]), ("0x6162".to_owned(), 2));
-    // Whatever a device claims, nothing is allocated for it.
+    // A length that the device claims must not cause an unbounded allocation.
     assert!(read("OctetString", 0, false, &[u32::MAX]).1 < 70_000);
 }
 

@@ -1,11 +1,11 @@
-//! Values and parts of their places as texts, as the types of MIBs want it (RFC 2578 §7.7, RFC 2579, RFC
+//! Formats values and OID indexes as strings according to their MIB types (RFC 2578 §7.7, RFC 2579, RFC
 //! 4001).
 
 use async_snmp::Value;
 
 use super::config::Names;
 
-/// The number that a value is. Large counters wrap where a float has no more whole numbers.
+/// Converts a value to a number. Large counters wrap at the point where a float loses integer precision.
 pub fn number(value: &Value) -> f64 {
     value
         .as_f64_wrapped()
@@ -14,7 +14,7 @@ pub fn number(value: &Value) -> f64 {
         .unwrap_or_default()
 }
 
-/// What a value says.
+/// Formats a value as the MIB type `kind`.
 pub fn value(value: &Value, kind: &str) -> String {
     match value {
         Value::Integer(number) => number.to_string(),
@@ -38,7 +38,8 @@ pub fn value(value: &Value, kind: &str) -> String {
     }
 }
 
-/// Types that a number before them decides: the number, and what it means.
+/// For a type that depends on a preceding discriminator, returns the concrete type for each discriminator
+/// value.
 pub fn decided(kind: &str) -> Option<&'static [(u32, &'static str)]> {
     match kind {
         "InetAddress" | "InetAddressMissingSize" => Some(&[(1, "InetAddressIPv4"), (2, "InetAddressIPv6")]),
@@ -53,18 +54,19 @@ pub fn decided(kind: &str) -> Option<&'static [(u32, &'static str)]> {
     }
 }
 
-/// A part of a place that means something.
+/// The definition of one component of an OID index.
 pub struct Part<'a> {
     pub kind: &'a str,
-    /// How many numbers it has; 0 if the first one says it.
+    /// The fixed length in sub-identifiers, or 0 if the first sub-identifier holds the length.
     pub size: usize,
-    /// Whether it is all that is left.
+    /// Whether the component extends to the end of the OID.
     pub is_implied: bool,
     pub names: &'a Names,
 }
 
 impl Part<'_> {
-    /// The text, and how many numbers it took. Some devices leave out zeros at the end.
+    /// Returns the formatted component and the number of sub-identifiers consumed. Missing ones count as 0,
+    /// because some devices omit trailing zeros.
     pub fn read(&self, numbers: &[u32]) -> (String, usize) {
         let at = |index: usize| numbers.get(index).copied().unwrap_or_default();
         if let Some(types) = decided(self.kind) {
@@ -92,7 +94,7 @@ impl Part<'_> {
                     (_, 0) => (1, at(0) as usize),
                     (_, size) => (0, size),
                 };
-                // A device may claim any length.
+                // The device controls the length, so limit it.
                 let size = size.min(u16::MAX.into());
                 let bytes: Vec<u8> = (skipped..skipped + size).map(|i| at(i) as u8).collect();
                 let text = match (self.kind, &*bytes) {
@@ -108,7 +110,7 @@ impl Part<'_> {
                 let name = self.names.get(&i64::from(at(0))).cloned();
                 (name.unwrap_or_else(|| at(0).to_string()), 1)
             }
-            // Integer32, Integer, gauge and counter
+            // Integer32, Integer, gauge and counter.
             _ => (at(0).to_string(), 1),
         }
     }

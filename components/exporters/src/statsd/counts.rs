@@ -1,4 +1,4 @@
-//! How many lines came, and what was wrong with them.
+//! The exporter's own metrics: received lines and parse errors.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use component::exporter::{Families, Kind};
 
 use super::mapping::Mappings;
 
-/// Without a label: all are shown from the start, but for those of `relay_addr`.
+/// Counters without labels. All are exposed from the start, except the relay counters.
 const PLAIN: [(&str, &str); 15] = [
     ("event_queue_flushed_total", "Always 0: there is no queue."),
     ("events_unmapped_total", "Events without a mapping."),
@@ -25,7 +25,7 @@ const PLAIN: [(&str, &str); 15] = [
     ("relay_lines_relayed_total", "Lines that were sent on."),
 ];
 
-/// With a label, and its name.
+/// Metrics with one label: the metric name, label name and help text.
 const LABELLED: [(&str, &str, &str); 6] = [
     ("events_total", "type", "Events by type."),
     ("events_actions_total", "action", "Events with a mapping, by what that does."),

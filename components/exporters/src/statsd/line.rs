@@ -1,13 +1,13 @@
-//! Lines of StatsD's protocol with the tags of four dialects.
+//! Parses StatsD lines, with tags in the DogStatsD, InfluxDB, Librato and SignalFx dialects.
 
 use std::collections::BTreeMap;
 
 use super::counts::Counts;
 
-/// How often one sample can count: a rate of sampling far below this is a mistake.
+/// The maximum weight of one sample. A sample rate that implies more is almost certainly an error.
 const MAX_TIMES: f64 = 10_000.0;
 
-/// Whose tags are read.
+/// The tag dialects that are enabled.
 #[derive(Clone, Copy, Debug)]
 pub struct Dialects {
     pub dogstatsd: bool,
@@ -16,7 +16,7 @@ pub struct Dialects {
     pub signalfx: bool,
 }
 
-/// What a sample means.
+/// The metric type of a sample.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum What {
     Counter,
@@ -30,12 +30,12 @@ pub struct Event {
     pub name: String,
     pub what: What,
     pub value: f64,
-    /// For how many it stands, as only some were sent.
+    /// The number of observations that the sample represents, according to its sample rate.
     pub times: u32,
     pub labels: BTreeMap<String, String>,
 }
 
-/// The samples of a line: `NAME:VALUE|TYPE|@RATE|#TAGS`, and several values between colons.
+/// Parses a line of the form `NAME:VALUE|TYPE|@RATE|#TAGS`. It may have several colon-separated values.
 pub fn read(line: &[u8], dialects: Dialects, counts: &mut Counts) -> Vec<Event> {
     let parts = std::str::from_utf8(line).ok().and_then(|line| line.split_once(':'));
     let Some((name, rest)) = parts.filter(|(name, _)| !name.is_empty()) else {
@@ -58,7 +58,7 @@ pub fn read(line: &[u8], dialects: Dialects, counts: &mut Counts) -> Vec<Event> 
     let mut events = Vec::new();
     for sample in samples {
         counts.add("samples_total");
-        // Tags of a sample hold for those after it, too.
+        // A sample's tags also apply to the later samples on the line.
         match event(&sample, &name, dialects, &mut labels, counts) {
             Ok(event) => events.push(event),
             Err(error) => counts.add_with("sample_errors_total", error),
@@ -67,8 +67,8 @@ pub fn read(line: &[u8], dialects: Dialects, counts: &mut Counts) -> Vec<Event> 
     events
 }
 
-/// What stands behind the name, taken apart: `1:2:3|ms|@0.1` are three values of one kind, and
-/// `1|c:2|g` are two samples.
+/// Splits the text after the name into samples: `1:2:3|ms|@0.1` is three values of one type, and `1|c:2|g` is
+/// two samples.
 fn samples(rest: &str) -> Result<Vec<String>, &'static str> {
     let (values, suffix) = rest.split_once('|').ok_or("not_enough_parts_after_colon")?;
     if values.contains(':') {
@@ -131,13 +131,13 @@ fn event(
         _ => return Err("illegal_event"),
     };
     if *kind == "ms" {
-        value /= 1000.0; // Prometheus has seconds
+        value /= 1000.0; // Prometheus uses seconds.
     }
     Ok(Event { name: name.to_owned(), what, value, times: times as u32, labels: labels.clone() })
 }
 
 impl Dialects {
-    /// The name without the tags that stand in it.
+    /// Moves the tags that are embedded in a name to `labels`, and returns the remaining name.
     fn name(self, name: &str, labels: &mut BTreeMap<String, String>, counts: &mut Counts) -> String {
         let mut tags = |tags: &str| tags.split(',').for_each(|tag| add_tag(tag, '=', labels, counts));
         if self.signalfx {
@@ -171,7 +171,8 @@ fn add_tag(tag: &str, separator: char, labels: &mut BTreeMap<String, String>, co
     }
 }
 
-/// A name as Prometheus takes it: other letters become `_`, and several hyphens become one.
+/// Converts a name to a valid Prometheus name. Invalid characters become `_`, and consecutive hyphens
+/// collapse into one.
 pub fn word(name: &str) -> String {
     let mut word = String::with_capacity(name.len() + 1);
     if name.starts_with(|letter: char| letter.is_ascii_digit()) {

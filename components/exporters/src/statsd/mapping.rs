@@ -1,4 +1,4 @@
-//! Which metric a name becomes, by rules in the YAML of `statsd_exporter`
+//! Maps StatsD names to metrics, using rules in the YAML format of `statsd_exporter`
 //! (<https://github.com/prometheus/statsd_exporter#metric-mapping-and-configuration>).
 
 use std::collections::{BTreeMap, HashMap};
@@ -18,7 +18,7 @@ struct Config {
     mappings: Vec<Given>,
 }
 
-/// A rule as it is written.
+/// A mapping rule as it appears in the file.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Given {
@@ -35,12 +35,12 @@ struct Given {
     options: Options,
 }
 
-/// What rules have by default.
+/// Options that a rule can set, or inherit from `defaults`.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct Options {
     observer_type: String,
-    /// What `observer_type` was called before.
+    /// The former name of `observer_type`.
     timer_type: String,
     match_type: String,
     glob_disable_ordering: bool,
@@ -48,7 +48,7 @@ struct Options {
     ttl: Duration,
     summary_options: SummaryOptions,
     histogram_options: HistogramOptions,
-    /// Where the options of summaries and histograms were before.
+    /// The former location of the summary and histogram options.
     quantiles: Vec<Quantile>,
     buckets: Vec<f64>,
 }
@@ -73,14 +73,14 @@ struct Quantile {
     quantile: f64,
 }
 
-/// How observations are shown.
+/// The metric type that observations are recorded in.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Observer {
     Summary { quantiles: Arc<[f64]>, max_age: Duration, parts: usize },
     Histogram { buckets: Arc<[f64]> },
 }
 
-/// What a rule does with a metric.
+/// The settings that a rule applies to its metrics.
 #[derive(Clone, Debug)]
 pub struct Treatment {
     pub help: Arc<str>,
@@ -90,10 +90,10 @@ pub struct Treatment {
     pub honors_labels: bool,
 }
 
-/// What becomes of a name.
+/// The result of mapping a name.
 #[derive(Debug)]
 pub enum Mapped {
-    /// No rule fits.
+    /// No rule matches.
     Unmapped(Treatment),
     Dropped,
     Metric {
@@ -105,7 +105,7 @@ pub enum Mapped {
 
 struct Rule {
     pattern: Regex,
-    /// For globs, which parts are `*`: with `glob_disable_ordering`, the most exact rule counts.
+    /// Which segments of a glob are `*`. With `glob_disable_ordering`, the most specific rule wins.
     stars: Vec<bool>,
     is_glob: bool,
     kind: String,
@@ -115,7 +115,7 @@ struct Rule {
     treatment: Treatment,
 }
 
-/// All rules, and what they said of names that came before.
+/// The mapping rules and a cache of their results.
 pub struct Mappings {
     rules: Vec<Rule>,
     is_unordered: bool,
@@ -155,7 +155,7 @@ impl Mappings {
         self.rules.len()
     }
 
-    /// How often a name was looked up and known, and how many names are.
+    /// Returns the numbers of cache lookups, hits and entries.
     pub fn cache(&self) -> (f64, f64, f64) {
         (self.asked, self.found, self.known.len() as f64)
     }
@@ -166,7 +166,7 @@ impl Mappings {
             What::Gauge { .. } => "gauge",
             What::Observer => "observer",
         };
-        // One that stands for several counts as those, all but the first of which are known.
+        // A sampled event counts as `times` lookups, of which all but the first are hits.
         self.asked += f64::from(event.times);
         self.found += f64::from(event.times) - 1.0;
         let key = (event.name.clone(), kind);
@@ -186,7 +186,8 @@ impl Mappings {
         mapped
     }
 
-    /// Globs go before regular expressions, wherever they stand.
+    /// Applies the rules to a name. Globs take precedence over regular expressions, regardless of their
+    /// order.
     fn look(&self, name: &str, kind: &str) -> Mapped {
         let fits = |rule: &&Rule| (rule.kind.is_empty() || rule.kind == kind) && rule.pattern.is_match(name);
         let mut globs = self.rules.iter().filter(|rule| rule.is_glob).filter(fits);
@@ -263,7 +264,7 @@ impl Rule {
     }
 }
 
-/// `test.*.count` as a regular expression: a star is one part of a name.
+/// Converts a glob such as `test.*.count` to a regular expression. `*` matches one dot-separated segment.
 fn glob(pattern: &str) -> Result<String, String> {
     let is_part = |part: &str| {
         part == "*"
@@ -282,7 +283,7 @@ fn glob(pattern: &str) -> Result<String, String> {
 }
 
 fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
-    /// As in Prometheus' client for Go.
+    /// The default buckets of the Prometheus Go client.
     const BUCKETS: [f64; 11] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
     const QUANTILES: [f64; 3] = [0.5, 0.9, 0.99];
     const MAX_AGE: Duration = Duration::from_secs(600);
@@ -322,7 +323,7 @@ fn observer(own: &Options, defaults: &Options) -> Result<Observer, String> {
 }
 
 fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
-    /// A number alone is one of nanoseconds, as in Go.
+    /// A bare number is in nanoseconds, as in Go.
     #[derive(Deserialize)]
     #[serde(untagged)]
     enum Written {

@@ -1,5 +1,7 @@
-//! `prometheus.exporter.statsd`: takes metrics that programs send by StatsD's protocol and shows them. It
-//! reads lines and mappings as `statsd_exporter` 0.28 does (<https://github.com/prometheus/statsd_exporter>).
+//! `prometheus.exporter.statsd`: receives StatsD metrics and exposes them for scraping.
+//!
+//! Lines and mappings are interpreted as in `statsd_exporter` 0.28
+//! (<https://github.com/prometheus/statsd_exporter>).
 
 mod counts;
 mod line;
@@ -23,55 +25,55 @@ use sockets::{Come, Sockets};
 use store::Store;
 use syntax::Block;
 
-/// Takes metrics by StatsD's protocol and shows them.
+/// Receives StatsD metrics over UDP, TCP or a Unix socket, and exposes them as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where it takes datagrams; empty for nowhere.
+    /// UDP address to listen on. An empty string disables UDP.
     #[syntax(default = ":9125")]
     pub listen_udp: String,
-    /// Where it takes connections; empty for nowhere.
+    /// TCP address to listen on. An empty string disables TCP.
     #[syntax(default = ":9125")]
     pub listen_tcp: String,
-    /// The Unix socket at which it takes datagrams.
+    /// Path of a Unix datagram socket to listen on. An empty string disables it.
     pub listen_unixgram: String,
-    /// Who may write to that socket, as an octal number.
+    /// File permissions of the Unix socket, in octal.
     #[syntax(default = "755")]
     pub unix_socket_mode: String,
-    /// The file with mappings of names to metrics, in the YAML of `statsd_exporter`.
+    /// Path of a YAML file that maps StatsD names to metrics and labels, in the format of `statsd_exporter`.
     pub mapping_config_path: String,
-    /// Bytes of datagrams that the kernel keeps until they are read; 0 for 1 MiB.
+    /// Size of the kernel's receive buffer for the UDP socket, in bytes. 0 means 1 MiB.
     pub read_buffer: usize,
-    /// Names whose mapping is remembered.
+    /// Maximum number of names whose mapping is cached. 0 disables the cache.
     #[syntax(default = 1000)]
     pub cache_size: usize,
-    /// Which name is forgotten for a new one: `lru` or `random`. Has no effect: it is a random one.
+    /// Must be `lru` or `random`, but has no effect: the cache always evicts an arbitrary entry.
     #[syntax(default = "lru")]
     pub cache_type: String,
-    /// Has no effect: events are counted at once.
+    /// Has no effect: events are processed immediately, without a queue.
     #[syntax(default = 10_000)]
     pub event_queue_size: usize,
-    /// Has no effect: events are counted at once.
+    /// Has no effect: events are processed immediately, without a queue.
     #[syntax(default = 1000)]
     pub event_flush_threshold: usize,
-    /// Has no effect: events are counted at once.
+    /// Has no effect: events are processed immediately, without a queue.
     #[syntax(default = Duration::from_millis(200))]
     pub event_flush_interval: Duration,
-    /// Whether tags of DogStatsD are read: `name:1|c|#tag:value`.
+    /// Parse DogStatsD tags, as in `name:1|c|#tag:value`.
     #[syntax(default = true)]
     pub parse_dogstatsd_tags: bool,
-    /// Whether tags of InfluxDB are read: `name,tag=value:1|c`.
+    /// Parse InfluxDB tags, as in `name,tag=value:1|c`.
     #[syntax(default = true)]
     pub parse_influxdb_tags: bool,
-    /// Whether tags of Librato are read: `name#tag=value:1|c`.
+    /// Parse Librato tags, as in `name#tag=value:1|c`.
     #[syntax(default = true)]
     pub parse_librato_tags: bool,
-    /// Whether tags of SignalFX are read: `name[tag=value]:1|c`.
+    /// Parse SignalFx tags, as in `name[tag=value]:1|c`.
     #[syntax(default = true)]
     pub parse_signalfx_tags: bool,
-    /// Where all lines are sent on to, as datagrams.
+    /// `HOST:PORT` of another StatsD server to which all received lines are relayed over UDP.
     pub relay_addr: String,
-    /// The most bytes of such a datagram.
+    /// Maximum size of a relayed datagram in bytes. Longer lines are not relayed.
     #[syntax(default = 1400)]
     pub relay_packet_length: usize,
 }
@@ -105,14 +107,14 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `prometheus.exporter.statsd` component.
 pub struct Statsd {
     arguments: Arguments,
     state: Arc<Mutex<State>>,
     relay: Option<Relay>,
 }
 
-/// What was sent.
+/// The received metrics and the state needed to parse and map them.
 struct State {
     dialects: Dialects,
     mappings: Mappings,
@@ -121,7 +123,7 @@ struct State {
 }
 
 impl State {
-    /// Takes some lines, of a datagram or connection.
+    /// Processes the lines of a datagram, or a line from a connection.
     fn take(&mut self, text: &[u8], relay: Option<&Relay>) {
         for line in text.split(|byte| *byte == b'\n') {
             let line = line.strip_suffix(b"\r").unwrap_or(line);

@@ -1,4 +1,4 @@
-//! Lines that are sent on to another StatsD.
+//! Relays lines to another StatsD server.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use tokio::sync::Notify;
 
 use super::counts::Counts;
 
-/// Lines wait for others so long.
+/// The longest interval between flushes while lines are collected into datagrams.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Datagrams that wait for the system; more are dropped, as StatsD's clients expect it.
+/// The maximum number of queued datagrams. Further lines are dropped, which StatsD clients tolerate.
 const MAX_WAITING: usize = 1000;
 
 pub struct Relay {
     address: String,
-    /// The most bytes of a datagram.
+    /// The maximum size of a datagram.
     length: usize,
     waiting: Mutex<Vec<Vec<u8>>>,
     full: Notify,
@@ -48,12 +48,12 @@ impl Relay {
         counts.add("relay_lines_relayed_total");
     }
 
-    /// Sends what waits; gives why it can't.
+    /// Sends the queued datagrams indefinitely. Returns an error message only if no socket can be opened.
     pub async fn run(&self) -> String {
         let failed = |error: std::io::Error| format!("relay_addr {}: {error}", self.address);
         let socket = match UdpSocket::bind("[::]:0").await {
             Ok(socket) => Ok(socket),
-            Err(_) => UdpSocket::bind("0.0.0.0:0").await, // without IPv6
+            Err(_) => UdpSocket::bind("0.0.0.0:0").await, // IPv6 is unavailable.
         };
         let socket = match socket {
             Ok(socket) => socket,
@@ -64,7 +64,7 @@ impl Relay {
             tokio::time::sleep(PAUSE / 10).await;
             let waiting = std::mem::take(&mut *self.waiting.lock());
             for datagram in waiting {
-                // Looked up each time, as the other may have moved.
+                // The address is resolved for every datagram because it may change.
                 if let Err(error) = socket.send_to(&datagram, &self.address).await {
                     tracing::debug!(address = self.address, %error, "lines are lost on their way to another StatsD");
                 }

@@ -1,4 +1,4 @@
-//! Where lines come in.
+//! The listening sockets.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -13,21 +13,21 @@ use tokio::net::{TcpListener, UdpSocket, UnixDatagram};
 
 use super::Arguments;
 
-/// What the kernel keeps of datagrams, if nothing else is set.
+/// The default size of the kernel's receive buffer.
 const BUFFER: usize = 1 << 20;
-/// The largest datagram that there can be.
+/// The maximum size of a datagram.
 const LARGEST: usize = 64 << 10;
-/// The longest line of a connection.
+/// The maximum length of a line over TCP.
 const MAX_LINE: u64 = 64 << 10;
-/// Connections at a time.
+/// The maximum number of concurrent TCP connections.
 const MAX_CONNECTIONS: usize = 16_384;
 
-/// What has come.
+/// An input from a socket.
 pub enum Come<'a> {
-    /// Lines, and the metric that counts such datagrams.
+    /// A datagram with lines, and the name of the counter for its transport.
     Datagram(&'a [u8], &'static str),
     Line(&'a [u8]),
-    /// Something that is only counted.
+    /// An event that only increments the named counter.
     Event(&'static str),
 }
 
@@ -62,7 +62,7 @@ impl Sockets {
         Ok(Self { udp: udp.transpose()?, tcp: tcp.transpose()?, unix: unix.transpose()? })
     }
 
-    /// Takes what comes, for ever.
+    /// Receives from all sockets. Never returns.
     pub async fn run(mut self, take: &Take<'_>) {
         let tcp = self.tcp.take();
         tokio::join!(self.udp(take), Self::tcp(tcp, take), self.unix(take));
@@ -72,7 +72,7 @@ impl Sockets {
         let Some(socket) = &self.udp else { return std::future::pending().await };
         let mut buffer = vec![0; LARGEST];
         loop {
-            // An error is that of a datagram, not of the socket.
+            // An error affects only one datagram, and the socket remains usable.
             if let Ok(length) = socket.recv(&mut buffer).await {
                 take(Come::Datagram(&buffer[..length], "udp_packets_total"));
             }
@@ -119,7 +119,7 @@ async fn read(connection: Admitted, take: &Take<'_>) {
     }
 }
 
-/// A socket in the file system, which goes with this.
+/// A Unix socket whose file is removed on drop.
 struct OwnSocket {
     socket: UnixDatagram,
     path: PathBuf,
@@ -128,7 +128,7 @@ struct OwnSocket {
 impl OwnSocket {
     fn open(path: &Path, mode: u32) -> io::Result<Self> {
         let is_socket = fs::metadata(path).is_ok_and(|found| found.file_type().is_socket());
-        // One that nobody reads is left of a process that was killed.
+        // A socket without a listener was left behind by a killed process.
         let is_left = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
         if is_socket && std::os::unix::net::UnixDatagram::unbound()?.connect(path).is_err_and(is_left) {
             fs::remove_file(path)?;
@@ -141,6 +141,6 @@ impl OwnSocket {
 
 impl Drop for OwnSocket {
     fn drop(&mut self) {
-        let _ = fs::remove_file(&self.path); // somebody else may have done it
+        let _ = fs::remove_file(&self.path); // It may already be gone.
     }
 }

@@ -1,4 +1,4 @@
-//! The metrics that were sent.
+//! Stores the received metrics.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,7 +11,8 @@ use super::line::{Event, What};
 use super::mapping::{Mapped, Mappings, Observer, Treatment};
 use super::summary::Recent;
 
-/// Metrics with different labels; more are refused and counted, as somebody sends IDs in names then.
+/// The maximum number of series. Further series are rejected and counted; they usually indicate IDs in metric
+/// names.
 const MAX_SERIES: usize = 1_000_000;
 
 type Labels = BTreeMap<String, String>;
@@ -22,7 +23,7 @@ pub struct Store {
     len: usize,
 }
 
-/// What has one name.
+/// A metric family: all series with one name.
 struct Sent {
     kind: Kind,
     help: Arc<str>,
@@ -99,7 +100,8 @@ impl Store {
         counts.add_times("events_total", event_type, event.times);
     }
 
-    /// Whether the name is another kind of metric, or one of the parts that a histogram or summary has.
+    /// Returns whether the name is in use with another type, or collides with the `_bucket`, `_count` or
+    /// `_sum` series of a histogram or summary.
     fn conflicts(&self, name: &str, kind: Kind) -> bool {
         let is_joined = |kind| matches!(kind, Kind::Histogram | Kind::Summary);
         let whole = ["_bucket", "_count", "_sum"].iter().find_map(|suffix| name.strip_suffix(suffix));

@@ -1,29 +1,29 @@
-//! Quantiles of what was observed of late.
+//! Quantiles over a sliding time window.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use sketches_ddsketch::{Config, DDSketch};
 
-/// By how much a quantile may be off, relative to its value.
+/// The relative accuracy of a quantile.
 const ERROR: f64 = 0.001;
-/// Bounds the memory of a sketch; enough for values that differ by a factor of a million.
+/// Limits the memory of a sketch. It is enough for values that span a factor of a million.
 const MAX_BINS: u32 = 8192;
-/// Values below it are as good as 0: a nanosecond.
+/// Values below this, one nanosecond, are treated as 0.
 const SMALLEST: f64 = 1e-9;
-/// So many values are kept as they are, as Go's client does before it estimates.
+/// The number of values that are kept exactly before estimation starts, as in the Go client.
 const MAX_EXACT: usize = 500;
 
-/// What was observed in a time: the latest values, and a sketch of those before.
+/// The observations of one time bucket: the latest values, and a sketch of the earlier ones.
 struct Part {
     exact: Vec<f64>,
     earlier: DDSketch,
 }
 
-/// Times that follow one another; the oldest is dropped for a new one.
+/// A sliding window of consecutive time buckets. Each new bucket replaces the oldest.
 pub struct Recent {
     parts: VecDeque<Part>,
-    /// How long one takes values.
+    /// The duration of one bucket.
     step: Duration,
     since: Instant,
 }
@@ -46,7 +46,7 @@ impl Recent {
         }
     }
 
-    /// The quantiles' values; none if nothing was observed of late.
+    /// Returns the value of each quantile, or NaN if the window has no observations.
     pub fn quantiles(&mut self, quantiles: &[f64]) -> Vec<f64> {
         self.turn();
         let mut exact: Vec<f64> = self.parts.iter().flat_map(|part| &part.exact).copied().collect();
@@ -61,15 +61,14 @@ impl Recent {
         let mut all = sketch();
         exact.into_iter().for_each(|value| all.add(value));
         for part in &self.parts {
-            // All have the same configuration.
+            // Merging cannot fail because all sketches have the same configuration.
             let _ = all.merge(&part.earlier);
         }
-        // The sketch counts ranks from 0 to the last; a quantile is the smallest value that so many are not
-        // above.
+        // The sketch uses zero-based ranks. Convert from the nearest-rank definition of a quantile.
         let last = (all.count() as f64 - 1.0).max(1.0);
         let rank = |quantile: f64| (quantile * all.count() as f64).ceil() - 1.0;
         let value = |quantile: &f64| all.quantile(((rank(*quantile) + 0.5) / last).clamp(0.0, 1.0));
-        // Values are off by a hundredth at most, but none is beyond what was seen.
+        // Clamp the estimates to the observed range, which their error could otherwise exceed.
         let seen = all.min().zip(all.max());
         let value = |quantile| {
             let value = value(quantile).ok().flatten().unwrap_or(f64::NAN);

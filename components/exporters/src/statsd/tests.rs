@@ -1,4 +1,4 @@
-//! Lines as they come, and what is shown of them.
+//! Tests from received lines to exposed metrics.
 
 use component::exporter::text;
 
@@ -6,7 +6,7 @@ use super::*;
 
 const ALL: Dialects = Dialects { dogstatsd: true, influxdb: true, librato: true, signalfx: true };
 
-/// What is shown after these lines, sorted, without the exporter's own metrics.
+/// Processes the lines and returns the sorted samples, without the exporter's own metrics.
 fn shown(mappings: &str, lines: &str) -> Vec<String> {
     let mappings = Mappings::parse(mappings, 10).unwrap();
     let mut state = State { dialects: ALL, mappings, store: Store::default(), counts: Counts::default() };

@@ -1,5 +1,7 @@
-//! `prometheus.exporter.static`: serves metrics that stand in the configuration. The text is read once
-//! (`parse`) and written anew in the format that is asked for, as Alloy does with Prometheus' `expfmt`.
+//! `prometheus.exporter.static`: exposes metrics that are defined in the configuration.
+//!
+//! The text is parsed once (`parse`) and encoded in the requested format on each scrape, as Alloy does with
+//! Prometheus' `expfmt`.
 
 mod parse;
 
@@ -7,16 +9,16 @@ use component::exporter::{Exporter, Families, Family, Scrape};
 use component::{BuildError, Setup, Stability};
 use syntax::Block;
 
-/// Reads a text of metrics.
+/// Parses metrics in the text exposition format.
 pub(crate) fn parse(text: &str) -> Result<Vec<Family>, String> {
     parse::parse(text).map_err(|error| error.to_string())
 }
 
-/// Exposes metrics that are given as text.
+/// Exposes a fixed set of metrics, defined in the configuration, as a scrape target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Text in Prometheus exposition format.
+    /// The metrics, in the Prometheus text exposition format.
     pub text: String,
 }
 
@@ -30,7 +32,7 @@ impl Arguments {
     }
 }
 
-/// What is shown.
+/// The `prometheus.exporter.static` component, which holds the parsed metrics.
 pub struct ExporterStatic(Families);
 
 impl Exporter for ExporterStatic {

@@ -1,21 +1,23 @@
-//! Reads the text format as Alloy reads it here: `expfmt`'s parser with names of the legacy scheme. It is
-//! stricter than a scrape in some ways (types come before samples, nothing twice) and looser in others (lines
-//! may be indented, types in any case).
+//! Parses the text format as Alloy does for this component: like the `expfmt` parser, with legacy metric
+//! names.
+//!
+//! It is stricter than the scrape parser in some respects (types must precede samples, and declarations must
+//! not repeat) and more lenient in others (lines may be indented, and types are case-insensitive).
 
 use std::collections::HashMap;
 
 use component::exporter::{Family, Kind, Metric, Points, Word};
 
-/// What is wrong with the text, and where.
+/// A parse error and its location.
 #[derive(Debug, PartialEq, thiserror::Error)]
 #[error("line {line}: {message}")]
 pub(super) struct ParseError {
-    /// From 1.
+    /// The line number, starting at 1.
     line: usize,
     message: String,
 }
 
-/// All families with samples, in the order of the text.
+/// Returns the families that have samples, in the order in which they appear.
 pub(super) fn parse(text: &str) -> Result<Vec<Family>, ParseError> {
     let mut families = Families::default();
     for (number, line) in text.split('\n').enumerate() {
@@ -31,7 +33,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Family>, ParseError> {
     Ok(families.all)
 }
 
-/// What a name says about a sample of a summary or histogram.
+/// The role of a sample within a summary or histogram, according to its name suffix.
 #[derive(Clone, Copy, PartialEq)]
 enum Part {
     Own,
@@ -43,7 +45,7 @@ enum Part {
 struct Families {
     all: Vec<Family>,
     by_name: HashMap<String, usize>,
-    /// Summaries and histograms by family and sorted labels.
+    /// The index of each summary or histogram, keyed by family and sorted labels.
     joined: HashMap<(usize, Vec<(Word, String)>), usize>,
 }
 
@@ -107,7 +109,7 @@ impl Families {
         self.add(&metric, labels, value, stamp.transpose()?)
     }
 
-    /// The family that a name belongs to, and as what; a new one if there is none.
+    /// Returns the family of a name and the sample's role in it. Creates the family if needed.
     fn family_of(&mut self, name: &str) -> Result<(usize, Part), String> {
         if !is_legacy(name, true) {
             return Err(format!("invalid metric name {name:?}"));
@@ -181,13 +183,14 @@ impl Families {
             (Part::Sum, _) => *sum = value,
             (Part::Count, _) => *count = if kind == Kind::Summary { value.trunc() } else { value },
             (Part::Own, Some(own)) if !own.is_nan() => parts.push((own, value)),
-            (Part::Own, _) => {} // a sample that is no part of a summary or histogram is left out
+            (Part::Own, _) => {} // Ignore a sample without a valid bound or quantile.
         }
         Ok(())
     }
 }
 
-/// Reads labels up to the closing brace, and in `{"name", a="b"}` the metric's name; what follows.
+/// Reads labels up to the closing brace, including the metric name in `{"name", a="b"}`. Returns the
+/// remaining input.
 fn read_labels<'a>(
     mut rest: &'a str,
     metric: &mut Option<String>,
@@ -231,7 +234,7 @@ fn read_labels<'a>(
     }
 }
 
-/// A text up to its closing quote, and what follows.
+/// Reads a string up to its closing quote, and returns it with the remaining input.
 fn read_quoted(rest: &str) -> Result<(String, &str), String> {
     let mut value = String::new();
     let mut characters = rest.char_indices();
@@ -250,7 +253,7 @@ fn read_quoted(rest: &str) -> Result<(String, &str), String> {
     Err("quoted text without an end".to_owned())
 }
 
-/// A name, quoted or not, and what follows; none if there is none.
+/// Reads a quoted or unquoted name, and returns it with the remaining input.
 fn name(text: &str) -> Option<(String, &str)> {
     if let Some(quoted) = text.strip_prefix('"') {
         return read_quoted(quoted).ok();
@@ -260,13 +263,13 @@ fn name(text: &str) -> Option<(String, &str)> {
         .then(|| (text[..end].to_owned(), &text[end..]))
 }
 
-/// Whether a name is one of the legacy scheme; only metrics may have colons.
+/// Returns whether a name is valid in the legacy scheme. Only metric names may contain colons.
 fn is_legacy(name: &str, metric: bool) -> bool {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '_' || (metric && c == ':');
     !name.is_empty() && name.chars().all(fits) && !name.starts_with(|c: char| c.is_ascii_digit())
 }
 
-/// Help text with its escapes resolved.
+/// Resolves the escape sequences in a help text.
 fn unescaped(text: &str) -> Result<String, String> {
     let mut out = String::with_capacity(text.len());
     let mut characters = text.chars();
@@ -282,12 +285,12 @@ fn unescaped(text: &str) -> Result<String, String> {
     Ok(out)
 }
 
-/// Without spaces and tabs before it.
+/// Strips leading spaces and tabs.
 fn blanks(text: &str) -> &str {
     text.trim_start_matches([' ', '\t'])
 }
 
-/// Up to the next space or tab, and what follows.
+/// Splits at the next space or tab.
 fn word(text: &str) -> (&str, &str) {
     text.split_at(text.find([' ', '\t']).unwrap_or(text.len()))
 }

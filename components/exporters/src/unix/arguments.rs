@@ -1,144 +1,155 @@
-//! What `prometheus.exporter.unix` takes: Alloy's arguments. Those of collectors that are not here yet have
+//! The arguments of `prometheus.exporter.unix`, which match Alloy's. Those of unimplemented collectors have
 //! no effect.
 
 use std::time::Duration;
 
 use syntax::Block;
 
-/// Exposes metrics of the machine: CPU, memory, disks, network.
+/// Exposes the machine's hardware and kernel metrics, such as CPU, memory, disks and network, as a scrape
+/// target. Metric names match node_exporter.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Has no effect: the collector's own metrics are those of `prometheus.exporter.self`.
+    /// Has no effect: use `prometheus.exporter.self` for the collector's own metrics.
     pub include_exporter_metrics: bool,
-    /// Where `/proc` is: in a container, that of the machine is mounted somewhere.
+    /// Mount point of procfs. In a container, set this to where the host's `/proc` is mounted.
     #[syntax(default = "/proc".to_owned())]
     pub procfs_path: String,
-    /// Where `/sys` is.
+    /// Mount point of sysfs. In a container, set this to where the host's `/sys` is mounted.
     #[syntax(default = "/sys".to_owned())]
     pub sysfs_path: String,
-    /// Where `/` is.
+    /// Mount point of the root file system. In a container, set this to where the host's `/` is mounted.
     #[syntax(default = "/".to_owned())]
     pub rootfs_path: String,
-    /// Where udev keeps what it knows of disks.
+    /// Path of the udev database, which provides disk metadata.
     #[syntax(default = "/run/udev/data".to_owned())]
     pub udev_data_path: String,
-    /// Collectors that run beside the usual ones. This counts more than `disable_collectors`.
+    /// Collectors to run in addition to the defaults. Takes precedence over `disable_collectors`. Off by
+    /// default are `buddyinfo`, `cgroups`, `cpu_vulnerabilities`, `interrupts`, `ksmd`, `meminfo_numa`,
+    /// `softirqs`, `sysctl`, `systemd` and `tcpstat`.
     pub enable_collectors: Vec<String>,
-    /// Collectors that don't run.
+    /// Collectors to turn off.
     pub disable_collectors: Vec<String>,
-    /// Collectors that run instead of the usual ones.
+    /// Collectors to run instead of the defaults, which are `arp`, `bcache`, `bonding`, `btrfs`, `conntrack`,
+    /// `cpu`, `cpufreq`, `diskstats`, `dmi`, `edac`, `entropy`, `fibrechannel`, `filefd`, `filesystem`,
+    /// `hwmon`, `infiniband`, `ipvs`, `loadavg`, `mdadm`, `meminfo`, `netclass`, `netdev`, `netstat`, `nfs`,
+    /// `nfsd`, `nvme`, `os`, `powersupplyclass`, `pressure`, `processes`, `rapl`, `schedstat`, `selinux`,
+    /// `sockstat`, `softnet`, `stat`, `tapestats`, `textfile`, `thermal_zone`, `time`, `timex`, `udp_queues`,
+    /// `uname`, `vmstat`, `xfs` and `zfs`.
     pub set_collectors: Vec<String>,
-    /// Entries of the ARP table.
+    /// Settings of the `arp` collector, which counts ARP entries per device.
     #[syntax(block)]
     pub arp: Arp,
-    /// Caches for disks.
+    /// Settings of the `bcache` collector, which reports block cache statistics.
     #[syntax(block)]
     pub bcache: Bcache,
-    /// CPUs.
+    /// Settings of the `cpu` collector, which reports CPU time and CPU information.
     #[syntax(block)]
     pub cpu: Cpu,
-    /// Disks.
+    /// Settings of the `diskstats` collector, which reports disk I/O.
     #[syntax(block)]
     pub disk: Disk,
-    /// Has no effect.
+    /// Has no effect: the `ethtool` collector is not implemented.
     #[syntax(block)]
     pub ethtool: Ethtool,
-    /// File systems.
+    /// Settings of the `filesystem` collector, which reports space and inode usage.
     #[syntax(block)]
     pub filesystem: Filesystem,
-    /// Sensors.
+    /// Settings of the `hwmon` collector, which reads hardware sensors.
     #[syntax(block)]
     pub hwmon: Hwmon,
-    /// Load balancing of the kernel.
+    /// Settings of the `ipvs` collector, which reports IP Virtual Server load balancing.
     #[syntax(block)]
     pub ipvs: Ipvs,
-    /// Has no effect.
+    /// Has no effect: the `ntp` collector is not implemented.
     #[syntax(block)]
     pub ntp: Ntp,
-    /// What network devices are.
+    /// Settings of the `netclass` collector, which reports the properties of network devices.
     #[syntax(block)]
     pub netclass: Netclass,
-    /// What network devices do.
+    /// Settings of the `netdev` collector, which reports the traffic of network devices.
     #[syntax(block)]
     pub netdev: Netdev,
-    /// Counters of network protocols.
+    /// Settings of the `netstat` collector, which reports network protocol counters.
     #[syntax(block)]
     pub netstat: Netstat,
-    /// Has no effect.
+    /// Has no effect: the `perf` collector is not implemented.
     #[syntax(block)]
     pub perf: Perf,
-    /// Power supplies.
+    /// Settings of the `powersupplyclass` collector, which reports batteries and power supplies.
     #[syntax(block)]
     pub powersupply: Powersupply,
-    /// Has no effect.
+    /// Has no effect: the `runit` collector is not implemented.
     #[syntax(block)]
     pub runit: Runit,
-    /// Has no effect.
+    /// Has no effect: the `supervisord` collector is not implemented.
     #[syntax(block)]
     pub supervisord: Supervisord,
-    /// Settings of the kernel, if `enable_collectors` has `sysctl`.
+    /// Settings of the `sysctl` collector, which reports kernel parameters. It is off by default; add it to
+    /// `enable_collectors`.
     #[syntax(block)]
     pub sysctl: Sysctl,
-    /// Units of systemd, if `enable_collectors` has `systemd`.
+    /// Settings of the `systemd` collector, which reports the state of units. It is off by default; add it to
+    /// `enable_collectors`.
     #[syntax(block)]
     pub systemd: Systemd,
-    /// Tape drives.
+    /// Settings of the `tapestats` collector, which reports tape drive I/O.
     #[syntax(block)]
     pub tapestats: Tapestats,
-    /// Metrics that others write into files.
+    /// Settings of the `textfile` collector, which exposes metrics that other programs write to files.
     #[syntax(block)]
     pub textfile: Textfile,
-    /// Paging.
+    /// Settings of the `vmstat` collector, which reports virtual memory statistics.
     #[syntax(block)]
     pub vmstat: Vmstat,
 }
 
-/// Entries of the ARP table.
+/// Settings of the `arp` collector, which counts ARP entries per device.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Arp {
-    /// Devices that are left out; a regular expression.
+    /// Regular expression for the devices to exclude. Mutually exclusive with `device_include`.
     pub device_exclude: String,
-    /// The only devices that are shown; a regular expression.
+    /// Regular expression for the devices to include. Mutually exclusive with `device_exclude`.
     pub device_include: String,
-    /// Has no effect: `/proc/net/arp` is read.
+    /// Has no effect: the collector always reads `/proc/net/arp`.
     pub netlink: bool,
 }
 
-/// Caches for disks.
+/// Settings of the `bcache` collector, which reports block cache statistics.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Bcache {
-    /// Whether it is shown what a cache holds, which takes the kernel long.
+    /// Expose the priority statistics of each cache, which are expensive for the kernel to compute.
     pub priority_stats: bool,
 }
 
-/// CPUs.
+/// Settings of the `cpu` collector, which reports CPU time and CPU information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Cpu {
-    /// Known bugs that `node_cpu_bug_info` shows; a regular expression. Turns `info` on.
+    /// Regular expression for the CPU bugs to expose in `node_cpu_bug_info`. Implies `info`.
     pub bugs_include: String,
-    /// Whether `node_cpu_guest_seconds_total` is there.
+    /// Expose `node_cpu_guest_seconds_total`.
     pub guest: bool,
-    /// Whether `node_cpu_info` is there.
+    /// Expose `node_cpu_info`.
     pub info: bool,
-    /// Features that `node_cpu_flag_info` shows; a regular expression. Turns `info` on.
+    /// Regular expression for the CPU flags to expose in `node_cpu_flag_info`. Implies `info`.
     pub flags_include: String,
 }
 
-/// Disks.
+/// Settings of the `diskstats` collector, which reports disk I/O.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Disk {
-    /// Disks that are left out; a regular expression. It has no effect beside `device_include`.
+    /// Regular expression for the disks to exclude. If `device_include` is set, the default is ignored and
+    /// any other non-empty value is an error.
     #[syntax(default = DISKS_EXCLUDED.to_owned())]
     pub device_exclude: String,
-    /// The only disks that are shown; a regular expression.
+    /// Regular expression for the disks to include.
     pub device_include: String,
 }
 
-/// Parts of disks, and disks that are memory or files.
+/// Matches partitions, RAM disks, loop devices and floppy drives.
 const DISKS_EXCLUDED: &str = r"^(ram|loop|fd|(h|s|v|xv)d[a-z]|nvme\d+n\d+p)\d+$";
 
 impl Disk {
-    /// What is left out, unless others are chosen.
+    /// Returns the exclusion pattern. The default pattern does not apply if `device_include` is set.
     pub fn excluded(&self) -> &str {
         if self.device_include.is_empty() || self.device_exclude != DISKS_EXCLUDED {
             &self.device_exclude
@@ -148,7 +159,7 @@ impl Disk {
     }
 }
 
-/// Counters of network cards.
+/// Has no effect: the `ethtool` collector is not implemented.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Ethtool {
     /// Has no effect.
@@ -160,37 +171,40 @@ pub struct Ethtool {
     pub metrics_include: String,
 }
 
-/// File systems.
+/// Settings of the `filesystem` collector, which reports space and inode usage.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Filesystem {
-    /// Types that are left out; a regular expression.
+    /// Regular expression for the file system types to exclude.
     #[syntax(default = "^(autofs|binfmt_misc|bpf|cgroup2?|configfs|debugfs|devpts|devtmpfs|fusectl|hugetlbfs|iso9660|mqueue|nsfs|overlay|proc|procfs|pstore|rpc_pipefs|securityfs|selinuxfs|squashfs|sysfs|tracefs)$".to_owned())]
     pub fs_types_exclude: String,
-    /// Mount points that are left out; a regular expression.
+    /// Regular expression for the mount points to exclude.
     #[syntax(default = "^/(dev|proc|run/credentials/.+|sys|var/lib/docker/.+)($|/)".to_owned())]
     pub mount_points_exclude: String,
-    /// How long a server of a file system may take to answer.
+    /// How long to wait for a file system to respond. A mount that times out is reported in
+    /// `node_filesystem_device_error`.
     #[syntax(default = Duration::from_secs(5))]
     pub mount_timeout: Duration,
 }
 
-/// Sensors.
+/// Settings of the `hwmon` collector, which reads hardware sensors.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Hwmon {
-    /// Chips that are left out; a regular expression.
+    /// Regular expression for the chips to exclude. Mutually exclusive with `chip_include`.
     pub chip_exclude: String,
-    /// The only chips that are shown; a regular expression.
+    /// Regular expression for the chips to include. Mutually exclusive with `chip_exclude`.
     pub chip_include: String,
 }
 
-/// Load balancing of the kernel.
+/// Settings of the `ipvs` collector, which reports IP Virtual Server load balancing.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Ipvs {
-    /// The labels of backends, if not all; backends that are the same in these are added up.
+    /// Labels to keep on backend metrics, out of `local_address`, `local_port`, `remote_address`,
+    /// `remote_port`, `proto` and `local_mark`. Backends with equal values are summed. If empty, all are
+    /// kept.
     pub backend_labels: Vec<String>,
 }
 
-/// A time server.
+/// Has no effect: the `ntp` collector is not implemented.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Ntp {
     /// Has no effect.
@@ -212,36 +226,36 @@ pub struct Ntp {
     pub server_is_local: bool,
 }
 
-/// What network devices are.
+/// Settings of the `netclass` collector, which reports the properties of network devices.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Netclass {
-    /// Whether the speed of devices that don't know theirs is left out.
+    /// Omit `node_network_speed_bytes` for devices that report a negative (unknown) speed.
     pub ignore_invalid_speed_device: bool,
-    /// Devices that are left out; a regular expression.
+    /// Regular expression for the devices to exclude.
     #[syntax(default = "^$".to_owned())]
     pub ignored_devices: String,
 }
 
-/// What network devices do.
+/// Settings of the `netdev` collector, which reports the traffic of network devices.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Netdev {
     /// Has no effect.
     pub address_info: bool,
-    /// Devices that are left out; a regular expression.
+    /// Regular expression for the devices to exclude. Mutually exclusive with `device_include`.
     pub device_exclude: String,
-    /// The only devices that are shown; a regular expression.
+    /// Regular expression for the devices to include. Mutually exclusive with `device_exclude`.
     pub device_include: String,
 }
 
-/// Counters of network protocols.
+/// Settings of the `netstat` collector, which reports network protocol counters.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Netstat {
-    /// Counters that are shown; a regular expression.
+    /// Regular expression for the counters to expose, matched against names such as `Tcp_InSegs`.
     #[syntax(default = r"^(.*_(InErrors|InErrs)|Ip_Forwarding|Ip(6|Ext)_(InOctets|OutOctets)|Icmp6?_(InMsgs|OutMsgs)|TcpExt_(Listen.*|Syncookies.*|TCPSynRetrans|TCPTimeouts)|Tcp_(ActiveOpens|InSegs|OutSegs|OutRsts|PassiveOpens|RetransSegs|CurrEstab)|Udp6?_(InDatagrams|OutDatagrams|NoPorts|RcvbufErrors|SndbufErrors))$".to_owned())]
     pub fields: String,
 }
 
-/// Counters of the processor.
+/// Has no effect: the `perf` collector is not implemented.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Perf {
     /// Has no effect.
@@ -262,15 +276,15 @@ pub struct Perf {
     pub cache_profilers: Vec<String>,
 }
 
-/// Power supplies.
+/// Settings of the `powersupplyclass` collector, which reports batteries and power supplies.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Powersupply {
-    /// Power supplies that are left out; a regular expression.
+    /// Regular expression for the power supplies to exclude.
     #[syntax(default = "^$".to_owned())]
     pub ignored_supplies: String,
 }
 
-/// Services of runit.
+/// Has no effect: the `runit` collector is not implemented.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Runit {
     /// Has no effect.
@@ -278,7 +292,7 @@ pub struct Runit {
     pub service_dir: String,
 }
 
-/// Services of supervisord.
+/// Has no effect: the `supervisord` collector is not implemented.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Supervisord {
     /// Has no effect.
@@ -286,51 +300,55 @@ pub struct Supervisord {
     pub url: String,
 }
 
-/// Settings of the kernel.
+/// Settings of the `sysctl` collector, which reports kernel parameters. It is off by default; add it to
+/// `enable_collectors`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Sysctl {
-    /// Settings whose numbers are shown: `vm.swappiness`, or `fs.file-nr:total,current,max` to name several.
+    /// Numeric parameters to expose, such as `vm.swappiness`. The values of a multi-value parameter can be
+    /// named, as in `fs.file-nr:total,current,max`.
     pub include: Vec<String>,
-    /// Settings whose words are shown as labels.
+    /// String parameters to expose as labels of `node_sysctl_info`.
     pub include_info: Vec<String>,
 }
 
-/// Units of systemd.
+/// Settings of the `systemd` collector, which reports the state of units. It is off by default; add it to
+/// `enable_collectors`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Systemd {
-    /// Whether `node_systemd_service_restart_total` is there.
+    /// Expose `node_systemd_service_restart_total`.
     pub enable_restarts: bool,
-    /// Whether `node_systemd_unit_start_time_seconds` is there.
+    /// Expose `node_systemd_unit_start_time_seconds`.
     pub start_time: bool,
-    /// Whether `node_systemd_unit_tasks_current` and `node_systemd_unit_tasks_max` are there.
+    /// Expose `node_systemd_unit_tasks_current` and `node_systemd_unit_tasks_max`.
     pub task_metrics: bool,
-    /// Units that are left out; a regular expression for the whole name.
+    /// Regular expression for the units to exclude. It must match the whole name.
     #[syntax(default = r".+\.(automount|device|mount|scope|slice)".to_owned())]
     pub unit_exclude: String,
-    /// The only units that are shown; a regular expression for the whole name.
+    /// Regular expression for the units to include. It must match the whole name.
     #[syntax(default = ".+".to_owned())]
     pub unit_include: String,
 }
 
-/// Tape drives.
+/// Settings of the `tapestats` collector, which reports tape drive I/O.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Tapestats {
-    /// Drives that are left out; a regular expression.
+    /// Regular expression for the tape drives to exclude.
     #[syntax(default = "^$".to_owned())]
     pub ignored_devices: String,
 }
 
-/// Metrics that others write into files.
+/// Settings of the `textfile` collector, which exposes metrics that other programs write to files.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Textfile {
-    /// The folder with files `*.prom`.
+    /// Directory whose `*.prom` files are read on every scrape. They must be in the text exposition format,
+    /// without timestamps.
     pub directory: String,
 }
 
-/// Paging.
+/// Settings of the `vmstat` collector, which reports virtual memory statistics.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Vmstat {
-    /// Lines of `/proc/vmstat` that are shown; a regular expression.
+    /// Regular expression for the fields of `/proc/vmstat` to expose.
     #[syntax(default = "^(oom_kill|pgpg|pswp|pg.*fault).*".to_owned())]
     pub fields: String,
 }

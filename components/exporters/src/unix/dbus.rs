@@ -1,5 +1,5 @@
-//! As much of D-Bus as it takes to ask systemd: calls with texts as arguments, one after the other.
-//! <https://dbus.freedesktop.org/doc/dbus-specification.html>
+//! A minimal D-Bus client for querying systemd. It makes sequential method calls with string arguments
+//! (<https://dbus.freedesktop.org/doc/dbus-specification.html>).
 
 use std::io::{self, BufReader, Read as _, Write as _};
 use std::os::unix::net::UnixStream;
@@ -9,18 +9,18 @@ use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 
 use super::host::wrong;
 
-/// The system bus takes no larger messages unless it is told to; 100,000 units have 25 MB.
+/// The default message size limit of the system bus. A list of 100,000 units takes 25 MB.
 const MAX_MESSAGE: usize = 32 << 20;
-/// The line that lets us in has 37 bytes.
+/// The size limit of the authentication response, which normally has 37 bytes.
 const MAX_GREETING: usize = 512;
-/// What every message begins with, up to the length of its fields.
+/// The size of the fixed header, including the length of the header fields.
 const START: usize = 16;
-/// Types of messages.
+/// Message types.
 const CALL: u8 = 1;
 const ERROR: u8 = 3;
-/// The flag that keeps the bus from starting who is not there.
+/// The flag that prevents the bus from starting a service that is not running.
 const NO_AUTO_START: u8 = 2;
-/// Fields of the header.
+/// Header field codes.
 const PATH: u8 = 1;
 const INTERFACE: u8 = 2;
 const MEMBER: u8 = 3;
@@ -28,20 +28,20 @@ const REPLY_SERIAL: u8 = 5;
 const DESTINATION: u8 = 6;
 const SIGNATURE: u8 = 8;
 
-/// A connection to a bus, or to a program itself, for a while.
+/// A connection to a bus or directly to a peer, with a deadline for all operations.
 pub struct Connection {
     stream: BufReader<UnixStream>,
     deadline: Instant,
     serial: u32,
 }
 
-/// Who is called.
+/// The destination of a call.
 pub struct Object<'a> {
     pub owner: &'a str,
     pub path: &'a str,
 }
 
-/// What a method returns, or the words in which it was refused.
+/// The return values of a method, or the message of its error reply.
 pub type Answer = Result<Reader, String>;
 
 impl Connection {
@@ -54,12 +54,12 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Connects to a program that listens itself.
+    /// Connects directly to a peer and authenticates.
     pub fn to_program(address: &str, deadline: Instant) -> io::Result<Self> {
         let socket =
             rustix::net::socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
         let mut connection = Self { stream: BufReader::new(socket.into()), deadline, serial: 0 };
-        // Connecting waits too, when nobody accepts.
+        // `connect` can block too, if the peer does not accept the connection.
         connection.limit()?;
         rustix::net::connect(connection.stream.get_ref(), &socket_of(address)?)?;
         let user: String =
@@ -77,7 +77,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// Calls a method. An error is one of the connection, which is of no use then.
+    /// Calls a method. An `io::Error` means that the connection is no longer usable.
     pub fn call(
         &mut self,
         object: &Object<'_>,
@@ -90,7 +90,7 @@ impl Connection {
             [(PATH, object.path), (DESTINATION, object.owner), (INTERFACE, interface), (MEMBER, method)];
         self.limit()?;
         self.stream.get_mut().write_all(&call(self.serial, fields, arguments))?;
-        // Signals come unasked.
+        // Skip unsolicited signals.
         loop {
             let (is_error, serial, mut body) = self.message()?;
             if serial == Some(self.serial) {
@@ -99,7 +99,7 @@ impl Connection {
         }
     }
 
-    /// The next message: whether it is an error, to which call it answers, and what it says.
+    /// Reads the next message. Returns whether it is an error, the serial that it replies to, and its body.
     fn message(&mut self) -> io::Result<(bool, Option<u32>, Reader)> {
         let broken = || wrong("the answer is no message of D-Bus");
         let mut message = Reader { bytes: Vec::new(), at: 4 };
@@ -137,7 +137,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Lets the socket wait no longer than until the deadline.
+    /// Sets the socket's timeouts to the time left until the deadline.
     fn limit(&self) -> io::Result<()> {
         let left = self.deadline.saturating_duration_since(Instant::now());
         if left.is_zero() {
@@ -151,7 +151,7 @@ impl Connection {
     }
 }
 
-/// The first socket of those that an address names.
+/// Returns the first Unix socket in a D-Bus address.
 fn socket_of(address: &str) -> io::Result<SocketAddrUnix> {
     let keys =
         address.split(';').filter_map(|one| one.strip_prefix("unix:")).flat_map(|keys| keys.split(','));
@@ -190,20 +190,20 @@ fn call(serial: u32, fields: [(u8, &str); 4], arguments: &[&str]) -> Vec<u8> {
     message
 }
 
-/// What a property is.
+/// The value of a property.
 pub enum Value {
     Text(String),
     Number(u64),
 }
 
-/// Reads the values of a message in their order; none if it is cut off.
+/// Reads the values of a message in order. Its methods return `None` if the message is truncated.
 pub struct Reader {
     bytes: Vec<u8>,
     at: usize,
 }
 
 impl Reader {
-    /// So many bytes, the least significant first.
+    /// Reads `N` aligned bytes and returns them in little-endian order.
     fn fixed<const N: usize>(&mut self) -> Option<[u8; N]> {
         self.at = self.at.next_multiple_of(N);
         let mut bytes: [u8; N] = *self.bytes.get(self.at..)?.first_chunk()?;
@@ -229,13 +229,13 @@ impl Reader {
         self.fixed().map(u32::from_le_bytes)
     }
 
-    /// A text, or the path of an object.
+    /// Reads a string or an object path.
     pub fn text(&mut self) -> Option<String> {
         let length = self.number()?;
         self.letters(length as usize)
     }
 
-    /// A value that says its type; none also for types that nobody here asks for.
+    /// Reads a variant. Also returns `None` for types that this client does not need.
     pub fn variant(&mut self) -> Option<Value> {
         match &*self.signature()? {
             "s" | "o" => self.text().map(Value::Text),
@@ -246,14 +246,14 @@ impl Reader {
         }
     }
 
-    /// An array of structures, each read by `one`.
+    /// Reads an array of structs, using `one` for each element.
     pub fn structures<T>(&mut self, one: impl Fn(&mut Self) -> Option<T>) -> Option<Vec<T>> {
         let length = self.number()? as usize;
         let end = self.at.next_multiple_of(8).checked_add(length)?;
         std::iter::from_fn(|| self.next_before(end).then(|| one(self))).collect()
     }
 
-    /// Goes to where the next structure begins, and says whether that is before the end.
+    /// Aligns to the start of the next struct, and returns whether that is before `end`.
     fn next_before(&mut self, end: usize) -> bool {
         self.at = self.at.next_multiple_of(8);
         self.at < end

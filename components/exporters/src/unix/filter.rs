@@ -1,14 +1,14 @@
-//! Which devices and fields are shown.
+//! Include and exclude filters for devices and fields.
 
 use hashbrown::HashMap;
 use model::re2;
 use regex::Regex;
 
-/// How many names are remembered; more than a machine has.
+/// The maximum number of cached results, more than the names that a machine normally has.
 const MAX_KNOWN: usize = 4096;
 
-/// Shows names that are included, or all but those that are excluded. It remembers what it has said, as a
-/// machine has the same names each time.
+/// Selects either the names that match an include pattern or those that do not match an exclude pattern.
+/// Results are cached because the names rarely change between scrapes.
 pub struct Filter {
     include: Option<Regex>,
     exclude: Option<Regex>,
@@ -16,7 +16,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// For the arguments `device_include` and `device_exclude` of a block, or whatever it calls them.
+    /// Builds a filter from a block's include and exclude arguments, of which at most one may be set.
     pub fn new(block: &str, include: &str, exclude: &str) -> Result<Self, String> {
         let (include, exclude) = (pattern(block, include)?, pattern(block, exclude)?);
         if include.is_some() && exclude.is_some() {
@@ -39,7 +39,7 @@ impl Filter {
     }
 }
 
-/// A pattern in Go's syntax; an empty one is none.
+/// Compiles a regular expression in Go syntax. Returns `None` for an empty string.
 pub fn pattern(argument: &str, text: &str) -> Result<Option<Regex>, String> {
     if text.is_empty() {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! The files in which a machine tells about itself.
+//! Cached access to the host's procfs and sysfs files.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,52 +11,52 @@ use std::time::Instant;
 use hashbrown::HashMap;
 use rustix::fs::{RawDir, SeekFrom};
 
-/// How many files stay open below `/proc`, and how many below `/sys`. Reading one anew costs a third of
-/// opening it again; more than these are opened each time, so that a machine with a thousand network devices
-/// does not use up the process's limit.
+/// The maximum number of files kept open, for `/proc` and for `/sys` each. Re-reading an open file costs a
+/// third of reopening it. Further files are opened on every read, so that a machine with a thousand network
+/// devices does not exhaust the file descriptor limit.
 const MAX_OPEN: usize = 256;
-/// How many folders stay open.
+/// The maximum number of directories kept open.
 const MAX_FOLDERS: usize = 32;
-/// The kernel's pages have at least so many bytes.
+/// The minimum page size of the kernel.
 const PAGE: usize = 4096;
-/// More than the lines of [`Pieces::Lines`] have.
+/// An upper bound on the line length of [`Pieces::Lines`] files.
 const MAX_LINE: usize = 512;
-/// Far more than any of these files has.
+/// The maximum file size, far above that of any real file.
 const MAX_BYTES: usize = 16 << 20;
 
-/// Folders below `/sys` of which only devices are wanted, and the kernel announces those.
+/// Directories in `/sys` from which only devices are needed. The kernel emits a uevent when those change.
 const ANNOUNCED: [&str; 5] =
     ["devices/system/cpu", "devices/system/clocksource", "class/nvme", "class/power_supply", "class/thermal"];
 
-/// `/proc`, `/sys` and others, wherever they are mounted.
+/// The host's `/proc`, `/sys`, root and udev directories, with caches of open files.
 pub struct Host {
     pub proc: PathBuf,
     pub sys: PathBuf,
     pub root: PathBuf,
     pub udev: PathBuf,
-    /// Until when whoever scrapes waits.
+    /// The deadline of the current scrape.
     pub deadline: Instant,
-    /// How often the kernel had announced a device or a module, come or gone, when the scrape began:
-    /// `kobject_uevent_env` in `lib/kobject_uevent.c` counts that. None if `/sys` is not a kernel's.
+    /// The uevent sequence number at the start of the scrape. It increases when a device or module is added
+    /// or removed (`kobject_uevent_env` in `lib/kobject_uevent.c`). `None` if `/sys` is not a real sysfs.
     pub announced: Option<u64>,
     open_proc: HashMap<String, File>,
     open_sys: HashMap<String, File>,
-    /// What files below `/sys` have said that say the same as long as their device is there.
+    /// Cached values of sysfs files that are constant for the lifetime of their device.
     fixed: HashMap<String, Option<f64>>,
     folders: HashMap<String, Folder>,
-    /// What files have said in this scrape that several collectors need.
+    /// The contents of files that several collectors need, cached for one scrape.
     shared: Vec<(&'static str, Arc<str>)>,
     buffer: Vec<u8>,
 }
 
-/// A folder below `/sys` that was listed.
+/// A cached listing of a sysfs directory.
 #[derive(Default)]
 struct Folder {
     open: Option<File>,
-    /// Names and the files that they stood for, in the kernel's order.
+    /// The names and inode numbers, in the kernel's order.
     entries: Vec<(String, u64)>,
     sorted: Arc<[String]>,
-    /// [`Host::announced`] when it was listed.
+    /// The value of [`Host::announced`] at the time of the listing.
     announced: Option<u64>,
 }
 
@@ -81,37 +81,37 @@ impl Host {
         }
     }
 
-    /// Begins a scrape.
+    /// Starts a scrape.
     pub fn begin(&mut self, deadline: Instant) {
         self.deadline = deadline;
         self.shared.clear();
         self.announced = self.sys_number("kernel/uevent_seqnum").ok().map(|count| count as u64);
     }
 
-    /// What a file below `/proc` says now.
+    /// Reads a procfs file.
     pub fn proc(&mut self, path: &str) -> io::Result<String> {
         read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::Any).map(text)
     }
 
-    /// The same of a file that the kernel writes in one go, as it does all that are no lists.
+    /// Reads a procfs file that the kernel generates in one piece, which is any file that is not a list.
     pub fn proc_whole(&mut self, path: &str) -> io::Result<String> {
         read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::One).map(text)
     }
 
-    /// What a table below `/proc` says now whose lines are short: the kernel gives as many as fit into a
-    /// page, so that a piece which leaves room for more is the last. Asking for another one would make it
-    /// search from the start.
+    /// Reads a procfs table with short lines. The kernel returns as many lines as fit in a page, so a read
+    /// with space left is the last. A further read would make the kernel scan the table from the start.
     pub fn proc_table(&mut self, path: &str) -> io::Result<String> {
         read(&self.proc, path, &mut self.open_proc, &mut self.buffer, Pieces::Lines).map(text)
     }
 
-    /// What a file below `/proc` says that does not stay open, as it may be gone for good the next time.
+    /// Reads a procfs file without keeping it open, for files that may disappear permanently.
     pub fn proc_once(&mut self, path: &str) -> io::Result<String> {
         let length = whole(&File::open(self.proc.join(path))?, &mut self.buffer, Pieces::Any)?;
         Ok(text(&self.buffer[..length]))
     }
 
-    /// As [`Self::proc_whole`], once in a scrape: for what the kernel adds up from all CPUs.
+    /// Like [`Self::proc_whole`], but reads once per scrape. Used for files that the kernel sums over all
+    /// CPUs.
     pub fn shared(&mut self, path: &'static str) -> io::Result<Arc<str>> {
         if let Some((_, text)) = self.shared.iter().find(|(known, _)| *known == path) {
             return Ok(text.clone());
@@ -121,19 +121,19 @@ impl Host {
         Ok(text)
     }
 
-    /// What a file below `/sys` says now, without the end of its line.
+    /// Reads a sysfs file, without trailing whitespace.
     pub fn sys(&mut self, path: &str) -> io::Result<String> {
         let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, Pieces::One)?;
         Ok(text(bytes.trim_ascii_end()))
     }
 
-    /// The number in a file below `/sys`.
+    /// Reads a number from a sysfs file.
     pub fn sys_number(&mut self, path: &str) -> io::Result<f64> {
         let bytes = read(&self.sys, path, &mut self.open_sys, &mut self.buffer, Pieces::One)?;
         digits(bytes).map_or_else(|| number(&text(bytes)), Ok)
     }
 
-    /// The number in a file that never changes, of a device that [`Self::sys_names`] has found.
+    /// Reads and caches a constant number of a device that [`Self::sys_names`] has listed.
     pub fn sys_fixed(&mut self, path: &str) -> Option<f64> {
         if let Some(known) = self.fixed.get(path) {
             return *known;
@@ -146,8 +146,8 @@ impl Host {
         read.ok()
     }
 
-    /// What is in a folder below `/sys`, by name. What is kept of a device is forgotten when it has gone, or
-    /// another one has taken its name.
+    /// Lists a sysfs directory, sorted by name. Drops the cached data of devices that were removed or
+    /// replaced by another with the same name.
     pub fn sys_names(&mut self, path: &str) -> io::Result<Arc<[String]>> {
         if let Some(Folder { open: Some(open), entries, sorted, announced }) = self.folders.get_mut(path) {
             if announced.is_some() && *announced == self.announced && ANNOUNCED.contains(&path) {
@@ -174,7 +174,7 @@ impl Host {
                 self.forget(&format!("{path}/{gone}"));
             }
         }
-        // Below `/sys`, a folder that was removed looks like an empty one.
+        // Empty directories are not kept open, because a removed sysfs directory looks empty.
         let open = Some(open?).filter(|_| !entries.is_empty() && self.folders.len() < MAX_FOLDERS);
         let mut sorted: Vec<String> = entries.iter().map(|(name, _)| name.clone()).collect();
         sorted.sort();
@@ -196,7 +196,7 @@ impl Host {
     }
 }
 
-/// Reads a folder from its start.
+/// Lists an open directory from its start.
 fn list(folder: &File, each: &mut dyn FnMut(&[u8], u64)) -> io::Result<()> {
     rustix::fs::seek(folder, SeekFrom::Start(0))?;
     let mut buffer = [MaybeUninit::uninit(); PAGE];
@@ -211,14 +211,14 @@ fn list(folder: &File, each: &mut dyn FnMut(&[u8], u64)) -> io::Result<()> {
     Ok(())
 }
 
-/// In what a file comes.
+/// How the kernel returns a file's contents, which determines when reading can stop.
 #[derive(Clone, Copy)]
 enum Pieces {
-    /// All at once, as everything below `/sys`.
+    /// In one read, like every sysfs file.
     One,
-    /// Lines, as many as fit into a page.
+    /// As many whole lines per read as fit in a page.
     Lines,
-    /// Only the end of the file tells.
+    /// In any number of reads, until end of file.
     Any,
 }
 
@@ -234,7 +234,7 @@ fn read<'a>(
         if says_something(&length) {
             return Ok(&buffer[..length?]);
         }
-        // The device may be another one by now.
+        // The device may have been replaced, so reopen the file.
         open.remove(path);
     }
     let file = File::open(folder.join(path))?;
@@ -245,12 +245,13 @@ fn read<'a>(
     Ok(&buffer[..length?])
 }
 
-/// A device that has no speed answers that the question is invalid, each time.
+/// Returns whether a read succeeded or failed with `EINVAL`. That error is a valid, repeatable result, for
+/// example for the speed of a device that has none.
 fn says_something<T>(read: &io::Result<T>) -> bool {
     read.as_ref().err().is_none_or(|error| error.kind() == io::ErrorKind::InvalidInput)
 }
 
-/// The kernel writes such a file anew for whoever reads it from the start. Gives its length.
+/// Reads a file from offset 0, which makes the kernel regenerate it. Returns its length.
 fn whole(file: &File, buffer: &mut Vec<u8>, pieces: Pieces) -> io::Result<usize> {
     let mut length = 0;
     loop {
@@ -260,7 +261,7 @@ fn whole(file: &File, buffer: &mut Vec<u8>, pieces: Pieces) -> io::Result<usize>
             }
             buffer.resize(length * 2, 0);
         }
-        // The kernel clears as much memory as it is asked for below `/proc/sys`.
+        // Start with one page, because for `/proc/sys` the kernel zeroes a buffer of the requested size.
         let end = if length == 0 { PAGE } else { buffer.len() };
         let more = file.read_at(&mut buffer[length..end], length as u64)?;
         length += more;
@@ -279,7 +280,7 @@ fn text(bytes: &[u8]) -> String {
     std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes).into_owned(), str::to_owned)
 }
 
-/// What is in a folder, by name.
+/// Lists a directory, sorted by name.
 pub fn names(folder: &Path) -> io::Result<Vec<String>> {
     let entries = fs::read_dir(folder)?.flatten();
     let mut names: Vec<_> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
@@ -287,7 +288,7 @@ pub fn names(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// A number as the kernel writes it: decimal, or hexadecimal after `0x`.
+/// Parses a decimal number, or a hexadecimal one with the prefix `0x`.
 pub fn number(text: &str) -> io::Result<f64> {
     if let Some(number) = digits(text.as_bytes()) {
         return Ok(number);
@@ -300,7 +301,7 @@ pub fn number(text: &str) -> io::Result<f64> {
     read.ok_or_else(|| wrong(&format!("{text:?} is no number")))
 }
 
-/// What most numbers are, and a parser of floats takes long for.
+/// A fast path for unsigned integers, which are the common case and slow to parse as floats.
 fn digits(text: &[u8]) -> Option<f64> {
     let text = text.trim_ascii();
     let mut number: u64 = 0;
@@ -313,7 +314,7 @@ fn digits(text: &[u8]) -> Option<f64> {
     (!text.is_empty()).then_some(number as f64)
 }
 
-/// The kernel says something that is not understood.
+/// Builds an error for kernel data that cannot be parsed.
 pub fn wrong(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
 }

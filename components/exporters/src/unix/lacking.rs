@@ -1,11 +1,12 @@
-//! Collectors of what most machines lack. They rest until the kernel announces a device or a module.
+//! Skips the collectors for hardware and modules that the machine lacks, until the kernel emits a uevent.
 
 use std::path::PathBuf;
 
 use super::host::Host;
 
-/// Collectors that show nothing while a path below `/sys` is missing or an empty folder. Each of these comes
-/// with a device or a module. A mounted file system, or the driver of a CPU's frequency, is not announced.
+/// Collectors that have no metrics while a sysfs path is missing or an empty directory. Each of these paths
+/// appears with a device or module. Mounted file systems and CPU frequency drivers emit no uevent, so they
+/// are not listed.
 const BELOW_SYS: [(&str, &str); 12] = [
     ("bcache", "fs/bcache"),
     ("bonding", "class/net/bonding_masters"),
@@ -20,7 +21,7 @@ const BELOW_SYS: [(&str, &str); 12] = [
     ("tapestats", "class/scsi_tape"),
     ("thermal_zone", "class/thermal"),
 ];
-/// The same below `/proc`.
+/// Like `BELOW_SYS`, for procfs paths.
 const BELOW_PROC: [(&str, &str); 6] = [
     ("ipvs", "net/ip_vs_stats"),
     ("mdadm", "mdstat"),
@@ -30,10 +31,10 @@ const BELOW_PROC: [(&str, &str); 6] = [
     ("zfs", "spl"),
 ];
 
-/// Whether the machine lacks what a collector needs.
+/// Tracks whether the machine lacks what a collector needs.
 pub struct Lacking {
     needed: Option<PathBuf>,
-    /// [`Host::announced`] when it was last asked, and the answer if somebody has looked since.
+    /// The last seen value of [`Host::announced`], and whether the path is absent, if checked since then.
     known: (Option<u64>, Option<bool>),
 }
 
@@ -45,10 +46,11 @@ impl Lacking {
         Self { needed, known: (None, None) }
     }
 
-    /// Whether it lacks it now, and has done so at the last scrape.
+    /// Returns whether the path was absent at an earlier scrape and no uevent has occurred since.
     pub fn still(&mut self, host: &Host) -> bool {
         let Some(needed) = &self.needed else { return false };
-        // Where devices come and go all the time, looking would be work on top of the collector's.
+        // Skip the check after a uevent. With constant device churn, it would only add to the collector's
+        // work.
         if host.announced.is_none() || host.announced != self.known.0 {
             self.known = (host.announced, None);
             return false;

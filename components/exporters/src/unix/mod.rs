@@ -1,4 +1,4 @@
-//! `prometheus.exporter.unix`: metrics of the machine, as node_exporter has them.
+//! `prometheus.exporter.unix`: machine metrics that are compatible with node_exporter.
 
 mod arguments;
 mod collectors;
@@ -23,7 +23,7 @@ use host::Host;
 use lacking::Lacking;
 use parking_lot::Mutex;
 
-/// The collectors that run, and what they read.
+/// The `prometheus.exporter.unix` component.
 pub struct Unix {
     id: Box<str>,
     machine: Arc<Mutex<Machine>>,
@@ -34,7 +34,7 @@ pub struct Unix {
 struct Machine {
     host: Host,
     collectors: Vec<Collector>,
-    /// Bytes of the last page.
+    /// The size of the previous scrape's output, used to preallocate the next.
     length: usize,
 }
 
@@ -44,7 +44,7 @@ struct Collector {
     is_usual: bool,
     lacking: Lacking,
     was_ok: bool,
-    /// What it said last of why it has nothing, so that the log has it once.
+    /// The last logged error, so that each failure is logged once.
     trouble: String,
 }
 
@@ -72,7 +72,7 @@ impl Exporter for Unix {
         }
         let names = collectors.iter().map(|collector| collector.name).collect();
         let asked = arguments.enable_collectors.iter().chain(&arguments.set_collectors);
-        // Nobody misses what is switched off, unless it is a mistake.
+        // Disabling an unimplemented collector is harmless, but an unknown name is reported as a likely typo.
         let off = arguments.disable_collectors.iter().filter(|name| !MISSING.contains(&&***name));
         let is_unknown = |name: &&String| !COLLECTORS.iter().any(|(known, ..)| known == name);
         let missing = asked.chain(off).filter(is_unknown).cloned().collect();
@@ -103,7 +103,7 @@ impl Exporter for Unix {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), String> {
         let deadline = scrape.deadline;
         let machine = self.machine.clone();
-        // Scrapes at the same time come one after the other.
+        // The lock serialises concurrent scrapes.
         let span = tracing::error_span!("component", component_id = &*self.id);
         let work = tokio::task::spawn_blocking(move || {
             let _of_component = span.enter();
@@ -125,7 +125,7 @@ impl Exporter for Unix {
 
 const SUCCESS: (&str, &str) = ("node_scrape_collector_success", "Whether a collector has found something.");
 
-/// As in Alloy, what is enabled counts more than what is disabled.
+/// Returns whether a collector runs. As in Alloy, `enable_collectors` overrides `disable_collectors`.
 fn runs(arguments: &Arguments, name: &str, is_usual: bool) -> bool {
     let has = |names: &[String]| names.iter().any(|given| given == name);
     let set = &arguments.set_collectors;
@@ -172,10 +172,10 @@ impl Machine {
 impl Collector {
     fn has_failed(&mut self, error: &io::Error, out: &mut Families) {
         if !self.is_usual {
-            // Somebody has asked for it.
+            // The collector was enabled explicitly, so report the failure.
             out.trouble(format!("the collector {} has failed: {error}", self.name));
         } else if error.kind() == io::ErrorKind::NotFound {
-            // Most machines lack something.
+            // Most machines lack the files of some default collectors.
             tracing::debug!(collector = self.name, "nothing to collect: {error}");
         } else if self.trouble != error.to_string() {
             tracing::warn!(collector = self.name, "a collector has failed: {error}");

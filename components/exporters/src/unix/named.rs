@@ -1,12 +1,15 @@
-//! Files with a name and a value in each line. They have hundreds, the same ones each time, so that what
-//! becomes of a line is worked out once for its place.
+//! Parses files with one name and value per line.
+//!
+//! These files have hundreds of lines in a stable order, so the metric name is computed once per line
+//! position.
 
-/// By the place of a line: its name with the character behind it, and its metric if it is shown.
+/// A cache by line position: the name including its separator, and the metric name if it is exposed.
 #[derive(Default)]
 pub struct Named(Vec<(String, Option<String>)>);
 
 impl Named {
-    /// The metrics, and what stands behind their names. `metric` is asked for name and value of a new line.
+    /// Returns each exposed metric name with the rest of its line. `metric` is called with the name and value
+    /// of each line that is not cached.
     pub fn read<'a>(
         &'a mut self,
         text: &'a str,

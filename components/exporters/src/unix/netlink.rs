@@ -1,4 +1,4 @@
-//! Lists that the kernel gives over netlink: <https://man7.org/linux/man-pages/man7/netlink.7.html>
+//! Netlink dump requests (<https://man7.org/linux/man-pages/man7/netlink.7.html>).
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -7,22 +7,22 @@ use rustix::net::{AddressFamily, Protocol, RecvFlags, SendFlags, SocketFlags, So
 
 use super::host::wrong;
 
-/// Bytes of `nlmsghdr`.
+/// The size of `nlmsghdr`.
 const HEADER: usize = 16;
 const REQUEST_OF_ALL: u16 = 0x301;
-/// `NLMSG_ERROR` and `NLMSG_DONE`. Both have the number of an error, or 0.
+/// `NLMSG_ERROR` and `NLMSG_DONE`. Both carry an error number, or 0.
 const ENDS: [u16; 2] = [2, 3];
-/// The kernel makes no larger packets of a dump.
+/// The maximum size of a packet in a dump.
 const MAX_PACKET: usize = 32 << 10;
 
-/// A socket to the kernel. After an error it may hold the rest of an answer: take a new one.
+/// A netlink socket. After an error it may hold the rest of a response, so it must be replaced.
 pub struct Netlink {
     socket: OwnedFd,
     packet: Vec<u8>,
 }
 
 impl Netlink {
-    /// Without a protocol it is `NETLINK_ROUTE`.
+    /// Opens a socket. `None` selects `NETLINK_ROUTE`.
     pub fn open(protocol: Option<Protocol>) -> io::Result<Self> {
         let socket = rustix::net::socket_with(
             AddressFamily::NETLINK,
@@ -33,8 +33,7 @@ impl Netlink {
         Ok(Self { socket, packet: vec![0; MAX_PACKET] })
     }
 
-    /// Asks for all of a kind. `each` gets what is behind the header of an answer, and gives nothing if that
-    /// is too short.
+    /// Requests a dump. `each` receives the payload of each message, and returns `None` if it is too short.
     pub fn dump(
         &mut self,
         kind: u16,
@@ -59,7 +58,8 @@ impl Netlink {
     }
 }
 
-/// Goes through a packet. The last one ends with the number of an error, or 0.
+/// Processes one packet. Returns the error number (0 for success) if the packet ends the dump, and `None` if
+/// it is truncated.
 fn read(mut packet: &[u8], each: &mut dyn FnMut(&[u8]) -> Option<()>) -> Option<Option<i32>> {
     while !packet.is_empty() {
         let length = word(packet, 0)? as usize;
@@ -73,7 +73,7 @@ fn read(mut packet: &[u8], each: &mut dyn FnMut(&[u8]) -> Option<()>) -> Option<
     Some(None)
 }
 
-/// The kinds and values of attributes, as `rtattr` has them.
+/// Iterates over the types and values of `rtattr` attributes.
 pub fn attributes(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let length = usize::from(half_word(bytes, 0)?);

@@ -1,4 +1,4 @@
-//! Exporters of this machine, and of machines that lack something.
+//! Tests against the local machine, and against machines with missing files.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -86,7 +86,7 @@ async fn a_machine_without_anything_fails_collector_by_collector() {
 }
 
 #[tokio::test]
-#[allow(clippy::await_holding_lock)] // what hangs holds it
+#[allow(clippy::await_holding_lock)] // The held lock simulates a hanging collector.
 async fn a_collector_that_hangs_does_not_hold_up_the_scrape() {
     let exporter = exporter("set_collectors = [\"cpu\"]").unwrap();
     let _busy = exporter.machine.lock();

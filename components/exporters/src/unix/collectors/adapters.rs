@@ -1,4 +1,4 @@
-//! Adapters of servers: Fibre Channel, InfiniBand and tape drives.
+//! Collectors for server hardware: Fibre Channel, InfiniBand and tape drives.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use super::super::filter::Filter;
 use super::super::host::{Host, number};
 use super::attributes::{Attribute, add, is_numbered, show};
 
-/// Below `/sys/class/fc_host/<host>/statistics`.
+/// Files in `/sys/class/fc_host/<host>/statistics`.
 const FIBRE_CHANNEL: [Attribute; 14] = [
     ("dumped_frames", "dumped_frames_total", 1.0),
     ("error_frames", "error_frames_total", 1.0),
@@ -53,8 +53,8 @@ pub fn fibrechannel(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Below `/sys/class/infiniband/<device>/ports/<port>`. Data is counted in words of four bytes:
-/// <https://www.kernel.org/doc/Documentation/ABI/stable/sysfs-class-infiniband>
+/// Counter files below `/sys/class/infiniband/<device>/ports/<port>`. Data is counted in four-byte words
+/// (<https://www.kernel.org/doc/Documentation/ABI/stable/sysfs-class-infiniband>).
 const INFINIBAND: [Attribute; 22] = [
     ("excessive_buffer_overrun_errors", "excessive_buffer_overrun_errors_total", 1.0),
     ("link_downed", "link_downed_total", 1.0),
@@ -79,7 +79,7 @@ const INFINIBAND: [Attribute; 22] = [
     ("unicast_xmit_packets", "unicast_packets_transmitted_total", 1.0),
     ("VL15_dropped", "vl15_dropped_total", 1.0),
 ];
-/// Where kernels before 4.5 have counters of 64 bits.
+/// The 64-bit counters of kernels before 4.5.
 const INFINIBAND_BEFORE: [Attribute; 8] = [
     ("port_multicast_rcv_packets", "multicast_packets_received_total", 1.0),
     ("port_multicast_xmit_packets", "multicast_packets_transmitted_total", 1.0),
@@ -106,7 +106,7 @@ pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
         for port in host.sys_names(&format!("{folder}/ports"))?.iter() {
             let folder = format!("{folder}/ports/{port}");
             let labels = [("device", &**device), ("port", port)];
-            // `4: ACTIVE`, `40 Gb/sec (4X QDR)`; a port without a cable may have no rate.
+            // Values look like `4: ACTIVE` and `40 Gb/sec (4X QDR)`. An unplugged port may have no rate.
             for (file, name, unit, help) in [
                 ("state", "state_id", 1.0, "State of a port: 1 is down, 4 is active."),
                 ("phys_state", "physical_state_id", 1.0, "State of a port's link: 5 is up."),
@@ -125,7 +125,7 @@ pub fn infiniband(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Below `/sys/class/scsi_tape/<device>/stats`: <https://docs.kernel.org/scsi/st.html>
+/// Files in `/sys/class/scsi_tape/<device>/stats` (<https://docs.kernel.org/scsi/st.html>).
 const TAPES: [Attribute; 10] = [
     ("in_flight", "io_now", 1.0),
     ("io_ns", "io_time_seconds_total", 1e-9),
@@ -140,7 +140,7 @@ const TAPES: [Attribute; 10] = [
 ];
 
 pub fn tapestats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
-    // `nst0` and `st0a` are the same drive, used in other ways.
+    // Skip names such as `nst0` and `st0a`, which are other modes of the same drive.
     for name in host.sys_names("class/scsi_tape")?.iter() {
         if is_numbered(name, "st") && devices.shows(name) {
             let folder = format!("class/scsi_tape/{name}/stats");

@@ -1,4 +1,4 @@
-//! Folders below `/sys` whose files hold a number each, shown by a table.
+//! Table-driven metrics for sysfs directories whose files each hold one number.
 
 use std::fmt::Display;
 
@@ -6,13 +6,13 @@ use component::exporter::{Kind, Page};
 
 use super::super::host::Host;
 
-/// A file, the end of its metric's name, and what one of it is worth.
+/// A file name, the metric name suffix, and the scale factor.
 pub type Attribute = (&'static str, &'static str, f64);
 
-/// What a driver has in place of a counter that it does not keep.
+/// The value that a driver reports for a counter that it does not maintain.
 const NOT_KEPT: f64 = u64::MAX as f64;
 
-/// Shows those of the files that the kernel has.
+/// Writes a metric for each attribute file that exists.
 pub fn show(
     prefix: &str,
     (folder, attributes): (&str, &[Attribute]),
@@ -31,7 +31,7 @@ pub fn show(
     }
 }
 
-/// Adds a value to the family of that name, which is a counter if its name says so.
+/// Adds a sample. The metric is a counter if its name ends in `_total`, and a gauge otherwise.
 pub fn add(
     name: impl AsRef<str>,
     help: impl Display,
@@ -43,7 +43,7 @@ pub fn add(
     out.more(name, help, kind).add(labels, value);
 }
 
-/// Whether a name is a word and a number: `st0`.
+/// Returns whether a name is `word` followed by a number, as in `st0`.
 pub fn is_numbered(name: &str, word: &str) -> bool {
     name.strip_prefix(word).is_some_and(|number| number.parse::<u32>().is_ok())
 }

@@ -1,4 +1,4 @@
-//! Fast disks as caches of slow ones: <https://docs.kernel.org/admin-guide/bcache.html>
+//! The `bcache` collector (<https://docs.kernel.org/admin-guide/bcache.html>).
 
 use std::io;
 
@@ -16,7 +16,7 @@ const SET: [Attribute; 10] = [
     ("tree_depth", "tree_depth", 1.0),
     ("internal/active_journal_entries", "active_journal_entries", 1.0),
     ("internal/btree_nodes", "btree_nodes", 1.0),
-    // node_exporter takes these microseconds for nanoseconds, and dashboards know its figure.
+    // node_exporter treats these microseconds as nanoseconds. Dashboards expect its value.
     ("internal/btree_read_average_duration_us", "btree_read_average_duration_seconds", 1e-9),
     ("internal/cache_read_races", "cache_read_races_total", 1.0),
 ];
@@ -35,7 +35,7 @@ const FAST_DISK: [Attribute; 3] = [
     ("metadata_written", "metadata_written_bytes_total", 1.0),
     ("written", "written_bytes_total", 1.0),
 ];
-/// Lines of the two files that have several values, and their metrics.
+/// The keys in `writeback_rate_debug` and `priority_stats`, and their metrics.
 const LINES: [(&str, &str); 7] = [
     ("target", "dirty_target_bytes"),
     ("rate", "writeback_rate"),
@@ -88,8 +88,8 @@ fn show(
     }
 }
 
-/// `-1.5M/sec`. The digit behind the point counts hundreds of 1,024: `bch_hprint` in the kernel's
-/// `drivers/md/bcache/util.c`.
+/// Parses a value such as `-1.5M/sec`. The digit after the point counts units of 100/1024 (`bch_hprint` in
+/// the kernel's `drivers/md/bcache/util.c`).
 fn amount(text: &str) -> Option<f64> {
     let text = text.trim().trim_end_matches("/sec").trim_end_matches('%');
     let Some(power) = "kMGTPEZY".chars().position(|unit| text.ends_with(unit)) else {

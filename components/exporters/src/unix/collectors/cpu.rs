@@ -1,4 +1,4 @@
-//! What the CPUs do.
+//! The `cpu` collector.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,22 +10,21 @@ use super::super::arguments::Cpu;
 use super::super::filter::pattern;
 use super::super::host::{Host, number};
 
-/// Ticks per second in files of the kernel, whatever its own clock does.
+/// Clock ticks per second in the kernel's files (`USER_HZ`), independent of its timer frequency.
 const TICKS: f64 = 100.0;
 const MODES: [&str; 8] = ["user", "nice", "system", "idle", "iowait", "irq", "softirq", "steal"];
 const IDLE: usize = 3;
-/// A CPU that has idled less by so many seconds has been taken out and put in again: it counts from the
-/// start.
+/// If a CPU's idle time drops by this many seconds, it is assumed to have been hotplugged and reset.
 const RESTART: f64 = 3.0;
 
 pub struct Times {
     shows_guests: bool,
     info: Option<Info>,
-    /// The kernel's counters go back a little now and then.
+    /// The highest values seen per CPU, because the kernel's counters occasionally decrease slightly.
     last: BTreeMap<u32, [f64; 10]>,
 }
 
-/// What is shown of `/proc/cpuinfo`.
+/// The filters for the metrics from `/proc/cpuinfo`.
 struct Info {
     flags: Option<Regex>,
     bugs: Option<Regex>,
@@ -71,7 +70,7 @@ impl Times {
         for line in stat.lines().take_while(|line| line.starts_with("cpu")) {
             let mut fields = line["cpu".len()..].split_ascii_whitespace();
             if line.starts_with("cpu ") {
-                continue; // all together
+                continue; // The total of all CPUs.
             }
             let cpu = number(fields.next().unwrap_or_default())? as u32;
             let mut now = [0.0; 10];
@@ -123,7 +122,7 @@ impl Info {
             }
         }
         let Some(first) = cpus.first() else { return };
-        let flags = if first.contains_key("flags") { "flags" } else { "Features" }; // as ARM has it
+        let flags = if first.contains_key("flags") { "flags" } else { "Features" }; // ARM uses "Features".
         for (filter, key, label, name, help) in [
             (&self.flags, flags, "flag", "node_cpu_flag_info", "What the first CPU can do; the value is 1."),
             (&self.bugs, "bugs", "bug", "node_cpu_bug_info", "Known bugs of the first CPU; the value is 1."),
@@ -144,7 +143,7 @@ fn fields(cpu: &str) -> BTreeMap<&str, &str> {
         .collect()
 }
 
-/// CPUs that the scheduler leaves alone: `1,3-5`.
+/// Writes the CPUs that are isolated from the scheduler, from a list such as `1,3-5`.
 fn isolated(host: &mut Host, out: &mut Page) {
     let list = host.sys("devices/system/cpu/isolated").unwrap_or_default();
     let ranges = list.split(',').filter_map(|part| {
@@ -158,7 +157,7 @@ fn isolated(host: &mut Host, out: &mut Page) {
     }
 }
 
-/// How often cores and packages were too hot, for those that count it.
+/// Writes the thermal throttle counts of the cores and packages that have them.
 fn throttles<'a>(cpus: impl Iterator<Item = &'a u32>, host: &mut Host, out: &mut Page) {
     const CPUS: &str = "devices/system/cpu";
     let (mut cores, mut packages) = (BTreeMap::new(), BTreeMap::new());

@@ -1,4 +1,4 @@
-//! Tables of the kernel that few ask for, as they make many series.
+//! Collectors that are off by default, mostly because they produce many series.
 
 use std::io;
 
@@ -8,14 +8,15 @@ use super::super::arguments::Sysctl;
 use super::super::host::{Host, number, wrong};
 use super::attributes::{Attribute, add, is_numbered, show};
 
-/// `9: 12 0 IO-APIC 9-fasteoi acpi`, `NMI: 47 50 Non-maskable interrupts`: a column for each CPU.
+/// Converts `/proc/interrupts`, which has one column per CPU: `9: 12 0 IO-APIC 9-fasteoi acpi` or `NMI: 47 50
+/// Non-maskable interrupts`.
 pub fn interrupts(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("interrupts")?;
     let cpus = text.lines().next().unwrap_or_default().split_whitespace().count();
     let family = out.counter("node_interrupts_total", "Interrupts that each CPU has handled.");
     for (kind, rest) in text.lines().filter_map(|line| line.trim_start().split_once(':')) {
         let words: Vec<&str> = rest.split_whitespace().collect();
-        // Sums of all CPUs have no more than their number.
+        // Skip the lines that hold only one total for all CPUs.
         let Some((counts, about @ [first, devices @ ..])) = words.split_at_checked(cpus) else { continue };
         let (info, devices) = match kind.parse::<u32>() {
             Ok(_) => ((*first).to_owned(), devices.join(" ")),
@@ -40,7 +41,7 @@ pub fn softirqs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// `Node 0, zone DMA 1 0 1`: free blocks of 1, 2, 4 … pages.
+/// Converts lines such as `Node 0, zone DMA 1 0 1`, which count the free blocks of 1, 2, 4 … pages.
 pub fn buddyinfo(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("buddyinfo")?;
     let family = out.gauge("node_buddyinfo_blocks", "Free blocks of memory by the power of their size.");
@@ -66,7 +67,7 @@ pub fn cgroups(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Pages of the same content that are kept once: <https://docs.kernel.org/admin-guide/mm/ksm.html>
+/// Collects kernel samepage merging statistics (<https://docs.kernel.org/admin-guide/mm/ksm.html>).
 pub fn ksmd(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FILES: [Attribute; 9] = [
         ("full_scans", "full_scans_total", 1.0),
@@ -84,7 +85,7 @@ pub fn ksmd(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// `Node 0 Active(anon): 12 kB`, and `numa_hit 12`.
+/// Converts each NUMA node's `meminfo` (`Node 0 Active(anon): 12 kB`) and `numastat` (`numa_hit 12`).
 pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const NODES: &str = "devices/system/node";
     const HELP: &str = "What the kernel says of the memory of a NUMA node.";
@@ -106,7 +107,7 @@ pub fn meminfo_numa(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// `Mitigation: Retpolines`: <https://docs.kernel.org/admin-guide/hw-vuln/>
+/// Converts values such as `Mitigation: Retpolines` (<https://docs.kernel.org/admin-guide/hw-vuln/>).
 pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "devices/system/cpu/vulnerabilities";
     let family = out.gauge("node_cpu_vulnerabilities_info", "A known flaw of CPUs; the value is 1.");
@@ -124,7 +125,8 @@ pub fn cpu_vulnerabilities(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Settings of the kernel. `fs.file-nr:total,current,max` names the numbers of one that has several.
+/// Collects kernel parameters. The form `fs.file-nr:total,current,max` names the values of a multi-value
+/// parameter.
 pub fn sysctl(asked: &Sysctl, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |name: &str| {
         let text = host.proc(&format!("sys/{}", name.replace('.', "/")));

@@ -1,4 +1,4 @@
-//! Disks and arrays of disks.
+//! Collectors for disks and software RAID arrays.
 
 use std::collections::HashMap;
 use std::io;
@@ -9,8 +9,8 @@ use component::exporter::{Kind, Page};
 use super::super::filter::Filter;
 use super::super::host::{Host, number, wrong};
 
-/// The columns of `/proc/diskstats` after the name, and what one of it is worth: sectors have 512 bytes
-/// whatever the disk has, times are milliseconds. <https://docs.kernel.org/admin-guide/iostats.html>
+/// The columns of `/proc/diskstats` after the device name, with their scale factors. Sectors are always 512
+/// bytes, and times are in milliseconds (<https://docs.kernel.org/admin-guide/iostats.html>).
 const COLUMNS: [(&str, f64, &str); 17] = [
     ("reads_completed_total", 1.0, "Reads."),
     ("reads_merged_total", 1.0, "Reads that were joined with others."),
@@ -56,7 +56,7 @@ pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::R
         let kind = if column.ends_with("_total") { Kind::Counter } else { Kind::Gauge };
         let family = out.family(format_args!("node_disk_{column}"), *help, kind);
         for disk in &disks {
-            // Older kernels have fewer.
+            // Older kernels have fewer columns.
             if let Some(value) = disk.numbers.get(at) {
                 family.add(&[("device", disk.name)], number(value)? * unit);
             }
@@ -66,7 +66,7 @@ pub fn diskstats(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::R
     Ok(())
 }
 
-/// What udev knows of disks.
+/// Writes the info metrics from the udev properties of disks.
 fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
     let of = |disk: &Disk<'_>, keys: &[&str]| {
         let found = keys.iter().find_map(|key| disk.udev.get(*key).filter(|value| !value.is_empty()));
@@ -137,7 +137,7 @@ fn infos(disks: &[Disk<'_>], host: &mut Host, out: &mut Page) {
     }
 }
 
-/// The properties of a device: lines such as `E:ID_MODEL=…`.
+/// Reads the udev properties of a device, from lines such as `E:ID_MODEL=…`.
 fn udev(path: &Path) -> HashMap<String, String> {
     let text = std::fs::read(path).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
@@ -145,7 +145,7 @@ fn udev(path: &Path) -> HashMap<String, String> {
     properties.map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
 }
 
-/// An array, from its lines in `/proc/mdstat`.
+/// A RAID array from `/proc/mdstat`.
 #[derive(Debug, PartialEq)]
 struct Array<'a> {
     name: &'a str,
@@ -194,10 +194,10 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
     ] {
         let family = out.gauge(name, help);
         for device in &devices {
-            // While an array grows: `11 (10)`.
+            // While an array is being reshaped, the value looks like `11 (10)`.
             let text = host.sys(&format!("block/{device}/md/{file}")).unwrap_or_default();
             let count = number(text.split(' ').next().unwrap_or_default()).ok();
-            // An array without spare disks lacks none.
+            // An array without redundancy has no `degraded` file, which counts as 0.
             if let Some(count) = count.or((file == "degraded").then_some(0.0)) {
                 family.add(&[("device", device)], count);
             }
@@ -206,7 +206,8 @@ pub fn mdadm(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// `md0 : active raid1 sda1[0] sdb1[1](F)`, a line about blocks, and what is under way.
+/// Parses `/proc/mdstat`. Each array has a line such as `md0 : active raid1 sda1[0] sdb1[1](F)`, a line with
+/// its blocks, and optionally a progress line.
 fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
     let lines: Vec<&str> = text.lines().collect();
     let mut arrays = Vec::new();
@@ -237,13 +238,13 @@ fn arrays(text: &str) -> io::Result<Vec<Array<'_>>> {
     Ok(arrays)
 }
 
-/// `[4/3]`: disks that are required, and those that are there.
+/// Parses the numbers of required and active disks from `[4/3]`.
 fn disks(status: &str) -> Option<(f64, f64)> {
     let pairs = status.split('[').filter_map(|part| part.split_once(']')?.0.split_once('/'));
     pairs.filter_map(|(required, active)| Some((required.parse().ok()?, active.parse().ok()?))).next_back()
 }
 
-/// `recovery = 8.5% (16775552/195310144)`: what is being done, and how far it is.
+/// Parses the running operation and its synced blocks from `recovery = 8.5% (16775552/195310144)`.
 fn under_way<'a>(lines: &[&str]) -> Option<(&'a str, f64)> {
     const WORDS: [(&str, &str); 4] =
         [("recovery", "recovering"), ("reshape", "reshaping"), ("check", "check"), ("resync", "resync")];

@@ -1,4 +1,4 @@
-//! How full file systems are.
+//! The `filesystem` collector.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -14,32 +14,34 @@ use super::super::filter::Filter;
 use super::super::host::Host;
 use crate::mounts::{Asked, Mount, State};
 
-/// How many file systems have a file open for them.
+/// The maximum number of file systems whose `options` file is kept open.
 const MAX_WATCHED: usize = 32;
 
 pub struct Filesystem {
     mount_points: Filter,
     types: Filter,
     asked: Asked,
-    /// The table of mounts as it was last read, and those of them that are shown.
+    /// The mount table as last read, and the mounts in it that pass the filters.
     table: String,
     mounts: Vec<Mount>,
-    /// Whether nobody has tried yet to watch that table.
+    /// Whether no attempt has been made yet to watch this version of the table.
     is_new: bool,
     watch: Option<Watch>,
-    /// What they said last.
+    /// The `statfs` results of the previous scrape.
     states: Vec<State>,
 }
 
-/// Tells that the table has changed, which takes the kernel long to write.
+/// Detects changes to the mount table without reading it, which is expensive for the kernel.
 struct Watch {
     table: File,
-    /// Of each ext4 that can be written to: after an error it turns `emergency_ro`, and nothing else tells.
+    /// The `options` file of each writable ext4 file system. Only this file reveals a switch to
+    /// `emergency_ro` after an error.
     options: Vec<File>,
 }
 
 impl Watch {
-    /// Of changes from now on; none if the kernel does not tell them.
+    /// Starts watching for changes. Returns `None` if change notifications are unavailable or there are too
+    /// many file systems.
     fn new(table: &str, mounts: &[Mount], host: &Host) -> Option<Self> {
         host.announced?;
         let table = File::open(host.proc.join(table)).ok()?;
@@ -57,7 +59,8 @@ impl Watch {
         Some(Self { table, options: at_risk.into_iter().map(options).collect::<Option<_>>()? })
     }
 
-    /// <https://man7.org/linux/man-pages/man5/proc_pid_mounts.5.html>
+    /// Returns whether the mounts are unchanged
+    /// (<https://man7.org/linux/man-pages/man5/proc_pid_mounts.5.html>).
     fn is_quiet(&self) -> bool {
         let mut text = [0; 2048];
         let is_sound = |options: &File| {
@@ -95,7 +98,7 @@ impl Filesystem {
             self.read(host)?;
         }
         let mut states = self.asked.states(&self.mounts, &host.root);
-        // Nobody tells that a file system has turned read-only by itself, or that its folder was moved.
+        // There is no notification when a file system turns read-only by itself or its mount point moves.
         let outline =
             |state: &State| state.as_ref().ok().map(|state| (state.f_type, state.f_flags, state.f_blocks));
         if is_quiet && !states.iter().map(outline).eq(self.states.iter().map(outline)) && self.read(host)? {
@@ -106,13 +109,14 @@ impl Filesystem {
         Ok(())
     }
 
-    /// Reads the table, and says whether it is another one.
+    /// Reads the mount table and returns whether it has changed.
     fn read(&mut self, host: &mut Host) -> io::Result<bool> {
         let mut read = |table| host.proc(table).map(|text| (table, text));
-        // What process 1 sees, as this one may be in a container.
+        // Prefer the mounts of process 1, because this process may be in a container.
         let (table, text) = read("1/mountinfo").or_else(|_| read("self/mountinfo"))?;
         if text == self.table {
-            // Once for a table that stays. A change right before the watch began would not be told.
+            // Start one watch per stable table. Read the table again afterwards, because the watch would miss
+            // a change just before it started.
             if std::mem::take(&mut self.is_new) {
                 let watch = Watch::new(table, &self.mounts, host);
                 self.watch = watch.filter(|_| host.proc(table).is_ok_and(|now| now == text));

@@ -1,4 +1,4 @@
-//! What kind of machine it is, and what time it has.
+//! Collectors for the machine's identity, clock, CPU frequency and energy use.
 
 use std::collections::HashMap;
 use std::io;
@@ -25,10 +25,11 @@ pub fn uname(_: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// `/etc/os-release`: <https://www.freedesktop.org/software/systemd/man/latest/os-release.html>
+/// The `os` collector, which reads `/etc/os-release`
+/// (<https://www.freedesktop.org/software/systemd/man/latest/os-release.html>).
 #[derive(Default)]
 pub struct Release {
-    /// Which file it was and when it was changed, and the part of the page that was made of it.
+    /// The file's identity and change time, and the metrics text rendered from it.
     last: Option<((u64, u64, i64, i64), String)>,
 }
 
@@ -76,7 +77,7 @@ fn os(text: &str, out: &mut Page) -> io::Result<()> {
     };
     out.gauge("node_os_info", "The operating system; the value is 1.")
         .add(&LABELS.map(|label| (label, of(label))), 1.0);
-    // `12.04.5` counts as 12.04.
+    // Only the first two parts count: `12.04.5` becomes 12.04.
     let version: Vec<&str> = of("version_id").splitn(3, '.').take(2).collect();
     if let Ok(version) = version.join(".").parse::<f64>() {
         let labels = ["id", "id_like", "name"].map(|label| (label, of(label)));
@@ -101,7 +102,7 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
     out.gauge("node_time_zone_offset_seconds", "How far the machine's time zone is ahead of UTC.")
         .add(&[("time_zone", &zone)], f64::from(zoned.offset().seconds()));
     const SOURCES: &str = "devices/system/clocksource";
-    let devices = host.sys_names(SOURCES).unwrap_or_default(); // there in most machines
+    let devices = host.sys_names(SOURCES).unwrap_or_default(); // Missing on some machines.
     let devices = devices.iter().filter_map(|name| Some((name, name.strip_prefix("clocksource")?)));
     let (mut available, mut current) = (Vec::new(), Vec::new());
     for (name, device) in devices {
@@ -122,7 +123,7 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// How well the clock is kept: `adjtimex(2)`.
+/// Collects the clock synchronisation state from `adjtimex(2)`.
 pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let clock = clock::state()?;
     for (name, help, value) in [
@@ -157,7 +158,7 @@ pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// What the firmware says of the machine. Serial numbers are for root alone.
+/// Collects the firmware's DMI information. Only root can read the serial numbers.
 pub fn dmi(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FILES: [(&str, &str); 20] = [
         ("bios_date", "bios_date"),
@@ -189,7 +190,7 @@ pub fn dmi(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Frequencies of the CPUs; the kernel has them in kHz.
+/// Collects CPU frequencies, which the kernel reports in kHz.
 pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const CPUS: &str = "devices/system/cpu";
     let cpus = host.sys_names(CPUS)?;
@@ -236,13 +237,13 @@ pub fn cpufreq(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Energy that packages, cores and memory have used, where the processor counts it.
+/// Collects the energy used by packages, cores and memory, on processors that support RAPL.
 pub fn rapl(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const ZONES: &str = "class/powercap";
     let mut seen = HashMap::<String, usize>::new();
     for zone in host.sys_names(ZONES)?.iter().filter(|name| name.contains(':')) {
         let name = host.sys(&format!("{ZONES}/{zone}/name"))?;
-        // `package-0` is the package with the index 0.
+        // A name such as `package-0` includes the zone's index.
         let (name, index) = match name.rsplit_once('-') {
             Some((name, index)) if index.parse::<u32>().is_ok() => (name.to_owned(), index.to_owned()),
             _ => {

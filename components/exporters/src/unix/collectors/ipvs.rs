@@ -1,4 +1,4 @@
-//! Load balancing of the kernel: `/proc/net/ip_vs` and its sums.
+//! The `ipvs` collector, which reads `/proc/net/ip_vs` and `/proc/net/ip_vs_stats`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +24,7 @@ const OF_BACKENDS: [(&str, &str); 3] = [
 ];
 
 pub struct Ipvs {
-    /// Places in [`LABELS`]. Backends that are the same in these are added up.
+    /// The indexes in [`LABELS`] of the labels to keep. Backends with equal values are summed.
     shown: Vec<usize>,
 }
 
@@ -60,7 +60,7 @@ impl Ipvs {
         Ok(())
     }
 
-    /// Behind three lines of headings: each service, and its backends below it.
+    /// Parses `/proc/net/ip_vs`: three header lines, then each service followed by its backends.
     fn backends(&self, text: &str) -> Option<BTreeMap<Vec<String>, [f64; 3]>> {
         let mut backends = BTreeMap::<_, [f64; 3]>::new();
         let mut labels: [String; 6] = Default::default();
@@ -87,7 +87,7 @@ impl Ipvs {
     }
 }
 
-/// `C0A80016:0CEA`, or `[2620:0000:…:0001]:0050`.
+/// Parses a hexadecimal address and port, such as `C0A80016:0CEA` or `[2620:0000:…:0001]:0050`.
 fn address(text: &str) -> Option<(String, String)> {
     let (host, port) = text.rsplit_once(':')?;
     let host = match host.strip_prefix('[') {

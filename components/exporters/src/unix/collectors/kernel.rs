@@ -1,4 +1,4 @@
-//! What the kernel says in a line or two.
+//! Collectors for general kernel statistics.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -18,7 +18,7 @@ pub fn loadavg(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Files that are open, and how many may be.
+/// Collects the number of open files and its limit.
 pub fn filefd(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc_whole("sys/fs/file-nr")?;
     let [open, _, most] = text.split_ascii_whitespace().collect::<Vec<_>>()[..] else {
@@ -36,7 +36,7 @@ pub fn entropy(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Lines of `/proc/stat` that are no CPU.
+/// Collects the lines of `/proc/stat` other than CPU times.
 pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.shared("stat")?;
     let lines: Vec<(&str, &str)> = text.lines().filter_map(|line| line.split_once(' ')).collect();
@@ -61,12 +61,12 @@ pub fn stat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// How long CPUs ran processes and let them wait.
+/// Collects the scheduler's running and waiting times per CPU.
 pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc("schedstat")?;
     let cpus = text.lines().filter_map(|line| line.strip_prefix("cpu")?.split_once(' '));
     let cpus: Vec<(&str, Vec<&str>)> = cpus.map(|(cpu, rest)| (cpu, rest.split(' ').collect())).collect();
-    // https://docs.kernel.org/scheduler/sched-stats.html: the last three of nine.
+    // These are the last three of nine fields (https://docs.kernel.org/scheduler/sched-stats.html).
     for (at, unit, name, help) in [
         (6, 1e9, "node_schedstat_running_seconds_total", "Seconds for which a CPU ran processes."),
         (7, 1e9, "node_schedstat_waiting_seconds_total", "Seconds for which processes waited for a CPU."),
@@ -80,13 +80,13 @@ pub fn schedstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Processes and threads by what they do.
+/// Counts processes and threads by state.
 pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let (mut pids, mut threads) = (0.0, 0.0);
     let (mut states, mut thread_states) = (BTreeMap::<char, f64>::new(), BTreeMap::<char, f64>::new());
     for pid in numbered(&host.proc)? {
         let folder = host.proc.join(&pid);
-        // Many have ended since their names were read.
+        // The process may have exited since the directory was listed.
         let Some((state, count)) = state_of(&folder.join("stat")) else { continue };
         pids += 1.0;
         threads += count;
@@ -128,16 +128,17 @@ pub fn processes(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Folders that are called by a number.
+/// Lists the directory entries whose name starts with a digit.
 fn numbered(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = names(folder)?;
     names.retain(|name| name.starts_with(|first: char| first.is_ascii_digit()));
     Ok(names)
 }
 
-/// State and number of threads; the name before them is in brackets and may hold anything.
+/// Returns the state and thread count from a `stat` file. The name before them is in parentheses and may
+/// contain any character.
 fn state_of(stat: &Path) -> Option<(char, f64)> {
-    // Some 300 bytes, which come at once.
+    // The file has about 300 bytes, which one read returns.
     let mut text = [0; 1024];
     let length = File::open(stat).ok()?.read(&mut text).ok()?;
     let text = &text[..length];

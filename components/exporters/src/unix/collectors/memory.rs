@@ -1,4 +1,4 @@
-//! Memory and paging.
+//! Collectors for memory, paging and pressure stall information.
 
 use std::io;
 
@@ -8,7 +8,7 @@ use super::super::filter::Filter;
 use super::super::host::{Host, number};
 use super::super::named::Named;
 
-/// `/proc/meminfo`: `Active(anon):  12 kB` is `node_memory_Active_anon_bytes`.
+/// Converts `/proc/meminfo`: `Active(anon): 12 kB` becomes `node_memory_Active_anon_bytes`.
 pub fn meminfo(lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut metric = |name: &str, value: &str| {
         let unit = if value.ends_with(" kB") { "_bytes" } else { "" };
@@ -21,7 +21,7 @@ pub fn meminfo(lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result
     Ok(())
 }
 
-/// `/proc/vmstat`, the lines that are asked for.
+/// Converts the fields of `/proc/vmstat` that pass the filter.
 pub fn vmstat(fields: &mut Filter, lines: &mut Named, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut metric = |name: &str, _: &str| fields.shows(name).then(|| format!("node_vmstat_{name}"));
     for (name, value) in lines.read(&host.proc_table("vmstat")?, &mut metric) {
@@ -30,7 +30,7 @@ pub fn vmstat(fields: &mut Filter, lines: &mut Named, host: &mut Host, out: &mut
     Ok(())
 }
 
-/// How long processes have waited for CPU, memory and disks. `full`: none of them could go on.
+/// Collects how long processes stalled on CPU, memory, I/O and IRQs. `full` means that all were stalled.
 pub fn pressure(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut found = Err(io::ErrorKind::NotFound.into());
     for (resource, shows) in [("cpu", "some"), ("io", "some full"), ("memory", "some full"), ("irq", "full")]

@@ -1,5 +1,7 @@
-//! What can be collected. Names, labels and units are those of node_exporter 1.10, which Alloy 1.18 has
-//! inside: <https://github.com/prometheus/node_exporter>
+//! The list of collectors.
+//!
+//! Metric names, labels and units match node_exporter 1.10, which Alloy 1.18 embeds
+//! (<https://github.com/prometheus/node_exporter>).
 
 mod adapters;
 mod attributes;
@@ -30,12 +32,12 @@ use super::filter::Filter;
 use super::host::Host;
 use super::named::Named;
 
-/// Reads and shows one thing. An error leaves none of its metrics.
+/// A collector's function. If it fails, all metrics that it wrote are discarded.
 pub type Collect = Box<dyn FnMut(&mut Host, &mut Page) -> io::Result<()> + Send>;
 
 type New = fn(&Arguments) -> Result<Collect, String>;
 
-/// Collectors by name, whether they run without being asked for, and how they begin.
+/// Each collector's name, whether it is on by default, and its constructor.
 pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("arp", true, |given| {
         let mut devices = Filter::new("arp", &given.arp.device_include, &given.arp.device_exclude)?;
@@ -152,7 +154,8 @@ pub const COLLECTORS: &[(&str, bool, New)] = &[
     ("zfs", true, |_| Ok(Box::new(volumes::zfs))),
 ];
 
-/// Collectors of node_exporter that are not here yet. Asking for one shows in the health, the others work.
+/// The node_exporter collectors that are not implemented. Enabling one is reported in the component's health
+/// and does not affect the others.
 pub const MISSING: &[&str] = &[
     "boottime",
     "devstat",

@@ -1,5 +1,7 @@
-//! What network devices are: `/sys/class/net`. That has 22 files for each, which seldom change. So they are
-//! read when netlink, which tells of all devices in one answer, says something new.
+//! The `netclass` collector, which reads the properties of network devices from `/sys/class/net`.
+//!
+//! Each device has 22 files that rarely change. They are read again only if a netlink dump, which covers all
+//! devices in one request, differs from the previous one.
 
 use std::io;
 
@@ -9,7 +11,7 @@ use super::super::filter::Filter;
 use super::super::host::Host;
 use super::super::netlink::{Netlink, attributes, word};
 
-/// Files below `/sys/class/net/<device>`, what they are called as metrics, and whether they ever change.
+/// Files in `/sys/class/net/<device>`, with their metric name and type, and whether they can change.
 const PROPERTIES: [(&str, &str, Kind, bool); 14] = [
     ("carrier", "carrier", Kind::Gauge, true),
     ("carrier_changes", "carrier_changes_total", Kind::Counter, true),
@@ -28,8 +30,8 @@ const PROPERTIES: [(&str, &str, Kind, bool); 14] = [
 ];
 
 const IFINDEX: usize = 6;
-/// Telling of a device costs the kernel as much as a few files. So it is not asked if there are more than so
-/// many devices for each that is shown.
+/// Netlink is not used if there are more than this many devices per reported device, because dumping a device
+/// costs the kernel as much as reading a few files.
 const MAX_FOR_EACH_SHOWN: usize = 4;
 
 /// From `include/uapi/linux/rtnetlink.h` and `if_link.h`.
@@ -39,8 +41,8 @@ const IFLA_ADDRESS: u16 = 1;
 const IFLA_IFNAME: u16 = 3;
 const IFLA_EXT_MASK: u16 = 29;
 const RTEXT_FILTER_SKIP_STATS: u32 = 8;
-/// The attributes for what the files say: address, broadcast, name, MTU, link, length of the queue, state,
-/// mode, alias, group, carrier and its three counters. Type, index and dormancy are in `ifinfomsg`.
+/// The netlink attributes that correspond to the files: address, broadcast, name, MTU, link, queue length,
+/// state, mode, alias, group, carrier and its three counters. Type, index and dormancy are in `ifinfomsg`.
 const REPORTED: [u16; 14] = [IFLA_ADDRESS, 2, IFLA_IFNAME, 4, 5, 13, 16, 17, 20, 27, 33, 35, 47, 48];
 
 pub struct Netclass {
@@ -50,7 +52,7 @@ pub struct Netclass {
     last: Option<Last>,
 }
 
-/// The devices of an earlier scrape, with their part of the page, and what the kernel said of them.
+/// The devices of an earlier scrape, their rendered metrics, and the netlink dump at that time.
 struct Last {
     devices: Vec<Device>,
     page: String,
@@ -73,7 +75,7 @@ impl Netclass {
             return Ok(());
         }
         let names = host.sys_names("class/net")?;
-        // That one is a file.
+        // `bonding_masters` is a file, not a device.
         let all: Vec<&String> = names.iter().filter(|name| *name != "bonding_masters").collect();
         let names: Vec<&String> = all.iter().copied().filter(|name| self.shown.shows(name)).collect();
         let is_worth_it = host.announced.is_some() && all.len() <= names.len() * MAX_FOR_EACH_SHOWN;
@@ -83,15 +85,15 @@ impl Netclass {
         show(&devices, self.hides_invalid_speed, &mut page);
         let page = page.finish();
         out.append(&page);
-        // Asked again, as a device may have changed while its files were read.
+        // Dump again, because a device may have changed while its files were read.
         let links =
             links.filter(|links| are_of(links, all.len(), &devices) && self.links().as_ref() == Some(links));
         self.last = links.map(|links| Last { devices, page, links, announced: host.announced });
         Ok(())
     }
 
-    /// What the kernel says of all devices, as attributes: for each its `ifinfomsg` as kind 0, then those of
-    /// [`REPORTED`]. Nothing if it may not be asked.
+    /// Dumps all devices as a list of attributes: for each device, its `ifinfomsg` as type 0, followed by the
+    /// attributes in [`REPORTED`]. Returns `None` if netlink is unavailable.
     fn links(&mut self) -> Option<Vec<u8>> {
         let mut kernel = self.kernel.take().or_else(|| Netlink::open(None).ok())?;
         let mut question = Vec::from([0; IFINFOMSG]);
@@ -117,7 +119,8 @@ fn push(kind: u16, value: &[u8], attributes: &mut Vec<u8>) {
     attributes.resize(attributes.len().next_multiple_of(4), 0);
 }
 
-/// Whether netlink speaks of these devices. In a container `/sys` may be the machine's, and the network not.
+/// Returns whether the netlink dump describes these devices. A container may have the host's `/sys` but its
+/// own network namespace.
 fn are_of(links: &[u8], count: usize, devices: &[Device]) -> bool {
     let mut all: Vec<(Option<f64>, &[u8], String)> = Vec::new();
     for (kind, value) in attributes(links) {
@@ -138,7 +141,7 @@ fn are_of(links: &[u8], count: usize, devices: &[Device]) -> bool {
     all.len() == count && devices.iter().all(is_there)
 }
 
-/// What is known of a network device.
+/// The properties of a network device.
 struct Device {
     name: String,
     properties: [Option<f64>; PROPERTIES.len()],
@@ -147,12 +150,12 @@ struct Device {
     unreported: Unreported,
 }
 
-/// What netlink does not tell, or not in the same way.
+/// The properties that netlink does not report, or reports differently.
 #[derive(PartialEq)]
 struct Unreported {
     assign_type: Option<f64>,
     flags: Option<f64>,
-    /// In megabits. One that does not know its speed has none, or -1.
+    /// The speed in Mbit/s. It is missing or -1 if unknown.
     speed: Option<f64>,
     duplex: String,
 }
@@ -169,7 +172,7 @@ impl Device {
     }
 
     fn is_unchanged(&self, host: &mut Host) -> bool {
-        // The kernel tells no speed of one that is switched off.
+        // The kernel reports no speed for a device that is down.
         let is_on = self.unreported.flags.is_none_or(|flags| flags as u64 & 1 == 1);
         Unreported::read(&self.name, is_on, host) == self.unreported
     }

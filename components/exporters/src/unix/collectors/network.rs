@@ -1,4 +1,4 @@
-//! Network devices and protocols.
+//! Collectors for network devices and protocols.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -46,10 +46,11 @@ pub fn netdev(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Resu
     Ok(())
 }
 
-/// Counters of protocols, those that are asked for: `Tcp_InSegs`. The kernel has hundreds.
+/// The `netstat` collector. It exposes the protocol counters, such as `Tcp_InSegs`, that pass the filter; the
+/// kernel has hundreds.
 pub struct Netstat {
     fields: Filter,
-    /// For each line of names: at which places those are that are shown, and what they are called.
+    /// A cache of each header line, with the positions and metric names of its selected counters.
     lines: Vec<(String, Vec<(usize, String)>)>,
     of_ipv6: Named,
 }
@@ -77,7 +78,7 @@ impl Netstat {
             }
             place += 1;
         }
-        // Without IPv6 there is no such file. `Ip6InReceives` is `Ip6_InReceives`.
+        // This file is missing without IPv6. `Ip6InReceives` is renamed to `Ip6_InReceives`.
         let text = host.proc_whole("net/snmp6").unwrap_or_default();
         let mut metric = |name: &str, _: &str| {
             let key = name.replacen('6', "6_", 1);
@@ -89,7 +90,7 @@ impl Netstat {
         Ok(())
     }
 
-    /// Reads names: `Tcp: InSegs OutSegs`.
+    /// Selects the counters from a header line such as `Tcp: InSegs OutSegs`.
     fn choose(&mut self, names: &str) -> Option<Vec<(usize, String)>> {
         let (protocol, names) = names.split_once(": ")?;
         let keys = names.split(' ').map(|name| format!("{protocol}_{name}")).enumerate();
@@ -117,14 +118,14 @@ pub fn sockstat(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// How each CPU copes with packets: `/proc/net/softnet_stat`, in hexadecimal numbers without names.
+/// Collects packet processing per CPU from `/proc/net/softnet_stat`, which has unnamed hexadecimal columns.
 pub fn softnet(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let text = host.proc_table("net/softnet_stat")?;
     let mut cpus = Vec::new();
     for (line, words) in text.lines().enumerate() {
         let words = words.split_ascii_whitespace().map(|word| u32::from_str_radix(word, 16));
         let words: Vec<u32> = words.collect::<Result<_, _>>().map_err(|error| wrong(&error.to_string()))?;
-        // Newer kernels say which CPU it is.
+        // Newer kernels include the CPU number; otherwise the line number is used.
         cpus.push((words.get(12).map_or(line.to_string(), ToString::to_string), words));
     }
     for (at, name, kind, help) in [
@@ -157,13 +158,13 @@ pub fn arp(devices: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
     Ok(())
 }
 
-/// Connections that the firewall follows.
+/// Collects connection tracking statistics.
 pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut read = |file: &str| number(&host.proc_whole(&["sys/net/netfilter/", file].concat())?);
     let (entries, limit) = (read("nf_conntrack_count")?, read("nf_conntrack_max")?);
     out.gauge("node_nf_conntrack_entries", "Connections that are followed.").one(entries);
     out.gauge("node_nf_conntrack_entries_limit", "How many connections can be followed.").one(limit);
-    // Many kernels are built without.
+    // Many kernels are built without this file.
     let Ok(text) = host.proc_table("net/stat/nf_conntrack") else { return Ok(()) };
     let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     let names = lines.next().unwrap_or_default();
@@ -186,7 +187,7 @@ pub fn conntrack(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Memory that waits in UDP sockets.
+/// Collects the bytes queued in UDP sockets.
 pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut found = Err(io::ErrorKind::NotFound.into());
     let mut queues = Vec::new();
@@ -194,7 +195,7 @@ pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
         ("net/udp", "v4", "net/sockstat", "\nUDP: inuse 0 "),
         ("net/udp6", "v6", "net/sockstat6", "\nUDP6: inuse 0\n"),
     ] {
-        // The kernel goes through its whole table of sockets also to find none.
+        // Skip the file if there are no sockets, because the kernel would still scan its whole socket table.
         let is_empty = host.announced.is_some() && host.shared(counts).is_ok_and(|text| text.contains(none));
         let Ok(text) = (if is_empty { Ok(String::new()) } else { host.proc_table(file) }) else { continue };
         let pairs =
@@ -212,7 +213,7 @@ pub fn udp_queues(host: &mut Host, out: &mut Page) -> io::Result<()> {
     found
 }
 
-/// Network devices that are several at once.
+/// Collects the state of bonded network interfaces.
 pub fn bonding(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const DEVICES: &str = "class/net";
     let masters = host.sys(&format!("{DEVICES}/bonding_masters"))?;
@@ -223,7 +224,7 @@ pub fn bonding(host: &mut Host, out: &mut Page) -> io::Result<()> {
         for slave in slaves.split_ascii_whitespace() {
             let mut state =
                 |link| host.sys(&format!("{DEVICES}/{master}/{link}_{slave}/bonding_slave/mii_status"));
-            // Older kernels call the link otherwise.
+            // Older kernels name the link `slave_*` instead of `lower_*`.
             let state = state("lower").or_else(|_| state("slave"))?;
             all += 1.0;
             active += f64::from(u8::from(state == "up"));

@@ -1,4 +1,4 @@
-//! Calls that the machine makes and answers as client and server of NFS: `/proc/net/rpc`.
+//! The `nfs` and `nfsd` collectors, which read NFS client and server statistics from `/proc/net/rpc`.
 
 use std::io;
 
@@ -19,12 +19,12 @@ const CLIENT_4: &str = "Null Read Write Commit Open OpenConfirm OpenNoattr OpenD
     ReleaseLockowner Secinfo FsidPresent ExchangeID CreateSession DestroySession Sequence GetLeaseTime \
     ReclaimComplete GetDeviceInfo LayoutGet LayoutCommit LayoutReturn SecinfoNoName TestStateID FreeStateID \
     GetDeviceList BindConnToSession DestroyClientID Seek Allocate DeAllocate LayoutStats Clone";
-/// The operations of RFC 7530; `-` is one that is not shown.
+/// The operations of RFC 7530. `-` marks a column that is not exposed.
 const SERVER_4: &str = "- - - Access Close Commit Create DelegPurge DelegReturn GetAttr GetFH Link Lock Lockt \
     Locku Lookup LookupRoot Nverify Open OpenAttr OpenConfirm OpenDgrd PutFH - - Read ReadDir ReadLink Remove \
     Rename Renew RestoreFH SaveFH SecInfo SetAttr SetClientID SetClientIDConfirm Verify Write RelLockOwner";
 
-/// A line's first word, the place of a number in it, the metric and its labels.
+/// A line's first word, the index of a number in that line, the metric name and its labels.
 type Column = (&'static str, usize, &'static str, &'static [(&'static str, &'static str)]);
 
 const CLIENT: [Column; 6] = [
@@ -65,7 +65,7 @@ pub fn server(host: &mut Host, out: &mut Page) -> io::Result<()> {
     show("nfsd", &SERVER, methods, "Null", host, out)
 }
 
-/// What a kernel does not count is 0.
+/// Writes the metrics of one file. Counters that the kernel lacks are reported as 0.
 fn show(
     file: &str,
     columns: &[Column],
@@ -85,7 +85,7 @@ fn show(
         add(format!("node_{file}_{name}"), HELP, labels, value, out);
     }
     for (version, (key, methods)) in ["2", "3", "4"].into_iter().zip(methods) {
-        // The first number says how many follow.
+        // The first number is the count of those that follow.
         for (method, value) in methods.split(' ').zip(numbers(key).skip(1)) {
             if method != "-" && method != hidden {
                 let labels = [("proto", version), ("method", method)];

@@ -1,4 +1,4 @@
-//! Temperatures, fans, power supplies and memory errors.
+//! Collectors for temperatures, fans, power supplies, NVMe devices and memory errors.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -36,14 +36,14 @@ pub fn thermal_zone(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// A chip, and what tells it from others on its device.
+/// A sensor chip. `own` is its driver's name, which distinguishes chips on the same device.
 struct Chip {
     name: String,
     own: String,
     folder: PathBuf,
 }
 
-/// Sensors of chips. <https://docs.kernel.org/hwmon/sysfs-interface.html>
+/// Collects hardware sensors (<https://docs.kernel.org/hwmon/sysfs-interface.html>).
 pub fn hwmon(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<()> {
     let folder = host.sys.join("class/hwmon");
     let chips: Vec<Chip> = names(&folder)?.iter().map(|name| chip(folder.join(name), name)).collect();
@@ -63,7 +63,7 @@ pub fn hwmon(shown: &mut Filter, host: &mut Host, out: &mut Page) -> io::Result<
     Ok(())
 }
 
-/// The name of the device below that of its bus, as they stay the same; else what the driver calls it.
+/// Names a chip after its bus and device, which are stable, or otherwise after its driver.
 fn chip(folder: PathBuf, entry: &str) -> Chip {
     let own = clean(&fs::read_to_string(folder.join("name")).unwrap_or_default());
     let device = fs::canonicalize(folder.join("device")).ok();
@@ -85,7 +85,7 @@ fn clean(name: &str) -> String {
     lower.chars().map(kept).collect::<String>().trim_matches('_').to_owned()
 }
 
-/// What sensors measure, longer words first, and what one of it is worth.
+/// The sensor types with their scale factors and unit suffixes. Longer prefixes come first.
 const KINDS: [(&str, f64, &str); 13] = [
     ("update_interval", 1e-3, "seconds"),
     ("beep_enable", 1.0, ""),
@@ -107,7 +107,7 @@ fn sensors(name: &str, chip: &Chip, out: &mut Page) {
         out.more("node_hwmon_chip_names", "What a chip is called; the value is 1.", Kind::Gauge)
             .add(&[("chip", name), ("chip_name", &chip.own)], 1.0);
     }
-    // Some drivers have their files one folder deeper.
+    // Some drivers keep their files in the `device` subdirectory.
     let own = names(&chip.folder).unwrap_or_default();
     own.iter().for_each(|file| element(name, &chip.folder, file, out));
     let folder = chip.folder.join("device");
@@ -116,15 +116,15 @@ fn sensors(name: &str, chip: &Chip, out: &mut Page) {
     }
 }
 
-/// `temp1_input`: a kind of sensor, its number, and what of it is in the file.
+/// Converts one sensor file. A name such as `temp1_input` consists of the type, the index and the element.
 fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     let Some((kind, unit, suffix)) = KINDS.iter().find(|(kind, ..)| file.starts_with(kind)) else { return };
     let rest = &file[kind.len()..];
     let digits = rest.len() - rest.trim_start_matches(|one: char| one.is_ascii_digit()).len();
     let (index, element) = rest.split_at(digits);
-    // `input` begins as `in` does, and is none.
+    // Skip files such as `input`, which only start like the type `in`.
     if !element.is_empty() && (!element.starts_with('_') || index.is_empty()) {
-        return; // nor are `energy_now` and others of a battery
+        return; // Also skips battery files such as `energy_now`.
     }
     let element = element.trim_start_matches('_');
     let read = |file: &str| fs::read_to_string(folder.join(file)).ok().map(|text| text.trim().to_owned());
@@ -137,7 +137,7 @@ fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     }
     let Ok(value) = number(&text) else { return };
     if *kind == "freq" {
-        // Named by its label, and shown only with one.
+        // A frequency sensor is named by its label, and skipped if it has none.
         if let Some(label) = read(&format!("freq{index}_label")).filter(|_| element == "input") {
             out.more("node_hwmon_freq_freq_mhz", "Frequency of a graphics card.", Kind::Gauge)
                 .add(&[("chip", chip), ("sensor", &clean(&label))], value / 1e6);
@@ -150,7 +150,7 @@ fn element(chip: &str, folder: &Path, file: &str, out: &mut Page) {
     out.more(name, "What a sensor measures.", family).add(&[("chip", chip), ("sensor", &sensor)], value);
 }
 
-/// The metric of a sensor's element, and its value in base units.
+/// Returns the metric name of a sensor's element, and its value in base units.
 fn named(kind: &str, element: &str, has_plain: bool, suffix: &str, value: f64, unit: f64) -> (String, f64) {
     let part = match element {
         "" => String::new(),
@@ -173,7 +173,7 @@ fn named(kind: &str, element: &str, has_plain: bool, suffix: &str, value: f64, u
     }
 }
 
-/// Files below `/sys/class/power_supply/<name>`: what their metrics are called, and how much makes a unit.
+/// Files in `/sys/class/power_supply/<name>`, with their metric names and divisors.
 const SUPPLIES: [(&str, &str, f64); 49] = [
     ("authentic", "authentic", 1.0),
     ("calibrate", "calibrate", 1.0),
@@ -282,11 +282,11 @@ pub fn nvme(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// Errors of the memory, by controller and row.
+/// Collects memory errors by controller and row.
 pub fn edac(host: &mut Host, out: &mut Page) -> io::Result<()> {
     const FOLDER: &str = "devices/system/edac/mc";
     let (mut controllers, mut rows) = (BTreeMap::new(), BTreeMap::new());
-    // Most machines have no controller that counts.
+    // Most machines have no EDAC memory controller.
     let folders = host.sys_names(FOLDER).unwrap_or_default();
     for folder in folders.iter() {
         let Some(controller) = folder.strip_prefix("mc").filter(|index| index.parse::<u32>().is_ok()) else {

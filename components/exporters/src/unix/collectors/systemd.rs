@@ -1,4 +1,5 @@
-//! Units of systemd: <https://www.freedesktop.org/software/systemd/man/latest/org.freedesktop.systemd1.html>
+//! The `systemd` collector
+//! (<https://www.freedesktop.org/software/systemd/man/latest/org.freedesktop.systemd1.html>).
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,11 +15,11 @@ use super::super::host::{Host, wrong};
 const SYSTEMD: &str = "org.freedesktop.systemd1";
 const MANAGER: &str = "/org/freedesktop/systemd1";
 const SYSTEM_BUS: &str = "unix:path=/var/run/dbus/system_bus_socket";
-/// Where systemd answers root on a machine without a bus.
+/// systemd's private socket, which root can use on a machine without a system bus.
 const PRIVATE: &str = "unix:path=/run/systemd/private";
 const STATES: [&str; 5] = ["active", "activating", "deactivating", "inactive", "failed"];
 
-/// A kind of units, a property of theirs, its metric, how many of it make a unit, and what it is.
+/// A unit type, one of its properties, the metric name, the divisor and the help text.
 type Property = (&'static str, &'static str, &'static str, f64, &'static str);
 
 const USUAL: [Property; 4] = [
@@ -62,7 +63,7 @@ impl Systemd {
     }
 
     pub fn collect(&mut self, host: &mut Host, out: &mut Page) -> io::Result<()> {
-        // The other collectors need some of the time too.
+        // Use at most half of the remaining time, so that the other collectors can run.
         let now = Instant::now();
         let deadline = now + host.deadline.saturating_duration_since(now) / 2;
         let given = std::env::var("DBUS_SYSTEM_BUS_ADDRESS").ok().filter(|address| !address.is_empty());
@@ -108,7 +109,7 @@ impl Systemd {
         }
         for (kind, key, metric, per_unit, help) in self.properties.iter().filter(|(kind, ..)| unit.is(kind)) {
             if let Some(value) = number(systemd, &unit.path, kind, key)? {
-                // node_exporter has refused connections as a gauge.
+                // node_exporter exposes `NRefused` as a gauge.
                 let is_counter = metric.ends_with("_total") && *key != "NRefused";
                 let kind = if is_counter { Kind::Counter } else { Kind::Gauge };
                 out.more(format!("node_systemd_{metric}"), help, kind).add(&[name], value / per_unit);
@@ -141,7 +142,7 @@ impl Unit {
 
 fn of_manager(systemd: &mut Connection, out: &mut Page) -> io::Result<()> {
     let mut read = |key| text(systemd, MANAGER, "Manager", key);
-    // `252.22-1~deb12u1`, `systemd 219`
+    // The version looks like `252.22-1~deb12u1` or `systemd 219`.
     let version = read("Version")?.unwrap_or_default();
     let digits = version.split(|one: char| !one.is_ascii_digit() && one != '.').find(|part| part.len() >= 3);
     let digits: Vec<&str> = digits.unwrap_or_default().split('.').take(2).collect();
@@ -159,7 +160,7 @@ fn of_manager(systemd: &mut Connection, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// None for a property that this version does not have, or a unit that has gone.
+/// Reads a property. Returns `None` if this systemd version lacks it or the unit no longer exists.
 fn property(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<Value>> {
     let (object, interface) = (Object { owner: SYSTEMD, path }, format!("{SYSTEMD}.{kind}"));
     let answer = systemd.call(&object, "org.freedesktop.DBus.Properties", "Get", &[&interface, key])?;
@@ -173,7 +174,7 @@ fn text(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Resu
     })
 }
 
-/// The largest number stands for what is not counted, or has no limit.
+/// Reads a numeric property. `u64::MAX` means "not tracked" or "unlimited", and yields `None`.
 fn number(systemd: &mut Connection, path: &str, kind: &str, key: &str) -> io::Result<Option<f64>> {
     Ok(match property(systemd, path, kind, key)? {
         Some(Value::Number(number)) if number != u64::MAX => Some(number as f64),

@@ -1,5 +1,7 @@
-//! TCP sockets by state. The kernel is asked over netlink, as `/proc/net/tcp` takes seconds on a busy server:
-//! <https://man7.org/linux/man-pages/man7/sock_diag.7.html>
+//! The `tcpstat` collector, which counts TCP sockets by state.
+//!
+//! It uses netlink (<https://man7.org/linux/man-pages/man7/sock_diag.7.html>), because reading
+//! `/proc/net/tcp` takes seconds on a busy server.
 
 use std::io;
 
@@ -9,7 +11,7 @@ use rustix::net::{AddressFamily, netlink};
 use super::super::host::Host;
 use super::super::netlink::{Netlink, word};
 
-/// By their numbers in `include/net/tcp_states.h`, from 1 on.
+/// The states in the order of `include/net/tcp_states.h`, starting at 1.
 const STATES: [&str; 11] = [
     "established",
     "syn_sent",
@@ -23,9 +25,9 @@ const STATES: [&str; 11] = [
     "listen",
     "closing",
 ];
-/// Bytes of `inet_diag_req_v2`.
+/// The size of `inet_diag_req_v2`.
 const QUESTION: usize = 56;
-/// Places of `idiag_state`, `idiag_rqueue` and `idiag_wqueue` in an answer.
+/// The offsets of `idiag_state`, `idiag_rqueue` and `idiag_wqueue` in a response.
 const STATE: usize = 1;
 const QUEUES: [usize; 2] = [56, 60];
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
@@ -40,7 +42,7 @@ struct Sockets {
 pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut sockets = Sockets::default();
     sockets.count(AddressFamily::INET)?;
-    let _ = sockets.count(AddressFamily::INET6); // a kernel may have none
+    let _ = sockets.count(AddressFamily::INET6); // The kernel may lack IPv6.
     let family = out.gauge("node_tcp_connection_states", "TCP sockets in each state, and bytes that wait.");
     for (state, count) in STATES.into_iter().zip(sockets.states).filter(|(_, count)| *count > 0.0) {
         family.add(&[("state", state)], count);
@@ -55,7 +57,7 @@ impl Sockets {
     fn count(&mut self, family: AddressFamily) -> io::Result<()> {
         let mut question = [0; QUESTION];
         question[..2].copy_from_slice(&[family.as_raw() as u8, IPPROTO_TCP]);
-        question[4..8].copy_from_slice(&0xfff_u32.to_ne_bytes()); // in any state
+        question[4..8].copy_from_slice(&0xfff_u32.to_ne_bytes()); // Match all states.
         let mut kernel = Netlink::open(Some(netlink::SOCK_DIAG))?;
         kernel.dump(SOCK_DIAG_BY_FAMILY, &question, &mut |socket| self.add(socket))
     }

@@ -1,4 +1,4 @@
-//! Metrics that others write into files.
+//! The `textfile` collector, which exposes metrics that other programs write to files.
 
 use std::collections::HashMap;
 use std::fs;
@@ -11,10 +11,10 @@ use component::exporter::{Family, Page, text};
 use super::super::host::{Host, names};
 use crate::text::parse;
 
-/// Larger files are a mistake.
+/// The maximum file size. A larger file is almost certainly an error.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// `*.prom` in a folder. What can't be read is told, and the other files are there all the same.
+/// Reads the `*.prom` files in a directory. An unreadable file is logged and does not affect the others.
 pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut has_failed = false;
     let mut times = Vec::new();
@@ -50,7 +50,7 @@ pub fn textfile(folder: &str, _: &mut Host, out: &mut Page) -> io::Result<()> {
 
 fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     let metadata = fs::metadata(path).map_err(|error| error.to_string())?;
-    // A pipe would wait for a writer.
+    // Opening a FIFO would block until it has a writer.
     if !metadata.is_file() {
         return Err("it is no regular file".to_owned());
     }
@@ -66,7 +66,7 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
     Ok((families, written.unwrap_or_default().as_secs() as f64))
 }
 
-/// Several files may have metrics of one name.
+/// Merges a family into the result, because several files may define the same metric.
 fn join(mut family: Family, path: &Path, known: &mut HashMap<String, usize>, out: &mut Vec<Family>) {
     if let Some(at) = known.get(&*family.name) {
         out[*at].metrics.append(&mut family.metrics);

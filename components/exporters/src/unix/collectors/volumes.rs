@@ -1,4 +1,4 @@
-//! What XFS, Btrfs and ZFS count of themselves.
+//! Collectors for XFS, Btrfs and ZFS statistics.
 
 use std::io;
 
@@ -7,7 +7,7 @@ use component::exporter::{Kind, Page};
 use super::super::host::{Host, names, number};
 use super::attributes::{Attribute, add, show};
 
-/// Lines of `/sys/fs/xfs/<device>/stats/stats`: how their metrics begin, and what their columns are called.
+/// The lines of `/sys/fs/xfs/<device>/stats/stats`, with their metric prefix and column names.
 const XFS: [(&str, &str, &str); 8] = [
     ("extent_alloc", "extent_allocation_", "extents_allocated blocks_allocated extents_freed blocks_freed"),
     ("abt", "allocation_btree_", "lookups compares records_inserted records_deleted"),
@@ -25,7 +25,7 @@ const XFS: [(&str, &str, &str); 8] = [
 
 pub fn xfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for device in host.sys_names("fs/xfs").unwrap_or_default().iter().filter(|name| *name != "stats") {
-        // Not all that is there is a device.
+        // Not every entry is a device.
         let Ok(text) = host.sys(&format!("fs/xfs/{device}/stats/stats")) else { continue };
         for (key, values) in text.lines().filter_map(|line| line.split_once(' ')) {
             let Some((_, start, columns)) = XFS.iter().find(|(known, ..)| *known == key) else { continue };
@@ -46,7 +46,7 @@ const COMMITS: [Attribute; 4] = [
     ("total_commit_ms", "commit_seconds_total", 1e3),
 ];
 
-/// <https://btrfs.readthedocs.io/en/latest/ch-sysfs.html>
+/// Collects Btrfs statistics (<https://btrfs.readthedocs.io/en/latest/ch-sysfs.html>).
 pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     for name in host.sys_names("fs/btrfs").unwrap_or_default().iter().filter(|name| name.contains('-')) {
         let folder = format!("fs/btrfs/{name}");
@@ -74,7 +74,7 @@ pub fn btrfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
     Ok(())
 }
 
-/// The room for one kind of blocks, in each way in which they are spread over the devices.
+/// Writes the allocation of one block group type, for each RAID profile.
 fn block_groups(
     folder: &str,
     labels: [(&'static str, &str); 2],
@@ -101,7 +101,7 @@ fn block_groups(
 }
 
 const ZFS: &str = "spl/kstat/zfs";
-/// Files there, and what they are called in the names of metrics.
+/// The kstat files, and their names in metrics.
 const ZFS_PARTS: [(&str, &str); 11] = [
     ("abdstats", "abd"),
     ("arcstats", "arc"),
@@ -129,7 +129,7 @@ pub fn zfs(host: &mut Host, out: &mut Page) -> io::Result<()> {
             }
             continue;
         }
-        // What is a folder is a pool. Datasets come and go while they are read.
+        // Each directory is a pool. Datasets may disappear while they are being read.
         for file in names(&host.proc.join(&path)).unwrap_or_default() {
             if (file == "io" || file == "state" || file.starts_with("objset-"))
                 && let Ok(text) = host.proc_once(&format!("{path}/{file}"))
@@ -158,7 +158,7 @@ fn of_pool(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()>
             }
         }
         _ => {
-            // The name may have spaces.
+            // A dataset name may contain spaces.
             let line = text.lines().find_map(|line| line.strip_prefix("dataset_name")).unwrap_or_default();
             let dataset = line.trim_start().split_once(' ').map_or("", |(_type, name)| name.trim_start());
             for (name, value) in figures(text) {
@@ -170,8 +170,8 @@ fn of_pool(pool: &str, file: &str, text: &str, out: &mut Page) -> io::Result<()>
     Ok(())
 }
 
-/// Lines of name, type and value, behind two of headings. The types 3 and 4 are numbers of 64 bits: OpenZFS,
-/// `include/os/linux/spl/sys/kstat.h`.
+/// Parses a kstat file: two header lines, then name, type and value per line. Types 3 and 4 are 64-bit
+/// integers (`include/os/linux/spl/sys/kstat.h` in OpenZFS).
 fn figures(text: &str) -> impl Iterator<Item = (&str, f64)> {
     text.lines().skip(2).filter_map(|line| {
         let mut words = line.split_ascii_whitespace();
