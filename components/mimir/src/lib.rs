@@ -1,4 +1,4 @@
-//! The family `mimir.*`. Each component is a file and one line in [`COMPONENTS`].
+//! The `mimir.*` components. Each has its own module and one entry in [`COMPONENTS`].
 
 pub mod alerts_kubernetes;
 pub mod rules_kubernetes;

@@ -1,29 +1,31 @@
-//! `mimir.rules.kubernetes`: keeps the PrometheusRules of Kubernetes in Mimir.
+//! `mimir.rules.kubernetes`: synchronises Kubernetes PrometheusRule objects to Mimir.
 
 use std::time::Duration;
 
 use mirror::ruler::{Common, Language, Ruler, Settings, check};
 use syntax::Block;
 
-/// Keeps the PrometheusRules of Kubernetes in Mimir. In a cluster one node does it.
+/// Synchronises Kubernetes PrometheusRule objects to Mimir's ruler. In a cluster of collectors, only one node
+/// does this.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where Mimir is, and which rules it gets.
+    /// The connection to Mimir and the selection of rules.
     #[syntax(squash)]
     pub common: Common,
-    /// How often to compare the rules that Mimir has with those of Kubernetes, whose changes come at once.
+    /// Interval of the full comparison between the rules in Mimir and in Kubernetes. Changes in Kubernetes
+    /// are applied immediately.
     #[syntax(default = Duration::from_secs(300))]
     pub sync_interval: Duration,
-    /// What the namespaces of the rules begin with in Mimir. Give each cluster of Kubernetes and each
-    /// component its own, also two in one configuration: each deletes what begins so and is none of its
-    /// rules.
+    /// Prefix of the rule namespaces in Mimir. Use a different prefix for every component and Kubernetes
+    /// cluster, even within one configuration, because each component deletes the rules under its prefix that
+    /// it does not manage.
     #[syntax(default = "alloy".to_owned())]
     pub mimir_namespace_prefix: String,
-    /// What is between the parts of their names.
+    /// Separator between the parts of a rule namespace's name.
     #[syntax(default = "/".to_owned())]
     pub mimir_namespace_separator: String,
-    /// The path below which Mimir has the API of Prometheus.
+    /// Path prefix of Mimir's Prometheus API. Ignored if `use_legacy_routes` is set.
     #[syntax(default = "/prometheus".to_owned())]
     pub prometheus_http_prefix: String,
 }
@@ -34,7 +36,7 @@ impl Arguments {
     }
 }
 
-/// Mimir, with the API of its ruler.
+/// Describes Mimir's ruler API.
 pub struct Mimir;
 
 impl Ruler for Mimir {

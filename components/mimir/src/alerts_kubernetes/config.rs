@@ -1,4 +1,4 @@
-//! One configuration of all AlertmanagerConfigs.
+//! Merges all AlertmanagerConfigs into one Alertmanager configuration.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use super::receivers::Turner;
 use super::routes::Home;
 use super::{AlertmanagerConfig, Scope, Strategy, failed};
 
-/// What an object adds.
+/// The contribution of one object to the configuration.
 struct Part {
     route: Option<Value>,
     receivers: Vec<Value>,
@@ -18,7 +18,7 @@ struct Part {
     intervals: Vec<Value>,
 }
 
-/// The global configuration with what the objects add, and what is wrong with some of them.
+/// Adds the objects to the global configuration. Also returns the errors of the objects that were skipped.
 pub(super) fn merged(
     mut global: Value,
     objects: &[Arc<AlertmanagerConfig>],
@@ -38,7 +38,7 @@ pub(super) fn merged(
             Err(error) => failures.push(failed(object, error)),
         }
     }
-    // Before those of the global configuration, which would take the alerts.
+    // The objects' routes go first, because a global route could otherwise consume their alerts.
     if let Some(others) = global["route"]["routes"].as_array() {
         routes.extend(others.iter().cloned());
     }

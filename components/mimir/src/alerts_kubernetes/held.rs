@@ -1,4 +1,4 @@
-//! What receivers need of Secrets and ConfigMaps.
+//! Reads the Secrets and ConfigMaps that receivers reference.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::AlertmanagerConfig;
 /// Kind, namespace and name.
 type Reference = (&'static str, String, String);
 
-/// Secrets and ConfigMaps that AlertmanagerConfigs name, with their values.
+/// The data of the Secrets and ConfigMaps that AlertmanagerConfigs reference.
 #[derive(Default)]
 pub(super) struct Held(BTreeMap<Reference, Data>);
 
@@ -32,7 +32,7 @@ impl Trackers {
     }
 }
 
-/// A value of one of them: `{"name": "s", "key": "k"}`.
+/// A reference to one value, such as `{"name": "s", "key": "k"}`.
 #[derive(Clone, Copy)]
 pub(super) struct Key<'a> {
     kind: &'static str,
@@ -41,7 +41,7 @@ pub(super) struct Key<'a> {
 }
 
 impl<'a> Key<'a> {
-    /// Where a field refers to a value, which it does in three forms.
+    /// Parses a field as a reference: either a bare selector, or one nested in `secret` or `configMap`.
     pub fn of(field: &'a Value) -> Option<Self> {
         let within = |kind, field: &'a Value| {
             let fields = field.as_object()?;
@@ -86,7 +86,7 @@ impl Held {
         Ok(held)
     }
 
-    /// The value of a key.
+    /// Returns the value of a key, without trailing newlines.
     pub fn value(&self, namespace: &str, Key { kind, name, key }: Key<'_>) -> Result<&str, String> {
         let place = || format!("the {kind} {namespace}/{name}");
         match self.0.get(&(kind, namespace.to_owned(), name.to_owned())) {

@@ -1,4 +1,4 @@
-//! `mimir.alerts.kubernetes`: makes Mimir's Alertmanager do what the AlertmanagerConfigs of Kubernetes say.
+//! `mimir.alerts.kubernetes`: synchronises Kubernetes AlertmanagerConfig objects to Mimir's Alertmanager.
 
 mod config;
 mod held;
@@ -22,10 +22,10 @@ use syntax::{Block, Secret, Stability};
 
 use held::{Held, Trackers};
 
-/// Where Mimir takes the configuration of a tenant's Alertmanager.
+/// The API path for a tenant's Alertmanager configuration.
 const PATH: &str = "/api/v1/alerts";
 
-/// Routes and receivers for alerts, as the Prometheus operator defines them.
+/// The Prometheus Operator's custom resource for alert routes and receivers.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct AlertmanagerConfig {
@@ -47,61 +47,64 @@ impl Object for AlertmanagerConfig {
     }
 }
 
-/// Makes Mimir's Alertmanager do what the AlertmanagerConfigs of Kubernetes say. In a cluster one node does
-/// it.
+/// Merges Kubernetes AlertmanagerConfig objects into a base configuration and uploads the result to Mimir's
+/// Alertmanager. In a cluster of collectors, only one node does this.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// URL of Mimir. `host:port` alone means `http://host:port`.
+    /// URL of Mimir. A bare `host:port` means `http://host:port`.
     #[syntax(required)]
     pub address: String,
-    /// The configuration that the AlertmanagerConfigs are added to, as YAML. It needs a `route` with a
-    /// receiver.
+    /// Base Alertmanager configuration, as YAML, into which the objects are merged. It must have a `route`
+    /// with a receiver.
     #[syntax(required)]
     pub global_config: Secret,
-    /// Templates for messages, by the names of their files.
+    /// Notification templates, as a map from file name to content.
     pub template_files: BTreeMap<String, String>,
     /// How often to send everything, even if nothing has changed. A change of a referenced Secret or
     /// ConfigMap is sent at once if the account may `list` and `watch` it, and otherwise within about 30 s.
     #[syntax(default = Duration::from_secs(300))]
     pub sync_interval: Duration,
-    /// How to reach Mimir. The tenant is a header in `http_headers`: `{"X-Scope-OrgID" = ["ops"]}`.
+    /// HTTP client settings for Mimir. Set the tenant in `http_headers`, as in `{"X-Scope-OrgID" = ["ops"]}`.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// Which API server to ask. Without it, the one that kubectl would ask here, or that of the pod's
-    /// cluster.
+    /// Connection to the Kubernetes API server. Without this block, the component uses the kubeconfig that
+    /// kubectl would use, or the pod's in-cluster configuration.
     #[syntax(block)]
     pub client: Option<ClientArguments>,
-    /// Which AlertmanagerConfigs count, by their labels.
+    /// Label selector for the AlertmanagerConfig objects to use.
     #[syntax(block)]
     pub alertmanagerconfig_selector: Selector,
-    /// In which namespaces they count, by the labels of those.
+    /// Label selector for the namespaces in which AlertmanagerConfig objects are used.
     #[syntax(block)]
     pub alertmanagerconfig_namespace_selector: Selector,
-    /// For whose alerts an AlertmanagerConfig counts.
+    /// Determines which alerts the routes and inhibition rules of an AlertmanagerConfig apply to.
     #[syntax(block)]
     pub alertmanagerconfig_matcher: Scope,
 }
 
 syntax::text_enum! {
-    /// For whose alerts an AlertmanagerConfig counts.
+    /// Determines which alerts the routes and inhibition rules of an AlertmanagerConfig apply to.
     pub enum Strategy {
-        /// For those with its own namespace in the label `namespace`.
+        /// Only alerts whose `namespace` label is the object's namespace.
         OnNamespace = "OnNamespace",
-        /// The same, but those in `alertmanager_namespace` count for all alerts.
+        /// Like `OnNamespace`, but objects in `alertmanager_namespace` apply to all alerts.
         OnNamespaceExcept = "OnNamespaceExceptForAlertmanagerNamespace",
-        /// For all alerts.
+        /// All alerts.
         None = "None",
     }
 }
 
-/// For whose alerts an AlertmanagerConfig counts.
+/// Determines which alerts the routes and inhibition rules of an AlertmanagerConfig apply to.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Scope {
-    /// For those of its own namespace, or for all.
+    /// `OnNamespace` restricts an object to alerts whose `namespace` label is the object's namespace.
+    /// `OnNamespaceExceptForAlertmanagerNamespace` exempts the objects in `alertmanager_namespace` from that
+    /// restriction. `None` applies every object to all alerts.
     #[syntax(default = Strategy::OnNamespace)]
     pub strategy: Strategy,
-    /// The namespace whose AlertmanagerConfigs count for all alerts, if `strategy` makes an exception.
+    /// Namespace whose objects apply to all alerts if `strategy` is
+    /// `OnNamespaceExceptForAlertmanagerNamespace`.
     pub alertmanager_namespace: String,
 }
 
@@ -134,7 +137,7 @@ impl Arguments {
         }
     }
 
-    /// The configuration that is added to. What is wrong with it is not quoted: it holds secrets.
+    /// Parses the base configuration. Errors do not quote it, because it contains secrets.
     fn global(&self) -> Result<Value, String> {
         let global: Option<Value> = syntax::from_yaml(self.global_config.expose())
             .map_err(|_| "global_config is no YAML".to_owned())?;
@@ -144,20 +147,20 @@ impl Arguments {
     }
 }
 
-/// A route and all below it.
+/// Returns a route and all of its descendants.
 fn routes(route: &Value) -> Vec<&Value> {
     let below = route["routes"].as_array().into_iter().flatten();
     std::iter::once(route).chain(below.flat_map(routes)).collect()
 }
 
-/// What the component shows of itself.
+/// Debug information for the UI.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct DebugInfo {
-    /// The AlertmanagerConfigs that count, as `namespace/name`.
+    /// The selected AlertmanagerConfigs, as `namespace/name`.
     alertmanager_configs: Vec<String>,
 }
 
-/// The component.
+/// The `mimir.alerts.kubernetes` component.
 pub struct Alerts {
     service: Service,
     trackers: Trackers,
@@ -198,7 +201,7 @@ impl Mirror for Alerts {
     async fn apply(&self, arguments: &Arguments, objects: &[Arc<AlertmanagerConfig>]) -> Applied<DebugInfo> {
         let held = match Held::read(&Self::source(arguments).access(), objects, &self.trackers).await {
             Ok(held) => held,
-            // Sent without those who need it, the configuration would take their routes away.
+            // Uploading without the affected objects would remove their routes, so skip this round.
             Err(error) => return Applied { failures: vec![Failure::passing(error)], ..Applied::default() },
         };
         let global = arguments.global().unwrap_or_default();
@@ -219,7 +222,7 @@ impl Mirror for Alerts {
     }
 }
 
-/// An error is the object's own: the others count all the same.
+/// Builds the failure of one object. The other objects are still applied.
 fn failed(object: &AlertmanagerConfig, error: String) -> Failure {
     Failure::lasting(error).of(&format!("AlertmanagerConfig {}", object.metadata.key()))
 }

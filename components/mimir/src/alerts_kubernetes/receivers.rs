@@ -1,21 +1,23 @@
-//! Receivers in Alertmanager's words. The operator's are the same in other letters (`apiURL` for `api_url`),
-//! but for what stands in [`renamed`]; secrets become their values, and lists of keys and values maps.
+//! Converts receivers from the operator's format to Alertmanager's.
+//!
+//! Field names change from camel case to snake case (`apiURL` becomes `api_url`), with the exceptions in
+//! [`renamed`]. Secret references become their values, and lists of key-value pairs become maps.
 
 use serde_json::{Map, Value};
 
 use super::held::{Held, Key};
 
-/// Fields whose keys are the user's own.
+/// Fields whose keys are user-defined and must not be renamed.
 const FREE: [&str; 3] = ["attributes", "endpoint_params", "proxy_connect_header"];
 
-/// What turns receivers of a namespace.
+/// Converts the receivers of one namespace.
 pub(super) struct Turner<'a> {
     pub held: &'a Held,
     pub namespace: &'a str,
 }
 
 impl Turner<'_> {
-    /// A field with the name that it has already; none if it is empty.
+    /// Converts the value of a field whose name is already converted. Returns `None` for an empty value.
     pub fn turned(&self, name: &str, value: &Value) -> Result<Option<Value>, String> {
         if let Some(key) = Key::of(value) {
             return Ok(Some(self.held.value(self.namespace, key)?.into()));
@@ -50,7 +52,7 @@ impl Turner<'_> {
             }
         }
         if parent == "threading" {
-            // Alertmanager has a switch for it, and other letters.
+            // Alertmanager needs an explicit `enabled` flag and a lower-case value.
             let by = fields.get("threadByDate").and_then(Value::as_str).unwrap_or_default();
             turned.insert("enabled".to_owned(), true.into());
             turned.insert("thread_by_date".to_owned(), by.to_lowercase().into());
@@ -65,7 +67,7 @@ fn is_pair(value: &Value) -> bool {
         .is_some_and(|pair| pair.len() == 2 && pair.contains_key("key") && pair.contains_key("value"))
 }
 
-/// `apiURL` as `api_url`.
+/// Converts a name to snake case: `apiURL` becomes `api_url`.
 fn snake(name: &str) -> String {
     let letters: Vec<char> = name.chars().collect();
     let mut snake = String::with_capacity(name.len() + 4);
@@ -82,7 +84,7 @@ fn snake(name: &str) -> String {
     snake
 }
 
-/// Where the operator has another word (`pkg/alertmanager/amcfg.go` there).
+/// Maps the fields that the operator names differently (see its `pkg/alertmanager/amcfg.go`).
 fn renamed(parent: &str, name: &str) -> String {
     match (parent, name) {
         ("webhook_configs", "url_secret") => "url",

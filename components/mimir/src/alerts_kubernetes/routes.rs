@@ -1,22 +1,23 @@
-//! Routes, inhibitions and times in Alertmanager's words.
+//! Converts routes, inhibition rules and time intervals to Alertmanager's format.
 
 use serde_json::{Map, Value, json};
 
-/// The object that they come from.
+/// The AlertmanagerConfig that is being converted.
 pub(super) struct Home<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
-    /// Whether only alerts with its namespace count.
+    /// Whether it applies only to alerts from its own namespace.
     pub is_confined: bool,
 }
 
 impl Home<'_> {
-    /// Names are the object's own, so that those of others don't meet them.
+    /// Prefixes a name with the object's namespace and name, so that it cannot collide with other objects.
     pub fn own(&self, name: &str) -> String {
         format!("{}/{}/{name}", self.namespace, self.name)
     }
 
-    /// The object's route, below which its others are. Alerts go on to the routes of other objects.
+    /// Converts the object's top-level route. It sets `continue`, so that alerts also reach the routes of
+    /// other objects.
     pub fn first_route(&self, route: &Value, receivers: &[String]) -> Result<Value, String> {
         let mut turned = self.route(route, receivers)?;
         turned["continue"] = true.into();
@@ -67,7 +68,7 @@ impl Home<'_> {
         Ok(turned.into())
     }
 
-    /// Which alerts are silent while there are others.
+    /// Converts an inhibition rule.
     pub fn inhibition(&self, rule: &Value) -> Value {
         json!({
             "source_matchers": self.confined(&rule["sourceMatch"]),
@@ -85,7 +86,7 @@ impl Home<'_> {
         matchers
     }
 
-    /// Times at which a route is silent, or counts.
+    /// Converts a time interval, during which a route is muted or active.
     pub fn interval(&self, interval: &Value) -> Value {
         let times = |interval: &Value| {
             let mut turned = Map::new();

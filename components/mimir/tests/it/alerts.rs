@@ -1,4 +1,4 @@
-//! `mimir.alerts.kubernetes` against the stand-in for an API server and a Mimir that keeps what it is told.
+//! Tests of `mimir.alerts.kubernetes` against a mock API server and a mock Mimir.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use crate::install;
 
 type Told = Arc<Mutex<Option<Value>>>;
 
-/// Its URL, and the configuration that it was told last.
+/// Starts a mock Mimir. Returns its URL and the last configuration that it received.
 async fn mimir() -> (String, Told) {
     let told = Told::default();
     let keep = told.clone();
@@ -49,8 +49,8 @@ fn start_with(api: &ApiServer, mimir: &str, sync_interval: &str) -> Running {
     Running::start(mimir_components::COMPONENTS, "mimir.alerts.kubernetes", &body).unwrap()
 }
 
-/// What is expected was written by the operator's own code (`NewConfigBuilder` in prometheus-operator 0.91,
-/// which Alloy uses too) from the same objects.
+/// The expected output was generated from the same objects by the operator's own code (`NewConfigBuilder` in
+/// prometheus-operator 0.91, which Alloy uses too).
 #[tokio::test]
 async fn mimir_gets_what_the_operator_would_write() {
     let api = ApiServer::start().await;
@@ -68,13 +68,13 @@ async fn mimir_gets_what_the_operator_would_write() {
     assert_eq!(found["templates"], json!({"t": "x"}));
     running.until("healthy", "2 AlertmanagerConfigs").await;
 
-    // An API server that is in trouble takes no route away.
+    // A failing API server must not cause routes to be removed.
     api.faults(|faults| faults.refuse = Some(("/secrets/s".to_owned(), Refusal::new(503, "", "later"))));
     running.until("unhealthy", "answers 503").await;
     assert_eq!(told.lock().clone().unwrap(), found);
     api.faults(|faults| faults.refuse = None);
 
-    // One that can't be used costs no other, and is named.
+    // An invalid object is named in the error and does not affect the others.
     api.delete("secrets", "shop", "s");
     let error = running.until("unhealthy", "AlertmanagerConfig shop/all: receiver web").await;
     assert!(error.contains("the secret shop/s") && !error.contains("hunter2"), "{error}");

@@ -1,6 +1,6 @@
-//! `mimir.rules.kubernetes` against the stand-in for an API server and a ruler that keeps what it is told.
+//! Tests of `mimir.rules.kubernetes` against a mock API server and a mock ruler.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // A panic fails the test.
 
 mod alerts;
 mod ruler;
@@ -19,7 +19,7 @@ fn rule(name: &str, labels: &Value, groups: &Value) -> Value {
     })
 }
 
-/// What the operator's installation brings.
+/// Installs a custom resource definition of the operator.
 fn install(api: &ApiServer, version: &str, plural: &str, kind: &str) {
     api.apply(json!({
         "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",

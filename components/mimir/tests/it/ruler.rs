@@ -1,4 +1,4 @@
-//! A ruler with the API of Cortex that keeps what it is told, as JSON, which is YAML too.
+//! A mock ruler with the Cortex API. It stores rule groups as JSON, which is also valid YAML.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ impl Ruler {
         self.rules.lock().groups.insert(key, group);
     }
 
-    /// Names of groups; with the namespace if it has no UID.
+    /// Returns the group names. A name is prefixed with its namespace if that has no UID part.
     pub fn names(&self) -> Vec<String> {
         let rules = self.rules.lock();
         let mut names: Vec<String> = rules
