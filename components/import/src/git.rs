@@ -1,5 +1,7 @@
-//! `import.git`: definitions in a repository. Git's protocol is spoken here ([`fetch`]), so that it works
-//! without the program `git`: over the HTTP client of every component, or through the machine's `ssh`.
+//! `import.git`: imports custom components from a Git repository.
+//!
+//! The Git protocol is implemented in [`fetch`], so the `git` program is not required. The transport is the
+//! shared HTTP client or the machine's `ssh`.
 
 mod checksum;
 mod fetch;
@@ -21,56 +23,59 @@ use syntax::{Block, Secret};
 use crate::Exports;
 use fetch::Repository;
 
-/// How long looking and fetching may take together.
+/// The timeout for resolving and fetching a revision.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Imports custom components from a repository.
+/// Imports custom components from a Git repository, and polls it for changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The repository, as for `git clone`: `https://HOST/PATH`, `USER@HOST:PATH` or `ssh://USER@HOST:PORT/PATH`.
+    /// Repository URL, as for `git clone`: `https://HOST/PATH`, `USER@HOST:PATH` or
+    /// `ssh://USER@HOST:PORT/PATH`.
     #[syntax(required)]
     pub repository: RepositoryUrl,
-    /// The file or folder in it that has the custom components.
+    /// Path in the repository of a file, or of a directory whose `*.alloy` files are imported.
     #[syntax(required)]
     pub path: String,
-    /// The branch, tag or commit; by default the branch `main`, or the repository's own if there is none.
+    /// Branch, tag or full commit hash. Defaults to the branch `main`, or to the repository's default branch
+    /// if `main` does not exist.
     pub revision: String,
-    /// How often to look for changes; `0s` for never.
+    /// Interval between checks for new commits. `0s` disables polling.
     #[syntax(default = Duration::from_secs(60))]
     pub pull_frequency: Duration,
-    /// A name and a password.
+    /// Credentials for a repository over HTTP.
     #[syntax(block)]
     pub basic_auth: Option<GitAuth>,
-    /// A key for SSH. The host must be in `~/.ssh/known_hosts`, `/etc/ssh/ssh_known_hosts`, or else in the
-    /// files that `SSH_KNOWN_HOSTS` names.
+    /// Key for a repository over SSH. Without it, `ssh` uses its agent and the user's keys. The host key must
+    /// be in the files that `SSH_KNOWN_HOSTS` names or, if that is unset, in `~/.ssh/known_hosts` or
+    /// `/etc/ssh/ssh_known_hosts`.
     #[syntax(block)]
     pub ssh_key: Option<SshKey>,
 }
 
-/// A name and a password.
+/// Credentials for a repository over HTTP.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct GitAuth {
-    /// The name.
+    /// Username for HTTP Basic authentication.
     pub username: String,
-    /// The password, or an access token.
+    /// Password or access token.
     pub password: Secret,
 }
 
-/// A key for repositories over SSH. Without one, `ssh` takes those of its agent and of the user.
+/// The key for a repository over SSH. Without one, `ssh` uses its agent and the user's keys.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct SshKey {
-    /// The user's name; by default that in `repository`.
+    /// SSH username. Defaults to the user in `repository`.
     pub username: String,
-    /// The private key.
+    /// Contents of the private key.
     pub key: Secret,
-    /// The file with the private key, unless `key` is given. It is read for each connection.
+    /// Path of the private key, used if `key` is empty. The file is read for each connection.
     pub key_file: String,
-    /// The key's passphrase.
+    /// Passphrase of an encrypted private key.
     pub passphrase: Secret,
 }
 
-/// Where a repository is.
+/// The location of a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RepositoryUrl(Place);
 
@@ -116,15 +121,16 @@ impl Arguments {
     }
 }
 
-/// The component.
+/// The `import.git` component.
 pub struct Git {
     arguments: Arguments,
     repository: Repository,
-    /// Where each commit has a folder of its own: what lies beside a module changes together with it.
+    /// The directory of checkouts. Each commit has its own, so that a module and the files next to it change
+    /// together.
     folder: PathBuf,
-    /// The commit that was taken last, and what the runtime makes of it.
+    /// The most recently exported commit and its offer, which holds the runtime's result.
     last: Option<(String, Offer)>,
-    /// The commit that runs, if that is known.
+    /// The commit that the runtime is running, if known.
     running: Option<String>,
 }
 
@@ -180,7 +186,7 @@ impl Git {
             .map_err(|error| format!("{}: {error}", folder.display()))?;
         if !folder.is_dir() {
             let objects = self.repository.fetch(&found).await?;
-            // Others may be in use as long as it is not known which one is.
+            // Delete no checkout until the running commit is known, because any of them may be in use.
             let last = self.last.as_ref().map(|(commit, _)| commit.clone());
             let keep =
                 self.running.clone().map(|running| [Some(running), last].into_iter().flatten().collect());
@@ -194,7 +200,8 @@ impl Git {
     }
 }
 
-/// The file, or those of a folder whose names end in `.alloy`: names as in the repository, and texts.
+/// Reads the file at `path`, or the `*.alloy` files in that directory. Returns their repository paths and
+/// contents.
 fn files(root: &Path, path: &str) -> Result<Vec<(String, String)>, String> {
     let relative = path.trim_matches('/');
     let at = root.join(relative);

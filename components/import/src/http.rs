@@ -1,4 +1,4 @@
-//! `import.http`: definitions that a server answers with.
+//! `import.http`: imports custom components from an HTTP server.
 
 use std::time::Duration;
 
@@ -9,15 +9,15 @@ use syntax::Block;
 
 use crate::Exports;
 
-/// Imports custom components from a text that a server has.
+/// Imports custom components from a URL, and polls it for changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The text.
+    /// The URL and the request settings.
     #[syntax(squash)]
     pub page: PageConfig,
 }
 
-/// The component.
+/// The `import.http` component.
 pub struct Http(Page);
 
 impl Remote for Http {
@@ -38,7 +38,7 @@ impl Remote for Http {
         let Some(page) = self.0.fetch().await? else { return Ok(None) };
         let name = self.0.config().url.to_string();
         let text = syntax::source_from_bytes(&name, &page).map_err(|error| error.to_string())?.into_owned();
-        // With the slash, as in Alloy, so that names can be added to it.
+        // Keep the trailing slash, as Alloy does, so that file names can be appended.
         let url = self.0.config().url.as_written();
         let directory = url.rfind('/').map_or(url, |slash| &url[..=slash]).to_owned();
         Ok(Some(Exports::of(vec![(name, text)], directory)))

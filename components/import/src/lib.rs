@@ -1,6 +1,7 @@
-//! The family `import.*`, and `remotecfg`: definitions and configurations that are kept elsewhere. The
-//! runtime adopts what these components export (`crates/runtime/src/import.rs`, where `import.string` and
-//! `import.file` are).
+//! The `import.*` components and `remotecfg`, which load configuration from remote sources.
+//!
+//! The runtime loads what these components export. See `crates/runtime/src/import.rs`, which also implements
+//! `import.string` and `import.file`.
 
 pub mod git;
 pub mod http;
@@ -18,16 +19,17 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<remotecfg::RemoteConfig>(),
 ];
 
-/// What the components of this family export.
+/// The exports of these components.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
-    /// The text. Its custom components are used by name, and nobody refers to it.
+    /// The imported source text. It is used by the runtime; configurations use its custom components by name
+    /// and do not reference this export.
     #[syntax(attr, required)]
     pub definitions: Offer,
 }
 
 impl Exports {
-    /// Those of some files, with the directory that `module_path` names.
+    /// Builds the exports from files and the directory that `module_path` evaluates to.
     fn of(files: Vec<(String, String)>, directory: String) -> Self {
         Self { definitions: Offer(Offered { files, directory, ..Offered::default() }.into()) }
     }

@@ -1,5 +1,6 @@
-//! `remotecfg`: a server that says what this collector runs beside its own configuration. The runtime makes a
-//! module of the text (`crates/runtime/src/plan/expand.rs`).
+//! `remotecfg`: fetches a configuration from a server and runs it next to the local one.
+//!
+//! The runtime turns the text into a module (`crates/runtime/src/plan/expand.rs`).
 
 mod identity;
 mod server;
@@ -19,29 +20,31 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::Exports;
 use server::{Metrics, Server};
 
-/// Servers are asked at slightly different times by those that started together, as in Alloy.
+/// The jitter of the poll interval, which spreads out collectors that started together, as in Alloy.
 const JITTER: Duration = Duration::from_millis(100);
-/// What taking leave of the server may take, as in Alloy.
+/// The timeout for unregistering from the server, as in Alloy.
 const FAREWELL: Duration = Duration::from_secs(1);
-/// What attributes begin with that nobody can set.
+/// The prefix of the attributes that users cannot set.
 const RESERVED: &str = "collector.";
 
-/// Runs what a server says, beside the configuration itself.
+/// Polls a configuration server and runs the configuration that it returns, in addition to the local one.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The server's address; without it nothing happens.
+    /// URL of the configuration server. If unset, the block does nothing.
     pub url: net::OptionalUrl,
-    /// By which the server knows this collector. Without it, a random one is kept in the storage folder.
+    /// ID that identifies this collector to the server. Defaults to a random ID that is persisted in the
+    /// storage directory.
     pub id: String,
-    /// A name for people.
+    /// Human-readable name of this collector.
     pub name: String,
-    /// By which the server decides what to send.
+    /// Attributes that the server uses to select a configuration. Names that start with `collector.` are
+    /// reserved.
     pub attributes: BTreeMap<String, String>,
-    /// How often to ask; at least `10s`.
+    /// Interval between polls. Must be at least `10s`.
     #[syntax(default = Duration::from_secs(60))]
     pub poll_frequency: Duration,
-    /// How to reach the server.
+    /// HTTP client settings for the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -58,20 +61,20 @@ impl Arguments {
     }
 }
 
-/// The component.
+/// The `remotecfg` component.
 pub struct RemoteConfig {
     server: Option<Server>,
     every: Duration,
     metrics: Metrics,
     is_registered: bool,
-    /// By which the server knows what it has sent last.
+    /// The server's hash of the configuration that it sent last.
     hash: String,
-    /// What was received last, and what the runtime makes of it.
+    /// The last received configuration, and a channel for the runtime's result of loading it.
     offered: Option<(Arc<Offered>, watch::Receiver<Verdict>)>,
     status: RemoteConfigStatus,
-    /// What runs of the server's texts.
+    /// The remote configuration that is currently running.
     effective: Option<String>,
-    /// Why the last request failed, so that it is logged once.
+    /// The error of the last request, kept so that it is logged once.
     failure: Option<String>,
 }
 
@@ -127,7 +130,7 @@ impl RemoteConfig {
         match Server::new(arguments, context.setup()) {
             Ok(server) => {
                 (self.server, self.every) = (server, every);
-                // Another server, or another identity: it has to be told everything.
+                // The server or the identity may have changed, so register again and request everything.
                 (self.is_registered, self.hash) = (false, String::new());
                 if self.server.is_none() && self.offered.take().is_some() {
                     context.export(Exports::of(vec![], String::new()));
@@ -137,7 +140,7 @@ impl RemoteConfig {
         }
     }
 
-    /// Makes this collector known if it is not, and asks for its configuration; none if that has not changed.
+    /// Registers if necessary, and requests the configuration. Returns `None` if it is unchanged.
     async fn ask(&mut self) -> Result<Option<GetConfigResponse>, String> {
         let Some(server) = &self.server else { return Ok(None) };
         if !self.is_registered {
@@ -179,10 +182,10 @@ impl RemoteConfig {
         self.failure = Some(error);
     }
 
-    /// Gives a new text to the runtime.
+    /// Passes a new configuration to the runtime.
     fn offer(&mut self, content: String, context: &mut Context<Self>) {
         if content.trim().is_empty() {
-            // As with a file: nothing is no configuration.
+            // As with a local file, empty content is not a valid configuration.
             tracing::warn!(
                 component_id = context.setup().id(),
                 "the server sends an empty configuration; what runs stays"
@@ -200,7 +203,7 @@ impl RemoteConfig {
         context.export(exports);
     }
 
-    /// Waits until the server is to be asked: when it is time, or when there is something to tell.
+    /// Waits until the next poll is due or there is a new status to report.
     async fn until(&mut self, next: Instant) {
         let Some((offered, verdict)) = &mut self.offered else { return sleep_until(next).await };
         let offered = offered.clone();
@@ -228,10 +231,10 @@ impl RemoteConfig {
         self.status = RemoteConfigStatus { status: status.into(), error_message };
     }
 
-    /// Tells the server that this collector has gone.
+    /// Unregisters from the server.
     async fn leave(self) {
         if let Some(server) = self.server.filter(|_| self.is_registered) {
-            // Nobody can be told that it failed.
+            // A failure is ignored because the component is stopping.
             let _ = timeout(FAREWELL, server.unregister()).await;
         }
     }

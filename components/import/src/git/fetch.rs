@@ -1,40 +1,41 @@
-//! Git's protocol, in the version that every server speaks: what references there are, and a pack of what one
-//! of them names (<https://git-scm.com/docs/pack-protocol>).
+//! The original Git pack protocol, which every server supports: lists references and fetches the pack for one
+//! of them (<https://git-scm.com/docs/pack-protocol>).
 
 use super::http::Http;
 use super::pack::{self, Objects};
 use super::ssh::Ssh;
 
-/// The largest list of references that is read: some hundred thousand.
+/// The maximum size of the reference list, enough for several hundred thousand references.
 const MAX_REFERENCES: usize = 32 << 20;
-/// The largest pack. Repositories with configurations have a few megabytes.
+/// The maximum size of a pack. Configuration repositories typically have a few megabytes.
 const MAX_PACK: usize = 256 << 20;
-/// What is asked for: data in packets that also carry errors, and deltas against earlier places of the pack.
-/// Azure DevOps refuses clients without `multi_ack` (<https://github.com/go-git/go-git/issues/64>), which
-/// changes nothing for one that has no commits yet.
+/// The requested capabilities: side-band packets, which also carry errors, and offset deltas. Azure DevOps
+/// rejects clients without `multi_ack` (<https://github.com/go-git/go-git/issues/64>), which has no effect on
+/// a client without commits.
 const WISHES: &str = "multi_ack multi_ack_detailed side-band-64k ofs-delta no-progress agent=collector";
-/// What says that the server may give a commit that no reference names.
+/// The capabilities that allow fetching a commit that no reference points to.
 const ANY_COMMIT: [&str; 2] = ["allow-reachable-sha1-in-want", "allow-any-sha1-in-want"];
 
-/// Ends a list; by itself it says that nothing is wanted.
+/// The flush packet. It ends a list; sent alone, it means that the client wants nothing.
 const FLUSH: &str = "0000";
 
-/// A repository on a server.
+/// A remote repository.
 pub(super) enum Repository {
     Http(Http),
     Ssh(Ssh),
 }
 
-/// A commit that is to be fetched.
+/// A resolved revision.
 pub(super) struct Found {
     pub commit: String,
-    /// What to ask for: an annotated tag, the commit, or everything if the server gives only that.
+    /// The objects to request: an annotated tag, the commit, or all references if the server does not allow
+    /// fetching the commit directly.
     wants: Vec<String>,
     is_shallow: bool,
 }
 
 impl Repository {
-    /// Where it is, without a password.
+    /// Returns the repository's URL without credentials.
     pub fn place(&self) -> String {
         match self {
             Self::Http(http) => http.url.to_string(),
@@ -42,7 +43,7 @@ impl Repository {
         }
     }
 
-    /// Looks a revision up: a tag, a branch, another reference, a commit.
+    /// Resolves a revision as a tag, a branch, another reference or a commit, in this order.
     pub async fn find(&mut self, revision: &str) -> Result<Found, String> {
         let answer = match self {
             Self::Http(http) => http.references(MAX_REFERENCES).await?,
@@ -60,14 +61,14 @@ impl Repository {
         let named =
             |name: &str| references.iter().find(|(_, known)| *known == name).map(|(id, _)| (*id).to_owned());
         let names = match revision {
-            // Alloy takes `main`; its manual names the repository's own branch.
+            // Alloy uses `main`, although its documentation names the default branch. Support both.
             "" => vec!["refs/heads/main".to_owned(), "HEAD".to_owned()],
             name => {
                 ["refs/tags/", "refs/heads/", "", "refs/"].map(|folder| format!("{folder}{name}")).to_vec()
             }
         };
         if let Some((name, id)) = names.iter().find_map(|name| Some((name, named(name)?))) {
-            // What an annotated tag stands for.
+            // Peel an annotated tag to its commit.
             let commit = named(&format!("{name}^{{}}")).unwrap_or_else(|| id.clone());
             return Ok(Found { commit, wants: vec![id], is_shallow: true });
         }
@@ -107,7 +108,7 @@ impl Repository {
                 _ if packet.starts_with(b"ERR ") => {
                     return Err(String::from_utf8_lossy(&packet[4..]).trim().to_owned());
                 }
-                // References, progress, and what was agreed on.
+                // Ignore references, progress messages and negotiation lines.
                 _ => {}
             }
         }
@@ -115,7 +116,8 @@ impl Repository {
     }
 }
 
-/// Tells a list of references from what else is answered with 200, which would seem to lack the branch.
+/// Checks that a response is a reference list. Any other response with status 200 would be misreported as a
+/// missing branch.
 fn check_references(answer: &[u8]) -> Result<(), String> {
     let lines = || packets(answer).flatten();
     if let Some(error) = lines().find_map(|line| line.strip_prefix(b"ERR ")) {
@@ -135,12 +137,13 @@ fn is_id(text: &str) -> bool {
     text.len() == 40 && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-/// Four digits with the length, themselves included, and the data.
+/// Encodes a pkt-line: four hexadecimal digits with the total length, followed by the data.
 fn packet(text: &str) -> String {
     format!("{:04x}{text}", text.len() + 4)
 }
 
-/// The packets of an answer; none for those that separate parts. Ends where it makes no sense any more.
+/// Iterates over the pkt-lines of a response. Flush and delimiter packets yield `None`. Iteration stops at
+/// malformed data.
 fn packets(mut rest: &[u8]) -> impl Iterator<Item = Option<&[u8]>> {
     std::iter::from_fn(move || {
         let (length, after) = rest.split_at_checked(4)?;

@@ -1,4 +1,4 @@
-//! A repository over HTTP (<https://git-scm.com/docs/http-protocol>).
+//! The smart HTTP transport (<https://git-scm.com/docs/http-protocol>).
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, header};
@@ -8,27 +8,27 @@ use percent_encoding::percent_decode_str;
 use syntax::Secret;
 use url::Url;
 
-/// Where the references are.
+/// The path of the reference advertisement.
 const REFERENCES: &str = "info/refs?service=git-upload-pack";
-/// How often a server may say that the repository is elsewhere.
+/// The limit on requests while following redirects.
 const MAX_MOVES: usize = 5;
 
-/// The way to a repository.
+/// An HTTP client for one repository.
 pub(super) struct Http {
-    /// Without a name and password.
+    /// The URL without credentials.
     pub url: HttpUrl,
     client: Client,
 }
 
 impl Http {
-    /// A name and password in the URL count if there are no others.
+    /// Creates a client. Credentials in the URL are used if `login` is `None`.
     pub fn new(written: &Url, login: Option<(String, Secret)>) -> Result<Self, String> {
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let in_url = (!written.username().is_empty()).then(|| {
             (decoded(written.username()), Secret::new(decoded(written.password().unwrap_or_default())))
         });
         let mut url = written.clone();
-        // Can't fail: there is a host.
+        // This cannot fail, because the URL has a host.
         let _ = (url.set_username(""), url.set_password(None));
         let basic_auth = login.or(in_url);
         let basic_auth =
@@ -40,7 +40,7 @@ impl Http {
         Ok(Self { url: url.as_str().trim_end_matches('/').parse()?, client })
     }
 
-    /// Asks for the references, where the repository has moved to if it has.
+    /// Fetches the reference list, following redirects on the same host and scheme.
     pub async fn references(&mut self, limit: usize) -> Result<Bytes, String> {
         for _ in 0..MAX_MOVES {
             let request = self.request("GET", REFERENCES, Bytes::new())?;
@@ -55,7 +55,7 @@ impl Http {
                 place.host() == self.url.parsed().host() && place.scheme() == self.url.parsed().scheme();
             match place.as_str().strip_suffix(REFERENCES).filter(|_| is_near) {
                 Some(base) => self.url = base.trim_end_matches('/').parse()?,
-                // A password is for the one that it was given for.
+                // Do not follow other redirects, which could leak the credentials.
                 None => {
                     return Err(format!(
                         "it has moved; write its new URL, {}",
@@ -86,7 +86,7 @@ async fn read(response: Response<AnswerBody>, limit: usize) -> Result<Bytes, Str
     match response.status() {
         StatusCode::OK => net::read_body(response, limit).await.map_err(|error| error.to_string()),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => {
-            // Servers don't tell strangers what there is.
+            // Servers return 404 for private repositories too.
             Err(format!("{}; look at the URL, and at basic_auth if it is private", response.status()))
         }
         status => Err(format!("unexpected status code {status}")),

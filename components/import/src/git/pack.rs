@@ -1,4 +1,4 @@
-//! Reads a pack: objects one after the other, each packed by zlib, some as changes of others
+//! Reads a packfile: a sequence of zlib-compressed objects, some of which are deltas against others
 //! (<https://git-scm.com/docs/pack-format>).
 
 use std::collections::HashMap;
@@ -6,13 +6,13 @@ use std::collections::HashMap;
 use flate2::{Decompress, FlushDecompress, Status};
 use sha1::{Digest as _, Sha1};
 
-/// How many bytes all objects of a pack may have.
+/// The maximum total size of the decompressed objects in a pack.
 const MAX_BYTES: usize = 512 << 20;
 
-/// The number by which an object is known.
+/// An object ID (SHA-1).
 pub(super) type Id = [u8; 20];
 
-/// What an object is.
+/// The type of an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Commit,
@@ -26,7 +26,7 @@ pub(super) enum Kind {
 pub(super) struct Objects(HashMap<Id, (Kind, Vec<u8>)>);
 
 impl Objects {
-    /// An object, if it is of this kind.
+    /// Returns an object if it exists and has this type.
     pub fn get(&self, id: &Id, kind: Kind) -> Option<&[u8]> {
         self.0.get(id).filter(|(found, _)| *found == kind).map(|(_, data)| data.as_slice())
     }
@@ -42,14 +42,14 @@ pub(super) fn read(pack: &[u8]) -> Result<Objects, String> {
 struct Reader<'a> {
     pack: &'a [u8],
     at: usize,
-    /// How many bytes further objects may have.
+    /// The remaining size budget for objects.
     left: usize,
-    /// The objects by where they begin.
+    /// Object IDs by their offset in the pack.
     places: HashMap<usize, Id>,
     objects: Objects,
 }
 
-/// What an entry is a change of.
+/// The base of a delta entry, or the type of a complete object.
 enum Base {
     None(Kind),
     Place(usize),
@@ -60,7 +60,7 @@ impl Reader<'_> {
     fn read(mut self) -> Result<Objects, String> {
         let count = self.pack.get(8..12).filter(|_| self.pack.starts_with(b"PACK\0\0\0\x02"));
         let count = count.and_then(|count| count.try_into().ok()).map(u32::from_be_bytes).ok_or(BROKEN)?;
-        // Changes of objects that come later.
+        // Deltas whose base appears later in the pack.
         let mut waiting: Vec<(usize, Id, Vec<u8>)> = Vec::new();
         for _ in 0..count {
             let begin = self.at;
@@ -100,7 +100,7 @@ impl Reader<'_> {
         Some(byte)
     }
 
-    /// Kind and size of the next entry.
+    /// Reads the type and size of the next entry.
     fn head(&mut self) -> Option<(Base, usize)> {
         let begin = self.at;
         let first = self.byte()?;
@@ -139,7 +139,7 @@ impl Reader<'_> {
         let mut data = Vec::with_capacity(size);
         let mut stream = Decompress::new(true);
         let rest = self.pack.get(self.at..).ok_or(BROKEN)?;
-        // One byte of room beyond the size, as the end comes after the last one.
+        // Reserve one extra byte, so that the decompressor can reach the end of the stream.
         data.reserve(1);
         let status = stream.decompress_vec(rest, &mut data, FlushDecompress::Finish);
         self.at += usize::try_from(stream.total_in()).unwrap_or(usize::MAX);
@@ -182,7 +182,7 @@ impl Reader<'_> {
     }
 }
 
-/// The sizes before and after a change, and where its instructions begin.
+/// Reads a delta's header. Returns the base size, the result size and the offset of the instructions.
 fn sizes(delta: &[u8]) -> Option<(usize, usize, usize)> {
     let mut at = 0;
     let mut size = || {
@@ -201,7 +201,7 @@ fn sizes(delta: &[u8]) -> Option<(usize, usize, usize)> {
     Some((before, after, at))
 }
 
-/// Carries out a change: copies parts of the old data, and adds new ones.
+/// Applies a delta, whose instructions copy ranges from `old` or insert new data.
 fn changed(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
     let (before, after, mut at) = sizes(delta)?;
     if before != old.len() || after > MAX_BYTES {
@@ -216,7 +216,7 @@ fn changed(old: &[u8], delta: &[u8]) -> Option<Vec<u8>> {
             at += length;
             continue;
         }
-        // Bits say which bytes of place and length are there.
+        // The instruction's bits indicate which bytes of the offset and length are present.
         let mut number = |bits: std::ops::Range<u32>| {
             let mut number = 0;
             for (index, bit) in bits.enumerate() {

@@ -1,4 +1,4 @@
-//! A repository over SSH. The machine's `ssh` carries git's protocol, as it does for `git` itself (ADR 23).
+//! The SSH transport. The machine's `ssh` carries the Git protocol, as it does for `git` (ADR 23).
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -16,12 +16,12 @@ use url::Url;
 
 use super::SshKey;
 
-/// How much of what `ssh` says beside the data is looked at: a banner, and some lines.
+/// The limit on the standard error output of `ssh`, enough for a banner and a few lines.
 const MAX_REMARKS: usize = 16 << 10;
-/// How many of its last lines are told.
+/// The number of trailing lines of that output that are included in an error.
 const TOLD_LINES: usize = 3;
 
-/// Nobody is asked anything, and no host is trusted or noted that is not known already.
+/// Options that disable interactive authentication, and that neither trust nor record unknown hosts.
 const OPTIONS: [&str; 6] = [
     "StrictHostKeyChecking=yes",
     "UpdateHostKeys=no",
@@ -31,10 +31,11 @@ const OPTIONS: [&str; 6] = [
     "ConnectTimeout=20",
 ];
 
-/// What `ssh` runs to learn a passphrase; it takes one in no other way.
+/// The askpass script, which is the only non-interactive way to give `ssh` a passphrase.
 const ASKPASS: &str = "#!/bin/sh\nprintf '%s\\n' \"$COLLECTOR_SSH_PASSPHRASE\"\n";
 
-/// `ssh://user@host:port/path` or `user@host:path`. No part can be taken for an option, here or there.
+/// An address of the form `ssh://user@host:port/path` or `user@host:path`. Parsing ensures that no part can
+/// be interpreted as an option, locally or on the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Address {
     pub written: String,
@@ -64,7 +65,7 @@ impl Address {
     fn of_url(text: &str) -> Option<Self> {
         let url = Url::parse(text).ok().filter(|url| url.password().is_none())?;
         let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        // `/~me/x` is below a home folder.
+        // `/~me/x` is relative to a home directory.
         let path = url.path().strip_prefix('/').filter(|path| path.starts_with('~')).unwrap_or(url.path());
         Some(Self {
             written: text.to_owned(),
@@ -75,11 +76,12 @@ impl Address {
         })
     }
 
-    /// Alloy also reads a port in it: `git@host:2222:path`.
+    /// Parses the scp-like form. As in Alloy, it may include a port: `git@host:2222:path`.
     fn of_short(text: &str) -> Option<Self> {
         let (login, rest) = text.split_once(':').filter(|_| !text.contains("://"))?;
         let (user, host) = login.rsplit_once('@').unwrap_or(("", login));
-        // `user:password@host/path` lacks `https://`. As an address it would be shown with its password.
+        // Reject `user:password@host/path` without `https://`. As an SSH address, it would be displayed with
+        // its password.
         if user.is_empty() && rest.contains('@') {
             return None;
         }
@@ -90,33 +92,33 @@ impl Address {
     }
 }
 
-/// Whether it is a user's name, or nothing.
+/// Returns whether a string is empty or a valid username.
 pub(super) fn is_user(text: &str) -> bool {
     text.is_empty() || is_name(text, "._-+@")
 }
 
-/// Whether it has letters, digits and these characters alone, and does not begin as an option does.
+/// Returns whether a string has only letters, digits and `others`, and does not start with `-`.
 fn is_name(text: &str, others: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('-')
         && text.chars().all(|one| one.is_ascii_alphanumeric() || others.contains(one))
 }
 
-/// The way to a repository.
+/// An SSH client for one repository.
 pub(super) struct Ssh {
     pub address: Address,
     pub key: Option<SshKey>,
-    /// Holds the key while `ssh` runs.
+    /// The directory that holds the key while `ssh` runs.
     pub folder: PathBuf,
     pub environment: Environment,
 }
 
-/// A folder that is removed with this.
+/// A directory that is removed on drop.
 struct Scratch(PathBuf);
 
 impl Drop for Scratch {
     fn drop(&mut self) {
-        // What is left is removed before the next use.
+        // If this fails, the directory is removed before its next use.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
@@ -140,12 +142,12 @@ impl Scratch {
 }
 
 impl Ssh {
-    /// Sends a request to `git-upload-pack`. Its answer begins with the references, whatever is asked.
+    /// Sends a request to `git-upload-pack`. The response always starts with the reference list.
     pub async fn ask(&self, request: &str, limit: usize) -> Result<Bytes, String> {
         let mut command = self.command();
         let _key = self.log_in(&mut command).await?;
         let Address { host, path, .. } = &self.address;
-        // The server's shell reads it.
+        // Quote the path for the server's shell.
         let path = path.replace('\'', "'\\''").replace('!', "'\\!'");
         command.args(["--", host, &format!("git-upload-pack '{path}'")]);
         match run(command, request, limit).await? {
@@ -164,7 +166,7 @@ impl Ssh {
     fn command(&self) -> Command {
         let mut command = self.program("ssh");
         command.args(["-F", "/dev/null", "-T"]).args(OPTIONS.iter().flat_map(|option| ["-o", *option]));
-        // This option takes names as they are; that for a user's files replaces `%h` and the like.
+        // This option takes file names literally, whereas `UserKnownHostsFile` expands tokens such as `%h`.
         let quoted = |file: &String| format!("\"{}\"", file.replace('\\', "\\\\").replace('"', "\\\""));
         let files: Vec<String> = self.known_hosts().iter().map(quoted).collect();
         command.args(["-o", &format!("GlobalKnownHostsFile={}", files.join(" "))]);
@@ -176,8 +178,8 @@ impl Ssh {
         command
     }
 
-    /// The files that Alloy looks into: `getDefaultKnownHostsFiles` in
-    /// <https://github.com/go-git/go-git/blob/master/plumbing/transport/ssh/auth_method.go>.
+    /// Returns the same `known_hosts` files that Alloy uses (`getDefaultKnownHostsFiles` in
+    /// <https://github.com/go-git/go-git/blob/master/plumbing/transport/ssh/auth_method.go>).
     fn known_hosts(&self) -> Vec<String> {
         let named = self.environment.get("SSH_KNOWN_HOSTS").unwrap_or_default();
         let mut files: Vec<String> =
@@ -191,7 +193,8 @@ impl Ssh {
         files.into_iter().map(absolute).collect()
     }
 
-    /// Gives `ssh` the key. A file is copied too: it refuses one that others may read, as mounted ones are.
+    /// Passes the key to `ssh`. A key file is copied too, because `ssh` rejects files that others can read,
+    /// which mounted secrets usually are.
     async fn log_in(&self, command: &mut Command) -> Result<Option<Scratch>, String> {
         let key = self.key.as_ref().filter(|key| !key.key.is_empty() || !key.key_file.is_empty());
         let Some(SshKey { key, key_file, passphrase, .. }) = key else {
@@ -206,7 +209,7 @@ impl Ssh {
         };
         let write = || -> io::Result<Scratch> {
             let scratch = Scratch::new(&self.folder)?;
-            // OpenSSH takes no key whose last line has no end.
+            // OpenSSH rejects a key without a final newline.
             scratch.write("key", 0o600, format!("{}\n", key.trim().replace('\r', "")).as_bytes())?;
             scratch.write("askpass", 0o700, ASKPASS.as_bytes())?;
             Ok(scratch)
@@ -221,7 +224,7 @@ impl Ssh {
             "-o",
             "IdentityAgent=none",
         ]);
-        // Before OpenSSH 8.4 it is a display that makes it ask a program.
+        // Before OpenSSH 8.4, the askpass program is used only if `DISPLAY` is set.
         command
             .env("SSH_ASKPASS", scratch.0.join("askpass"))
             .env("SSH_ASKPASS_REQUIRE", "force")
@@ -230,7 +233,7 @@ impl Ssh {
         Ok(Some(scratch))
     }
 
-    /// Why `ssh` has failed, and the remedy.
+    /// Converts the error output of `ssh` to a message with the cause and remedy.
     async fn explained(&self, remarks: &str) -> String {
         let (host, files) = (&self.address.host, self.known_hosts().join(" or "));
         if remarks.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
@@ -253,7 +256,7 @@ impl Ssh {
         }
     }
 
-    /// The line of `known_hosts` for the key that the server shows now.
+    /// Returns the `known_hosts` line for the key that the server currently presents.
     async fn host_key(&self) -> Option<String> {
         let mut command = self.program("ssh-keyscan");
         command.args(["--", &self.address.host]);
@@ -263,7 +266,8 @@ impl Ssh {
     }
 }
 
-/// What a program puts out for an input; if it fails, what it has said beside that. It ends with the future.
+/// Runs a program with `input`. Returns its standard output on success and its standard error on failure.
+/// Dropping the future kills the program.
 async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<Bytes, String>, String> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn().map_err(|error| {
@@ -275,7 +279,7 @@ async fn run(mut command: Command, input: &str, limit: usize) -> Result<Result<B
         return Err("ssh has no pipes".to_owned());
     };
     let write = async move {
-        // Why it does not listen is in its remarks.
+        // If the program does not read its input, its standard error has the reason.
         let _ = stdin.write_all(input.as_bytes()).await;
         Ok::<(), String>(())
     };

@@ -1,15 +1,14 @@
-//! Writes the files of a commit.
+//! Checks out the files of a commit.
 
 use std::fs;
 use std::path::Path;
 
 use super::pack::{Id, Kind, Objects};
 
-/// How deep folders may be in each other.
+/// The maximum nesting depth of directories.
 const MAX_DEPTH: usize = 64;
 
-/// Writes a commit's files into a folder of their own, and removes those of others but `keep`, if that is
-/// known.
+/// Checks out a commit into `folder`. If `keep` is given, removes the checkouts of all commits not in it.
 pub(super) fn check_out(
     objects: &Objects,
     commit: &str,
@@ -54,21 +53,21 @@ fn write(objects: &Objects, tree: &Id, folder: &Path, depth: usize) -> Result<()
                 let data = objects.get(id, Kind::Blob).ok_or("the server left out a file")?;
                 fs::write(folder.join(name), data).map_err(at)?;
             }
-            // Links could lead out of the folder, and other repositories are not fetched.
+            // Symbolic links could point outside the checkout, and submodules are not fetched.
             _ => tracing::debug!(name, "links and submodules are left out"),
         }
     }
     Ok(())
 }
 
-/// An entry of a folder.
+/// An entry of a tree object.
 struct Entry<'a> {
     mode: &'a [u8],
     name: &'a [u8],
     id: &'a Id,
 }
 
-/// The next entry, and what follows.
+/// Parses the next entry and returns it with the remaining data.
 fn entry(rest: &[u8]) -> Option<(Entry<'_>, &[u8])> {
     let space = rest.iter().position(|byte| *byte == b' ')?;
     let end = space + rest.get(space..)?.iter().position(|byte| *byte == 0)?;

@@ -1,15 +1,15 @@
-//! By which servers know this collector: a random ID in the file that Alloy has for it, so that a collector
-//! that replaces Alloy is the same one.
+//! The collector's persistent random ID. It is stored in the same file as Alloy's, so that a collector that
+//! replaces Alloy keeps its identity.
 
 use std::fs;
 use std::path::Path;
 
 use serde_json::{Value, json};
 
-/// In the storage folder. Alloy writes and reads it (`internal/alloyseed`).
+/// The file in the storage directory. Alloy uses the same one (`internal/alloyseed`).
 const FILE: &str = "alloy_seed.json";
 
-/// The ID that is kept in `storage`; a new one if there is none.
+/// Returns the ID stored in `storage`, creating one if there is none.
 pub(super) fn of(storage: &Path) -> String {
     let path = storage.join(FILE);
     let kept =

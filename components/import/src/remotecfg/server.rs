@@ -1,5 +1,5 @@
-//! The server of `remotecfg`, spoken to over Connect's protocol for single requests
-//! (<https://connectrpc.com/docs/protocol#unary-request>): a message in, a message out, errors as JSON.
+//! The client for a `remotecfg` server. It makes unary Connect calls, with protobuf messages and JSON errors
+//! (<https://connectrpc.com/docs/protocol#unary-request>).
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -22,24 +22,24 @@ use tokio::time::timeout;
 
 use super::{Arguments, identity};
 
-/// The largest answer that is read: a configuration may have so much text.
+/// The maximum size of a response, and therefore of a remote configuration.
 const MAX_ANSWER: usize = 16 << 20;
-/// How long an answer may take.
+/// The timeout of a call.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(30);
 
-/// A server, and who asks it.
+/// A client for one server, and the identity that it presents.
 pub(super) struct Server {
     client: Client,
     url: HttpUrl,
     id: String,
     name: String,
     attributes: HashMap<String, String>,
-    /// What the server was told with success: it is told what differs.
+    /// The status and effective configuration that were last reported successfully. Only changes are sent.
     told: Mutex<(RemoteConfigStatus, Option<String>)>,
 }
 
 impl Server {
-    /// None if there is no address.
+    /// Creates a client. Returns `None` if no URL is configured.
     pub fn new(arguments: Arguments, setup: &Setup) -> Result<Option<Self>, String> {
         let Some(url) = arguments.url.0 else { return Ok(None) };
         let client =
@@ -66,7 +66,7 @@ impl Server {
         self.call::<UnregisterCollectorResponse>("UnregisterCollector", &request).await.map(drop)
     }
 
-    /// Asks for what runs here, unless that is what `hash` stands for, and tells what has changed.
+    /// Requests the configuration unless it still matches `hash`, and reports any changed status.
     pub async fn config(
         &self,
         hash: &str,
@@ -113,7 +113,7 @@ impl Server {
     }
 }
 
-/// `{"code": "unavailable", "message": "…"}`.
+/// Formats a Connect error body such as `{"code": "unavailable", "message": "…"}`.
 fn refusal(status: StatusCode, body: &[u8]) -> String {
     let told: Value = serde_json::from_slice(body).unwrap_or_default();
     match (told["code"].as_str(), told["message"].as_str()) {
@@ -124,12 +124,12 @@ fn refusal(status: StatusCode, body: &[u8]) -> String {
 }
 
 fn effective_config(text: String) -> EffectiveConfig {
-    // One file without a name, as from Alloy.
+    // Send one file with an empty name, as Alloy does.
     let file = AgentConfigFile { body: text.into_bytes(), content_type: "text/plain".to_owned() };
     EffectiveConfig { config_map: Some(AgentConfigMap { config_map: [(String::new(), file)].into() }) }
 }
 
-/// Under Alloy's names.
+/// The component's metrics, with Alloy's names.
 pub(super) struct Metrics {
     hash: GaugeVec,
     received: GaugeVec,
@@ -173,13 +173,13 @@ impl Metrics {
         })
     }
 
-    /// It has sent another text.
+    /// Records that a new configuration was received.
     pub fn received(&self, hash: &str) {
         self.received.reset();
         self.received.with_label_values(&[hash]).set(1.0);
     }
 
-    /// That text runs.
+    /// Records that a configuration was loaded.
     pub fn loaded(&self, hash: &str) {
         self.hash.reset();
         self.hash.with_label_values(&[hash]).set(1.0);

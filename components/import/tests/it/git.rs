@@ -1,4 +1,4 @@
-//! `import.git` against git's own server.
+//! Tests of `import.git` against Git's own HTTP server.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -18,7 +18,7 @@ fn git(folder: &Path, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
-/// `git http-backend`, a CGI program.
+/// Handles a request with the CGI program `git http-backend`.
 fn backend(root: &Path, request: &Request<Bytes>) -> Response<Bytes> {
     let header =
         |name: &str| request.headers().get(name).map_or("", |value| value.to_str().unwrap()).to_owned();
@@ -77,7 +77,7 @@ async fn branches_are_followed_and_tags_and_commits_stay() {
     let first = commit("one");
     git(&repository, &["tag", "-am", "a release", "v1"]);
     commit("two");
-    // Objects as changes of each other.
+    // Repack, so that objects are stored as deltas.
     git(&repository, &["gc", "-q", "--aggressive"]);
     let served = root.clone();
     let server = Server::start(move |request| match request.uri().path() {
@@ -105,7 +105,7 @@ async fn branches_are_followed_and_tags_and_commits_stay() {
     branch.next().await;
     assert!(offered(&branch).files[0].1.ends_with("three"));
 
-    // With the login in the URL, and by an address that leads to another one.
+    // Use credentials in the URL, and an address that redirects.
     let url = server.url("/old").replace("http://", "http://me:pw@");
     let body = format!("repository = {url:?}\npath = \"/\"");
     let moved = Running::start(import_components::COMPONENTS, "import.git", &body).unwrap();

@@ -1,4 +1,4 @@
-//! `import.http` against a server.
+//! Tests of `import.http` against a mock server.
 
 use contract::Running;
 use http::header::{ETAG, IF_NONE_MATCH};

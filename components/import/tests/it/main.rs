@@ -1,6 +1,6 @@
-//! The family's components as the runtime runs them.
+//! Integration tests that run the components as the runtime does.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // A panic fails the test.
 
 mod git;
 mod http;
@@ -10,7 +10,7 @@ use component::{Offer, Offered};
 use contract::Running;
 use syntax::FromValue as _;
 
-/// What a component offers.
+/// Returns the definitions that a component exports.
 fn offered(running: &Running) -> std::sync::Arc<Offered> {
     Offer::from_value(running.exports.to_object().unwrap().get("definitions").unwrap()).unwrap().0
 }

@@ -1,4 +1,4 @@
-//! `remotecfg` against a server of its protocol.
+//! Tests of `remotecfg` against a mock configuration server.
 
 use component::Verdict;
 use contract::Running;
@@ -7,7 +7,7 @@ use testkit::{Asked, ConfigServer, until};
 
 use crate::offered;
 
-/// States and errors that the server was told, and the texts that run.
+/// Returns the statuses, with their errors, and the effective configurations that the server received.
 fn told(remote: &ConfigServer) -> (Vec<(i32, String)>, Vec<String>) {
     let (mut states, mut texts) = (Vec::new(), Vec::new());
     for asked in remote.asked() {
@@ -35,7 +35,7 @@ async fn the_server_hears_who_asks_and_what_has_become_of_its_text() {
     assert!(registered.local_attributes.contains_key("collector.version"));
     assert_eq!(offered(&running).files[0].1, "one");
 
-    // A verdict is told at once, long before the next poll is due.
+    // The result of loading is reported immediately, long before the next poll is due.
     offered(&running).verdict.send_replace(Verdict::Refused("line 1 is wrong".to_owned()));
     until("the refusal is told", || {
         told(&remote).0.last().is_some_and(|(status, _)| *status == Status::Failed as i32)

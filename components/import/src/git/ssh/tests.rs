@@ -1,4 +1,4 @@
-//! Addresses, and OpenSSH's own server and client.
+//! Tests of address parsing, and of fetching with OpenSSH's server and client.
 
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -41,7 +41,7 @@ fn what_could_be_an_option_is_no_address() {
     }
 }
 
-/// `sshd` for each connection, with a repository and the user `git`, who needs no account.
+/// Runs `sshd` for each connection, with a repository and a user `git` that needs no system account.
 struct Server {
     folder: tempfile::TempDir,
     debian: PathBuf,
@@ -55,9 +55,9 @@ impl Drop for Server {
     }
 }
 
-/// Has a character that the server's shell must not take for its own.
+/// The name contains a quote, which must be escaped for the server's shell.
 const REPOSITORY: &str = "team's";
-/// Root's `sshd` would need an account and a folder of the machine.
+/// The user that `sshd` runs as instead of root, which would need a system account and directory.
 const NOBODY: u32 = 65534;
 
 impl Server {
@@ -126,7 +126,7 @@ impl Server {
         }
     }
 
-    /// The file of the newest commit.
+    /// Fetches the latest commit and returns its file.
     async fn read(&self, repository: &str, key: SshKey) -> Result<String, String> {
         let known = self.file("known hosts").display().to_string();
         let mut repository = Repository::Ssh(Ssh {
