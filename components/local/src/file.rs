@@ -1,4 +1,4 @@
-//! `local.file`: exports a file's content and follows its changes.
+//! `local.file`: exports a file's contents and watches it for changes.
 
 use std::fs::File;
 use std::io::Read;
@@ -11,38 +11,40 @@ use syntax::{Block, OptionalSecret};
 use tokio::time::{Instant, sleep_until};
 use watch::{Watcher, folder_of};
 
-/// The largest file that is exported. What is meant for expressions is far smaller.
+/// The maximum file size. Files that are used in expressions are normally much smaller.
 const MAX_FILE: u64 = 16 << 20;
-/// After a change was seen: how long to wait for the writer to finish, as in Alloy.
+/// How long to wait after a change for the writer to finish, as in Alloy.
 const SETTLE: Duration = Duration::from_millis(30);
-/// Readings that events ask for are at least this far apart, as other files in the folder may change all the
-/// time.
+/// The minimum interval between event-triggered reads, because other files in the directory may change
+/// constantly.
 const MIN_GAP: Duration = Duration::from_millis(100);
 
 syntax::text_enum! {
-    /// How changes of a file are noticed.
+    /// How file changes are detected.
     pub enum Detector {
-        /// By events of the file system, and by looking every `poll_frequency`.
+        /// File system events, and polling every `poll_frequency`.
         Fsnotify = "fsnotify",
-        /// By looking every `poll_frequency` alone.
+        /// Only polling every `poll_frequency`.
         Poll = "poll",
     }
 }
 
-/// Exposes the contents of a file on disk to other components.
+/// Exports the contents of a file, up to 16 MiB, to other components, and updates them when the file changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Path of the file on disk to watch.
     #[syntax(required)]
     pub filename: String,
-    /// Which file change detector to use: `fsnotify` or `poll`.
+    /// How changes are detected: `fsnotify` uses file system events in addition to polling, and `poll` only
+    /// polls.
     #[syntax(default = Detector::Fsnotify)]
     pub detector: Detector,
-    /// How often to look for changes; with `fsnotify`, for those of which no event came.
+    /// Interval at which the file is read again. With `fsnotify`, this catches changes that produced no
+    /// event. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub poll_frequency: Duration,
-    /// Marks the file as containing a secret, which is never shown.
+    /// Export the contents as a secret, which is never displayed.
     pub is_secret: bool,
 }
 
@@ -56,7 +58,7 @@ impl Arguments {
     }
 }
 
-/// What the file holds.
+/// The exports of `local.file`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
     /// The contents of the file; a secret if `is_secret` is set.
@@ -64,12 +66,12 @@ pub struct Exports {
     pub content: OptionalSecret,
 }
 
-/// The component.
+/// The `local.file` component.
 pub struct LocalFile {
     arguments: Arguments,
     watcher: Watcher,
     last_accessed: Gauge,
-    /// Why the last reading failed, so that it is logged once.
+    /// The error of the last read, kept so that it is logged once.
     failure: Option<String>,
 }
 
@@ -78,7 +80,7 @@ impl Component for LocalFile {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    /// Reads the file at once, as whoever refers to it needs the content to be evaluated.
+    /// Reads the file immediately, because dependent components need its contents to be evaluated.
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let last_accessed = Gauge::new(
             "local_file_timestamp_last_accessed_unix_seconds",
@@ -87,7 +89,7 @@ impl Component for LocalFile {
         .map_err(BuildError::new)?;
         setup.registry().register(Box::new(last_accessed.clone())).map_err(BuildError::new)?;
         let mut watcher = Watcher::new();
-        watch(&mut watcher, &arguments); // before reading, lest a change fall in between
+        watch(&mut watcher, &arguments); // Watch first, so that no change is missed.
         let content = read(Path::new(&arguments.filename)).map_err(BuildError::new)?;
         last_accessed.set(now());
         let exports = Exports { content: wrapped(content, &arguments) };
@@ -124,7 +126,7 @@ impl Component for LocalFile {
 impl LocalFile {
     async fn read_again(&mut self, context: &mut Context<Self>) {
         let path = PathBuf::from(&self.arguments.filename);
-        // The file may lie on a network.
+        // The file may be on a network file system, so the read can block.
         let content = tokio::task::spawn_blocking(move || read(&path))
             .await
             .unwrap_or_else(|error| Err(format!("failed to read file: {error}")));
@@ -150,7 +152,7 @@ impl LocalFile {
     }
 }
 
-/// Watches the file's folder, if that is asked for. A folder that can't be watched is polled like any other.
+/// Watches the file's directory if the detector is `fsnotify`. If that fails, polling still applies.
 fn watch(watcher: &mut Watcher, arguments: &Arguments) {
     let folder =
         (arguments.detector == Detector::Fsnotify).then(|| folder_of(Path::new(&arguments.filename)));
@@ -159,8 +161,8 @@ fn watch(watcher: &mut Watcher, arguments: &Arguments) {
     }
 }
 
-/// The text of a file, whatever editor saved it. White space stays, as it may mean something; what ends in a
-/// line break and is used as a credential is trimmed there.
+/// Reads a file as text, in any encoding that editors commonly save. Whitespace is kept because it may be
+/// significant; consumers of credentials trim trailing newlines themselves.
 fn read(path: &Path) -> Result<String, String> {
     let failed = |cause: &dyn std::fmt::Display| format!("failed to read file: {}: {cause}", path.display());
     let file = File::open(path).map_err(|error| failed(&error))?;

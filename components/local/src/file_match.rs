@@ -1,4 +1,4 @@
-//! `local.file_match`: targets for files, found by patterns.
+//! `local.file_match`: discovers files by glob patterns and exports them as targets.
 
 use std::time::Duration;
 
@@ -9,18 +9,19 @@ use syntax::Block;
 use tail::Search;
 use tokio::task::spawn_blocking;
 
-/// Finds files by patterns: `*`, `?`, `[a-z]`, `{a,b}`, and `**` for any folders.
+/// Discovers files that match glob patterns, and exports one target per file. Patterns support `*`, `?`,
+/// `[a-z]`, `{a,b}`, and `**` for any number of directories.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Targets whose `__path__` is a pattern. `__path_exclude__` is one for files to leave out. Each file
-    /// gets the other labels.
+    /// Targets whose `__path__` label is a glob pattern. The optional `__path_exclude__` label is a pattern
+    /// for files to skip. Each file's target inherits the other labels.
     #[syntax(required)]
     pub path_targets: Vec<Target>,
-    /// How often to look for new files.
+    /// Interval between searches. Must be greater than 0.
     #[syntax(default = Duration::from_secs(10))]
     pub sync_period: Duration,
-    /// Leaves out files that have not changed for so long; `0s` leaves out none.
+    /// Skip files that were last modified longer ago than this. `0s` disables the check.
     pub ignore_older_than: Duration,
 }
 
@@ -30,7 +31,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `local.file_match` component.
 pub struct FileMatch(Arguments);
 
 impl Discovery for FileMatch {
@@ -57,7 +58,7 @@ impl Discovery for FileMatch {
 
     async fn refresh(&mut self, (): &()) -> Refreshed {
         let arguments = self.0.clone();
-        // Folders may lie on a network.
+        // Directories may be on a network file system, so the search can block.
         spawn_blocking(move || find(&arguments)).await.unwrap_or_else(Refreshed::failed)
     }
 }

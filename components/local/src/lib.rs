@@ -1,4 +1,5 @@
-//! The family `local.*`: what lies on this machine. Each component is a file and one line in [`COMPONENTS`].
+//! The `local.*` components, which read from the local file system. Each has its own file and one entry in
+//! [`COMPONENTS`].
 
 pub mod file;
 pub mod file_match;

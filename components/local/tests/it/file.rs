@@ -1,4 +1,4 @@
-//! `local.file` over real files.
+//! Tests of `local.file` with real files.
 
 use std::fs;
 use std::path::Path;

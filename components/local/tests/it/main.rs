@@ -1,5 +1,5 @@
-//! The family's components as the runtime runs them.
+//! Integration tests that run the components as the runtime does.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // A panic fails the test.
 
 mod file;
