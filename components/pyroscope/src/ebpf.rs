@@ -1,4 +1,4 @@
-//! `pyroscope.ebpf`: not there yet.
+//! `pyroscope.ebpf`: a placeholder that is not implemented.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use syntax::Block;
 
 use crate::ProfilesReceiver;
 
-/// Takes profiles of all programs of a machine with the kernel's help. It is not there yet and does nothing,
-/// so that the rest of a configuration runs: run Alloy's beside the collector, or let `pyroscope.scrape` ask
-/// the programs that show profiles.
+/// Not implemented: the component loads but collects no profiles. For eBPF profiling, run Alloy's
+/// `pyroscope.ebpf` next to the collector, or use `pyroscope.scrape` for programs that expose pprof
+/// endpoints.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the profiles would go.
+    /// Has no effect: no profiles are produced.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
-    /// The programs, as `discovery.process` finds them.
+    /// Has no effect: no processes are profiled.
     pub targets: Vec<Target>,
     /// Has no effect.
     #[syntax(default = Duration::from_secs(15))]
@@ -134,7 +134,7 @@ pub struct DebugInfo {
     pub strip_text_section: bool,
 }
 
-/// The component.
+/// The `pyroscope.ebpf` component.
 pub struct Ebpf;
 
 impl Absent for Ebpf {

@@ -1,4 +1,4 @@
-//! `pyroscope.enrich`: copies labels of discovered targets to the profiles that match them.
+//! `pyroscope.enrich`: copies labels from discovered targets to matching profiles.
 
 use component::{BuildError, Enrichment, Fanout, Setup, Target, Transform};
 use model::flow::Consume as _;
@@ -7,33 +7,33 @@ use syntax::{Block, Stability};
 
 use crate::ProfilesReceiver;
 
-/// Adds labels of discovered targets to profiles.
+/// Adds the labels of discovered targets to the profiles that match them, and forwards all profiles.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the profiles go.
+    /// Receivers to forward the profiles to.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
-    /// The targets, as a discovery component exports them.
+    /// Targets to copy labels from, usually the export of a discovery component.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// The label of the targets that has to match.
+    /// Target label whose value must equal that of the profile's match label.
     #[syntax(required)]
     pub target_match_label: String,
-    /// The label of the profiles that it has to match; by default, the one of the same name.
+    /// Profile label to match. Defaults to `target_match_label`.
     pub profiles_match_label: String,
-    /// The labels to copy; all if there are none.
+    /// Labels to copy from the matching target. If empty, all labels are copied.
     pub labels_to_copy: Vec<String>,
 }
 
 /// Exports of `pyroscope.enrich`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the profiles.
+    /// Receiver to list in the `forward_to` argument of other `pyroscope.*` components.
     #[syntax(required)]
     pub receiver: ProfilesReceiver,
 }
 
-/// One generation of targets.
+/// The `pyroscope.enrich` component for one set of targets.
 pub struct Enrich(Enrichment);
 
 impl Transform for Enrich {

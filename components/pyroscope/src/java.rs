@@ -1,5 +1,5 @@
-//! `pyroscope.java`: not there yet. It would copy a native library into the programs' file systems and attach
-//! it.
+//! `pyroscope.java`: a placeholder that is not implemented. An implementation would have to copy a native
+//! library into each process's file system and attach it.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use syntax::Block;
 
 use crate::ProfilesReceiver;
 
-/// Takes profiles of Java programs. It is not there yet and does nothing, so that the rest of a configuration
-/// runs: start programs with Pyroscope's Java agent, and let that send to `pyroscope.receive_http`.
+/// Not implemented: the component loads but collects no profiles. Start Java programs with Pyroscope's Java
+/// agent, and point it at `pyroscope.receive_http`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The programs, as `discovery.process` finds them.
+    /// Has no effect: no processes are profiled.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// Where the profiles would go.
+    /// Has no effect: no profiles are produced.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
     /// Has no effect.
@@ -62,7 +62,7 @@ pub struct ProfilingConfig {
     pub tlab: bool,
 }
 
-/// The component.
+/// The `pyroscope.java` component.
 pub struct Java;
 
 impl Absent for Java {

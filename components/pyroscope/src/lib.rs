@@ -1,5 +1,5 @@
-//! The family `pyroscope.*`: profiles from programs to Pyroscope. Each component is a file or folder and one
-//! line in [`COMPONENTS`].
+//! The `pyroscope.*` components, which collect profiles and send them to Pyroscope. Each has its own file or
+//! directory and one entry in [`COMPONENTS`].
 
 pub mod ebpf;
 pub mod enrich;
@@ -15,7 +15,7 @@ use component::{Idle, Receiver, Registration, Transformer};
 use endpoints::{Pushing, Writing};
 use model::profiles::Profiles;
 
-/// Where profiles can be sent.
+/// A destination for profiles.
 pub type ProfilesReceiver = Receiver<Profiles>;
 
 /// The components of this family.
@@ -29,7 +29,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Writing<write::Write>>(),
 ];
 
-/// Milliseconds since the epoch.
+/// Returns the current time in milliseconds since the epoch.
 fn now() -> i64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, |since| since.as_millis() as i64)

@@ -1,5 +1,5 @@
-//! The messages of Pyroscope's push API (`api/push/v1/push.proto` and `api/types/v1/types.proto` there).
-//! Texts and profiles are shared with the bytes that they were read from.
+//! The messages of Pyroscope's push API (`api/push/v1/push.proto` and `api/types/v1/types.proto` in
+//! Pyroscope). Decoded profiles share the buffer that they were read from.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde::{Deserialize, Deserializer, de};
 
-/// What `/push.v1.PusherService/Push` takes.
+/// The request of `/push.v1.PusherService/Push`.
 #[derive(Clone, PartialEq, Message, Deserialize)]
 #[serde(default)]
 pub struct PushRequest {
@@ -39,7 +39,7 @@ pub struct Label {
 #[derive(Clone, PartialEq, Eq, Message, Deserialize)]
 #[serde(default)]
 pub struct Sample {
-    /// In the format of pprof, usually packed by gzip.
+    /// The profile in pprof format, usually gzip-compressed.
     #[prost(bytes = "bytes", tag = "1")]
     #[serde(alias = "rawProfile", deserialize_with = "from_base64")]
     pub raw_profile: Bytes,
@@ -48,7 +48,7 @@ pub struct Sample {
     pub id: String,
 }
 
-/// Bytes as JSON has them: <https://protobuf.dev/programming-guides/json/>
+/// Deserializes a bytes field from base64 (<https://protobuf.dev/programming-guides/json/>).
 fn from_base64<'de, D: Deserializer<'de>>(text: D) -> Result<Bytes, D::Error> {
     let text = String::deserialize(text)?;
     STANDARD.decode(text).map(Bytes::from).map_err(de::Error::custom)

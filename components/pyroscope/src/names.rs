@@ -1,32 +1,33 @@
-//! Labels as `/ingest` has them: `app{env=prod,zone=a}`, with neither quotes nor escapes
-//! (`api/model/labelset` in Pyroscope).
+//! The label syntax of `/ingest`: `app{env=prod,zone=a}`, without quotes or escapes (`api/model/labelset` in
+//! Pyroscope).
 
 use model::{Labels, LabelsBuilder};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-/// What is measured or, in [`text`] and [`parse`], the program's name.
+/// The label for the profile type or, in [`text`] and [`parse`], the application name.
 pub(crate) const NAME: &str = "__name__";
-/// The program that a profile is of.
+/// The label for the profiled service.
 pub(crate) const SERVICE: &str = "service_name";
 
-/// What stays as it is in the value of a query.
+/// The characters to percent-encode in a query value: all but the unreserved ones.
 const KEPT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// A text as the value of a query.
+/// Percent-encodes a query value.
 pub(crate) fn escaped(text: &str) -> String {
     utf8_percent_encode(text, KEPT).to_string()
 }
 
-/// The value of a query as a text: there, a space may be a `+`.
+/// Decodes a query value, in which `+` means a space.
 pub(crate) fn unescaped(value: &str) -> String {
     percent_decode_str(&value.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
-/// Reads such a text; what stands in front is the label `__name__`. A pair without its end is left out, as
-/// Pyroscope does it.
+/// Parses a label set. The text before the brace becomes `__name__`. An unterminated pair is ignored, as in
+/// Pyroscope.
 ///
 /// # Errors
-/// There is no name, or a label has one that can't be.
+///
+/// Fails if the application name is missing or a label name is invalid.
 pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
     let (name, mut rest) = text.split_once('{').unwrap_or((text, ""));
     let name = name.trim();
@@ -56,7 +57,7 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(belongs)
 }
 
-/// The labels as such a text.
+/// Formats labels in this syntax.
 pub(crate) fn text(labels: &Labels) -> String {
     let mut text = format!("{}{{", labels.get(NAME).unwrap_or_default());
     for (number, (name, value)) in labels.iter().filter(|(name, _)| *name != NAME).enumerate() {

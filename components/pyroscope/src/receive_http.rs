@@ -1,5 +1,5 @@
-//! `pyroscope.receive_http`: takes profiles that others push, by Pyroscope's push API or as SDKs do it. The
-//! server is that of every [`Push`].
+//! `pyroscope.receive_http`: receives profiles through Pyroscope's push API and the SDKs' ingest API, on the
+//! server that every [`Push`] component uses.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -25,36 +25,37 @@ use crate::messages::PushRequest;
 use crate::names::{self, NAME, SERVICE};
 use crate::{ProfilesReceiver, now};
 
-/// The largest request that is taken, also when it is unpacked: profiles have some megabytes at most.
+/// The maximum size of a request, before and after decompression. Profiles have a few megabytes at most.
 const MAX_BYTES: usize = 64 << 20;
-/// The most series, labels and profiles in a push request: each takes memory, however short it is.
+/// The maximum total number of series, labels and profiles in a push request. Each uses memory, however small
+/// its encoding.
 const MAX_ITEMS: usize = 1_000_000;
-/// The other way to write a push request.
+/// The media type of a JSON-encoded push request.
 const JSON: &str = "application/json";
-/// The label that has what was called the application's name before there were services.
+/// The label for the application name, which predates `service_name`.
 const APP_NAME: &str = "app_name";
 
-/// Takes profiles that others push: by Pyroscope's push API at `/push.v1.PusherService/Push`, as
-/// `pyroscope.write` sends them, or from SDKs at `/ingest`.
+/// Receives profiles over HTTP: through Pyroscope's push API at `/push.v1.PusherService/Push`, which
+/// `pyroscope.write` uses, and from Pyroscope SDKs at `/ingest`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The server.
+    /// The HTTP server settings.
     #[syntax(squash)]
     pub server: ServerConfig,
-    /// Where the profiles go.
+    /// Receivers to forward the profiles to.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
-    /// Accepted for compatibility: debug information is not taken.
+    /// Has no effect: debug information uploads are not accepted.
     #[syntax(default = Duration::from_secs(120))]
     pub debug_info_upload_timeout: Duration,
 }
 
-/// The component.
+/// The `pyroscope.receive_http` component.
 pub struct ReceiveHttp {
     rejected: IntCounterVec,
 }
 
-/// What is served.
+/// The supported endpoints.
 #[derive(Clone, Copy)]
 enum Route {
     Push,
@@ -118,7 +119,7 @@ impl Push for ReceiveHttp {
     }
 }
 
-/// What the UI shows of a running component.
+/// Debug information for the UI.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     listening_on: String,
@@ -134,7 +135,7 @@ async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>)
     let is_json = content_type(request.headers()).starts_with(JSON);
     match take(&intake, route, request).await {
         Ok(()) => {
-            // To a call, an empty message.
+            // A push call is acknowledged with an empty message.
             let mut reply = Response::new(if is_json { ReplyBody::from("{}") } else { ReplyBody::default() });
             if let Route::Push = route {
                 let content_type = if is_json { JSON } else { "application/proto" };
@@ -153,7 +154,8 @@ async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>)
     }
 }
 
-/// A refusal as callers read it, who go by the code: <https://connectrpc.com/docs/protocol#error-codes>
+/// Converts a rejection to a Connect error, whose code clients act on
+/// (<https://connectrpc.com/docs/protocol#error-codes>).
 fn call_error(refusal: &Refusal) -> Reply {
     let mut reply = refusal.reply();
     let code = match reply.status() {
@@ -176,7 +178,7 @@ async fn take(
     if request.method() != Method::POST {
         return Err(Refusal::Method);
     }
-    intake.ask_for_room(())?; // before the body costs memory
+    intake.ask_for_room(())?; // Check before the body is read into memory.
     let encoding = BodyEncoding::of(request.headers())
         .map_err(|other| Refusal::Malformed(format!("Content-Encoding {other:?} not supported")))?;
     let (head, body) = intake.read(request, MAX_BYTES).await?;
@@ -205,7 +207,7 @@ fn content_type(headers: &HeaderMap) -> &str {
     headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-/// The profiles of a push request.
+/// Decodes the profiles of a push request.
 fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
     let media = content_type(headers).split(';').next().unwrap_or_default().trim();
     let malformed = |error: &dyn Display| Refusal::Malformed(format!("this is no push request: {error}"));
@@ -265,7 +267,8 @@ fn protobuf_items(body: &[u8]) -> Result<usize, Malformed> {
     Ok(items)
 }
 
-/// What an SDK has sent. Alloy takes requests without a name too, and Pyroscope refuses them then.
+/// Decodes an SDK upload. A request without a name is rejected; Alloy accepts it, but Pyroscope then rejects
+/// it.
 fn ingested(query: &str, headers: &HeaderMap, body: Bytes) -> Result<Profile, Refusal> {
     let (mut name, mut rest) = (None, Vec::new());
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -280,7 +283,8 @@ fn ingested(query: &str, headers: &HeaderMap, body: Bytes) -> Result<Profile, Re
     Ok(Profile { time: now(), labels, id: "".into(), body, upload: Some(Arc::new(upload)) })
 }
 
-/// Every profile is a service's, as in Alloy (`ensureServiceName` in its `receive_http.go`).
+/// Sets `service_name` from `__name__`, or `app_name` if the service is already set, as Alloy does
+/// (`ensureServiceName` in its `receive_http.go`).
 fn with_service(mut labels: LabelsBuilder) -> Labels {
     let name = labels.get(NAME).unwrap_or_default().to_owned();
     let label = if labels.get(SERVICE).is_some() { APP_NAME } else { SERVICE };

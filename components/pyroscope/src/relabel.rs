@@ -1,4 +1,4 @@
-//! `pyroscope.relabel`: rewrites the labels of profiles, or drops the profiles.
+//! `pyroscope.relabel`: rewrites the labels of profiles or drops profiles.
 
 use std::sync::Arc;
 
@@ -11,16 +11,16 @@ use syntax::Block;
 
 use crate::ProfilesReceiver;
 
-/// Rewrites the labels of profiles by Prometheus' relabelling rules.
+/// Applies Prometheus relabelling rules to profiles, to rewrite their labels or drop them.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the profiles go.
+    /// Receivers to forward the profiles to.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
-    /// Accepted for compatibility: nothing is cached.
+    /// Has no effect: relabelling results are not cached.
     #[syntax(default = 10_000_i64)]
     pub max_cache_size: i64,
-    /// A relabelling rule.
+    /// A relabelling rule. Repeat the block for more rules; they apply in order.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
 }
@@ -28,15 +28,15 @@ pub struct Arguments {
 /// Exports of `pyroscope.relabel`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the profiles to relabel.
+    /// Receiver to list in the `forward_to` argument of other `pyroscope.*` components.
     #[syntax(required)]
     pub receiver: ProfilesReceiver,
-    /// The rules of this component.
+    /// The configured rules, for reuse by other components.
     #[syntax(required)]
     pub rules: RelabelRules,
 }
 
-/// One generation of rules.
+/// The `pyroscope.relabel` component for one set of rules.
 pub struct Relabel {
     rules: Arc<Rules>,
     came: IntCounter,
@@ -75,7 +75,7 @@ impl Transform for Relabel {
     fn apply(&self, profile: Profile, next: &Fanout<Profiles>) {
         self.came.inc();
         let mut labels = profile.labels.to_builder();
-        // One that came without labels goes on, as in Alloy; one that has lost them all does not.
+        // As in Alloy, a profile that arrives without labels is forwarded, but one that loses all is dropped.
         if !labels.is_empty() && (!self.rules.apply(&mut labels) || labels.is_empty()) {
             return self.dropped.inc();
         }

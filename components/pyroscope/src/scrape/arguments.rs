@@ -1,4 +1,4 @@
-//! What `pyroscope.scrape` takes, with Alloy's defaults, and the kinds of profiles that follow from it.
+//! The arguments of `pyroscope.scrape`, with Alloy's defaults, and the profile types that they enable.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,40 +10,40 @@ use syntax::Block;
 use super::kinds::{Kind, STANDARD};
 use crate::ProfilesReceiver;
 
-/// Scrapes profiles of programs that show them as Go's `net/http/pprof` does.
+/// Scrapes profiles from programs that expose pprof endpoints, such as Go's `net/http/pprof`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Targets to scrape.
+    /// Targets to scrape. Each needs an `__address__` label.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// Where the profiles go.
+    /// Receivers to forward the profiles to.
     #[syntax(required)]
     pub forward_to: Vec<ProfilesReceiver>,
-    /// The label `job` of targets that have none; by default, they get none.
+    /// Value of the `job` label for targets that have none. If empty, no label is added.
     pub job_name: String,
-    /// URL parameters of every request.
+    /// Query parameters added to every request. They take precedence over a target's `__param_*` labels.
     pub params: BTreeMap<String, Vec<String>>,
-    /// How often to scrape.
+    /// Interval between scrapes. Must be at least `1s`, or `2s` if a profile with `delta` is enabled.
     #[syntax(default = Duration::from_secs(15))]
     pub scrape_interval: Duration,
-    /// How long a scrape may take, beside the time for which the target measures.
+    /// Timeout of a scrape. For profiles with `delta`, the profiling duration is added to it.
     #[syntax(default = Duration::from_secs(10))]
     pub scrape_timeout: Duration,
-    /// The scheme to scrape with.
+    /// URL scheme: `http` or `https`. A target's `__scheme__` label overrides it.
     #[syntax(default = "http")]
     pub scheme: String,
-    /// For how long targets measure in profiles with `delta`. At the default, a second less than the scrape
-    /// interval, whatever that is.
+    /// Profiling duration for profiles with `delta`. The default value means one second less than
+    /// `scrape_interval`. Any other value must exceed `1s` and be at least `1s` less than `scrape_interval`.
     #[syntax(default = DEFAULT_DURATION)]
     pub delta_profiling_duration: Duration,
-    /// How the targets are reached.
+    /// HTTP client settings for the targets.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// Which profiles are taken.
+    /// The profile types to scrape.
     #[syntax(block)]
     pub profiling_config: ProfilingConfig,
-    /// Sharing of the targets with the other nodes of the cluster.
+    /// Distributes the targets over the nodes of the cluster.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -51,83 +51,84 @@ pub struct Arguments {
 /// The default of `delta_profiling_duration`.
 const DEFAULT_DURATION: Duration = Duration::from_secs(14);
 
-/// Which profiles are taken.
+/// The profile types to scrape.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ProfilingConfig {
-    /// What was allocated, and what is in use: from `/debug/pprof/allocs`.
+    /// Memory allocations and memory in use, from `/debug/pprof/allocs`. Enabled by default.
     #[syntax(block, name = "profile.memory")]
     pub memory: Option<Profile>,
-    /// Where the program waits: from `/debug/pprof/block`.
+    /// Time spent blocked on synchronisation, from `/debug/pprof/block`. Enabled by default.
     #[syntax(block, name = "profile.block")]
     pub block: Option<Profile>,
-    /// Goroutines: from `/debug/pprof/goroutine`.
+    /// Goroutine stacks, from `/debug/pprof/goroutine`. Enabled by default.
     #[syntax(block, name = "profile.goroutine")]
     pub goroutine: Option<Profile>,
-    /// Locks that others waited for: from `/debug/pprof/mutex`.
+    /// Mutex contention, from `/debug/pprof/mutex`. Enabled by default.
     #[syntax(block, name = "profile.mutex")]
     pub mutex: Option<Profile>,
-    /// Where processor time goes: from `/debug/pprof/profile`.
+    /// CPU time, from `/debug/pprof/profile`. Enabled by default.
     #[syntax(block, name = "profile.process_cpu")]
     pub process_cpu: Option<Profile>,
-    /// Time on and off the processor, by github.com/felixge/fgprof: from `/debug/fgprof`. Off by default.
+    /// On-CPU and off-CPU time from github.com/felixge/fgprof, at `/debug/fgprof`. Disabled by default.
     #[syntax(block, name = "profile.fgprof")]
     pub fgprof: Option<Profile>,
-    /// As `profile.memory`, where the program computes the differences itself by
-    /// github.com/grafana/pyroscope-go/godeltaprof: from `/debug/pprof/delta_heap`. Off by default.
+    /// Like `profile.memory`, but the program computes the deltas with
+    /// github.com/grafana/pyroscope-go/godeltaprof, at `/debug/pprof/delta_heap`. Disabled by default.
     #[syntax(block, name = "profile.godeltaprof_memory")]
     pub godeltaprof_memory: Option<Profile>,
-    /// As `profile.mutex`, likewise: from `/debug/pprof/delta_mutex`. Off by default.
+    /// Like `profile.mutex`, but from godeltaprof, at `/debug/pprof/delta_mutex`. Disabled by default.
     #[syntax(block, name = "profile.godeltaprof_mutex")]
     pub godeltaprof_mutex: Option<Profile>,
-    /// As `profile.block`, likewise: from `/debug/pprof/delta_block`. Off by default.
+    /// Like `profile.block`, but from godeltaprof, at `/debug/pprof/delta_block`. Disabled by default.
     #[syntax(block, name = "profile.godeltaprof_block")]
     pub godeltaprof_block: Option<Profile>,
-    /// Another profile; the block's label is its name.
+    /// An additional profile type, named by the block's label. Repeat the block for more types.
     #[syntax(block, name = "profile.custom")]
     pub custom: Vec<Custom>,
-    /// What stands before the path of every profile.
+    /// Prefix added to the path of every profile. A target's `__profile_path_prefix__` label overrides it.
     pub path_prefix: String,
 }
 
-/// A kind of profile.
+/// The settings of a standard profile type.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Profile {
-    /// Whether it is taken; by default as described at the block.
+    /// Scrape this profile type. The block's description gives the default.
     pub enabled: Option<bool>,
-    /// Its path; by default as described at the block.
+    /// URL path of the profile. The block's description gives the default.
     pub path: String,
-    /// Whether the target measures while it answers, for `delta_profiling_duration`; by default for
-    /// `process_cpu` and `fgprof`.
+    /// Send a `seconds` parameter, so that the target profiles for `delta_profiling_duration` before it
+    /// responds. Defaults to `true` for `process_cpu` and `fgprof`, and to `false` otherwise.
     pub delta: Option<bool>,
 }
 
-/// A kind of profile that is not among the usual ones.
+/// The settings of a custom profile type.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Custom {
-    /// Its name.
+    /// Name of the profile type.
     #[syntax(label)]
     pub name: String,
-    /// Whether it is taken.
+    /// Scrape this profile type.
     #[syntax(required)]
     pub enabled: bool,
-    /// Its path.
+    /// URL path of the profile.
     #[syntax(required)]
     pub path: String,
-    /// Whether the target measures while it answers, for `delta_profiling_duration`.
+    /// Send a `seconds` parameter, so that the target profiles for `delta_profiling_duration` before it
+    /// responds.
     pub delta: bool,
 }
 
-/// Sharing of the targets with the other nodes of the cluster.
+/// Distributes the targets over the nodes of the cluster.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Clustering {
-    /// Whether this node scrapes only its share. Needs `--cluster.enabled`; without it, this node scrapes
-    /// everything.
+    /// Scrape only the targets that this node owns. Requires `--cluster.enabled`; without it, this node
+    /// scrapes all targets.
     #[syntax(required)]
     pub enabled: bool,
 }
 
 impl ProfilingConfig {
-    /// The kinds that are taken.
+    /// Returns the enabled profile types.
     pub(super) fn kinds(&self) -> Vec<Kind> {
         let blocks = [
             &self.memory,
@@ -160,7 +161,7 @@ impl ProfilingConfig {
 }
 
 impl Arguments {
-    /// For how many seconds targets measure.
+    /// Returns the value of the `seconds` parameter.
     pub(super) fn measured_seconds(&self) -> u64 {
         if self.delta_profiling_duration == DEFAULT_DURATION {
             self.scrape_interval.as_secs().saturating_sub(1)
@@ -169,7 +170,7 @@ impl Arguments {
         }
     }
 
-    /// The checks and their words are Alloy's.
+    /// Validates the arguments, with the same checks and messages as Alloy.
     fn validate(&self) -> Result<(), String> {
         if self.scrape_timeout.is_zero() {
             return Err("scrape_timeout must be greater than 0".to_owned());

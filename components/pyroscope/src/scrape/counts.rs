@@ -1,5 +1,8 @@
-//! Programs count allocations and waits since they began, and Pyroscope wants what was added. This takes the
-//! difference to the profile before, and leaves out what did not change with all that belongs to it.
+//! Converts cumulative profiles to deltas.
+//!
+//! Programs count allocations and contention since they started, but Pyroscope expects increments. This
+//! module subtracts the previous profile, and removes unchanged samples and the data that only they
+//! reference.
 
 use std::fmt::Display;
 use std::io::Write as _;
@@ -16,23 +19,23 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::kinds::Count;
 use super::pprof::{Pprof, Sample, ValueType};
 
-/// How gzip begins.
+/// The magic bytes of gzip.
 pub(super) const GZIP: &[u8] = &[0x1f, 0x8b];
-/// The largest profile that is taken apart, unpacked.
+/// The maximum decompressed size of a profile.
 const MAX_BYTES: usize = 256 << 20;
-/// Most values of a sample that count since the program began.
+/// The maximum number of cumulative values per sample.
 const VALUES: usize = 2;
-/// Most values of a sample; Go's have four at most.
+/// The maximum number of values per sample. Go profiles have at most four.
 const MAX_VALUES: usize = 8;
-/// The first byte of [`Counts::to_bytes`].
+/// The format version, which is the first byte of [`Counts::to_bytes`].
 const FORMAT: u8 = 1;
 
-/// What a program had counted when it was last asked, by stack.
+/// The cumulative values of the previous profile, by stack.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
-    /// The time of that profile in nanoseconds; none before the first one.
+    /// The time of the previous profile in nanoseconds, or `None` before the first.
     last: Option<i64>,
-    /// How many profiles there were.
+    /// The sequence number of the current profile.
     turn: u32,
     stacks: HashMap<u64, Counted>,
 }
@@ -40,24 +43,25 @@ pub(super) struct Counts {
 #[derive(Debug, Default)]
 struct Counted {
     values: [i64; VALUES],
-    /// The last profile that had the stack, and its place among the stacks there.
+    /// The sequence number of the last profile that had this stack. `at` is the stack's index in it.
     turn: u32,
     at: u32,
 }
 
-/// A stack with what all samples of it say together.
+/// A stack and the summed values of its samples.
 struct Stack {
     name: u64,
-    /// The first of these samples.
+    /// The first sample with this stack.
     sample: Bytes,
     values: [i64; MAX_VALUES],
 }
 
 impl Counts {
-    /// The profile with what was added since the last one; none for the first.
+    /// Returns the delta since the previous profile, or `None` for the first profile.
     ///
     /// # Errors
-    /// It is none.
+    ///
+    /// Fails if `body` is not a valid profile.
     pub fn added(&mut self, body: &Bytes, counts: &[Count]) -> Result<Option<Bytes>, String> {
         let plain = if body.starts_with(GZIP) {
             let unpacked = BodyEncoding::Http(Encoding::Gzip).unpack(body, MAX_BYTES);
@@ -76,12 +80,12 @@ impl Counts {
         }
         prune(&mut profile, &changed);
         profile.sample = changed.iter().map(|sample| sample.encode_to_vec().into()).collect();
-        let mut packed = GzEncoder::new(Vec::new(), Compression::fast()); // as Go's runtime does it
+        let mut packed = GzEncoder::new(Vec::new(), Compression::fast()); // The same level as Go's runtime.
         packed.write_all(&profile.encode_to_vec()).map_err(|error| error.to_string())?;
         packed.finish().map(|bytes| Some(bytes.into())).map_err(|error| error.to_string())
     }
 
-    /// The stacks of a profile, each once: some are there several times.
+    /// Returns the distinct stacks of a profile, merging the samples that have the same stack.
     fn stacks(&mut self, profile: &mut Pprof) -> Result<Vec<Stack>, Malformed> {
         self.turn = self.turn.wrapping_add(1).max(1);
         let names = Names::of(profile);
@@ -100,8 +104,8 @@ impl Counts {
         Ok(stacks)
     }
 
-    /// Leaves what was added in the values at `places`, and notes what there is. A program that has begun
-    /// anew has less than before: nothing is known to be added then. What has only zeros is left out.
+    /// Replaces the values at the indexes `places` by their increase, and stores the new totals. A decrease,
+    /// as after a restart, counts as 0. Samples with only zeros are omitted.
     fn subtract(&mut self, stacks: Vec<Stack>, places: &[usize]) -> Result<Vec<Sample>, DecodeError> {
         let count = stacks.len();
         let mut changed = Vec::new();
@@ -123,7 +127,7 @@ impl Counts {
         Ok(changed)
     }
 
-    /// For the next owner of the target.
+    /// Serialises the state for the target's next owner.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(9 + self.stacks.len() * 8 * (1 + VALUES));
         let Some(last) = self.last else { return bytes };
@@ -136,7 +140,7 @@ impl Counts {
         bytes
     }
 
-    /// What the last owner has noted; nothing if that is written in another way.
+    /// Deserialises the previous owner's state. An unknown format yields an empty state.
     pub fn from_bytes(mut bytes: &[u8]) -> Self {
         let mut counts = Self::default();
         if bytes.len() < 9 || bytes.get_u8() != FORMAT {
@@ -151,7 +155,7 @@ impl Counts {
     }
 }
 
-/// Which values of a sample count since the program began.
+/// Returns the indexes of the cumulative values in a sample.
 fn places(profile: &Pprof, counts: &[Count]) -> Vec<usize> {
     let is_count = |of: &ValueType| {
         let named = [of.r#type, of.unit].map(|text| profile.text(text));
@@ -161,12 +165,13 @@ fn places(profile: &Pprof, counts: &[Count]) -> Vec<usize> {
     types.filter(|(_, of)| is_count(of)).map(|(at, _)| at).take(VALUES).collect()
 }
 
-/// Hashes of the places in a profile: the numbers that it has for them differ from profile to profile.
+/// Stable hashes of a profile's locations, by ID. The IDs themselves differ between profiles.
 struct Names(HashMap<u64, u64>);
 
-/// Adds a hash or a number to a hash. Places are hashed well already, and there are many in a stack.
+/// Combines a hash with a hash or number. A cheap function is enough because locations are already well
+/// hashed, and a stack has many of them.
 const fn mix(hash: u64, more: u64) -> u64 {
-    (hash.rotate_left(5) ^ more).wrapping_mul(0x9e37_79b9_7f4a_7c15) // the golden ratio
+    (hash.rotate_left(5) ^ more).wrapping_mul(0x9e37_79b9_7f4a_7c15) // The golden ratio.
 }
 
 impl Names {
@@ -175,7 +180,7 @@ impl Names {
             profile.function.iter().map(|function| (function.id, function.name)).collect();
         let locations = profile.location.iter().map(|location| {
             let mut name = xxh3_64(&location.address.to_le_bytes());
-            // Interpreters have no addresses.
+            // Interpreted code has no addresses, so hash its function names and lines.
             for line in location.line.iter().filter(|_| location.address == 0) {
                 let function = functions.get(&line.function_id).copied().unwrap_or_default();
                 name = mix(mix(name, xxh3_64(profile.text(function))), line.line as u64);
@@ -185,7 +190,7 @@ impl Names {
         Self(locations.collect())
     }
 
-    /// The hash of a sample's stack with its labels, and its values.
+    /// Returns the hash of a sample's stack and labels, and the sample's values.
     fn read(&self, sample: &[u8], profile: &Pprof) -> Result<(u64, [i64; MAX_VALUES]), Malformed> {
         let (mut name, mut labels, mut values, mut at) = (0, 0_u64, [0; MAX_VALUES], 0);
         let mut sample = Reader::new(sample);
@@ -198,7 +203,7 @@ impl Names {
                     }
                     at += 1;
                 })?,
-                3 => labels = labels.wrapping_add(label(value.bytes()?, profile)?), // in any order
+                3 => labels = labels.wrapping_add(label(value.bytes()?, profile)?), // Order-independent.
                 _ => {}
             }
         }
@@ -209,7 +214,7 @@ impl Names {
     }
 }
 
-/// Numbers that are packed, or one that is not.
+/// Calls `see` for each number of a repeated field, in packed or unpacked encoding.
 fn each(value: Value<'_>, mut see: impl FnMut(u64)) -> Result<(), Malformed> {
     if let Value::Varint(number) = value {
         see(number);
@@ -222,7 +227,7 @@ fn each(value: Value<'_>, mut see: impl FnMut(u64)) -> Result<(), Malformed> {
     Ok(())
 }
 
-/// The hash of a label: its name, and its text or number.
+/// Hashes a label's key and its string or numeric value.
 fn label(mut label: Reader<'_>, profile: &Pprof) -> Result<u64, Malformed> {
     let mut hash = 1;
     while let Some((number, value)) = label.field()? {
@@ -233,8 +238,8 @@ fn label(mut label: Reader<'_>, profile: &Pprof) -> Result<u64, Malformed> {
     Ok(hash)
 }
 
-/// Takes away places, functions and texts that none of the samples leads to. Texts stay where they are, but
-/// empty.
+/// Removes the locations and functions that no sample references. Unused strings are emptied in place, so
+/// that indexes stay valid.
 fn prune(profile: &mut Pprof, samples: &[Sample]) {
     let used: HashSet<u64> = samples.iter().flat_map(|sample| sample.location_id.iter().copied()).collect();
     profile.location.retain(|location| used.contains(&location.id));
@@ -264,11 +269,12 @@ fn prune(profile: &mut Pprof, samples: &[Sample]) {
     }
 }
 
-/// Looks whether an answer is a profile. Most are packed by gzip, and nothing else that is shown below such
-/// paths is.
+/// Checks that a response body is a profile. Any gzip data is accepted: most profiles are compressed, and
+/// nothing else on these paths is.
 ///
 /// # Errors
-/// It is none, such as an error page with a good status; the text has its beginning.
+///
+/// Fails for other content, such as an error page with status 200. The message quotes its start.
 pub(super) fn check(body: &Bytes) -> Result<(), String> {
     if body.starts_with(GZIP) {
         return Ok(());
@@ -288,7 +294,7 @@ mod tests {
     use super::super::pprof::tests::allocations as profile;
     use super::*;
 
-    /// Names and values of what is left.
+    /// Returns the function name and values of each remaining sample.
     fn stacks(body: &Bytes) -> Vec<(String, Vec<i64>)> {
         let plain = BodyEncoding::Http(Encoding::Gzip).unpack(body, MAX_BYTES).unwrap().into_owned();
         let profile = Pprof::decode(Bytes::from(plain)).unwrap();
@@ -312,7 +318,7 @@ mod tests {
         assert_eq!(counts.added(&first, of_memory), Ok(None));
         let mut next = Counts::from_bytes(&counts.to_bytes());
         assert_eq!(next.to_bytes().len(), counts.to_bytes().len(), "the next owner goes on from there");
-        // In another order, and one stack twice.
+        // The stacks are in a different order, and one appears twice.
         let second = profile(
             10,
             &[

@@ -1,22 +1,22 @@
-//! The kinds of profiles that programs show.
+//! Profile types.
 
-/// A value of profiles that counts since the process began: its type and its unit.
+/// The type and unit of a sample value that is cumulative since the process started.
 pub(super) type Count = (&'static str, &'static str);
 
-/// A kind of profile that is taken.
+/// An enabled profile type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Kind {
-    /// What it is called.
+    /// The name of the type.
     pub name: String,
-    /// Where it is.
+    /// The URL path.
     pub path: String,
-    /// Whether the target measures for some seconds while it answers.
+    /// Whether the target profiles for a number of seconds before it responds.
     pub measures: bool,
-    /// What of it counts since the process began.
+    /// The cumulative sample values.
     pub counts: &'static [Count],
 }
 
-/// A kind that Alloy knows.
+/// The defaults of a standard profile type.
 pub(super) struct Standard {
     pub name: &'static str,
     pub path: &'static str,
@@ -31,7 +31,7 @@ const fn standard(name: &'static str, path: &'static str) -> Standard {
     Standard { name, path, enabled: true, measures: false, counts: &[] }
 }
 
-/// Those that Alloy knows (`DefaultProfilingConfig` and `deltaProfiles` in its `pyroscope/scrape`), in the
+/// Alloy's standard types (`DefaultProfilingConfig` and `deltaProfiles` in its `pyroscope/scrape`), in the
 /// order of the blocks.
 pub(super) static STANDARD: [Standard; 9] = [
     Standard {
@@ -48,7 +48,8 @@ pub(super) static STANDARD: [Standard; 9] = [
     Standard { enabled: false, ..standard("godeltaprof_block", "/debug/pprof/delta_block") },
 ];
 
-/// What a profile is called when it is sent: who computed the differences does not matter.
+/// Returns the name under which a profile is sent, which is the same whether the target or the collector
+/// computed the deltas.
 pub(super) fn sent_name(name: &str) -> &str {
     name.strip_prefix("godeltaprof_").unwrap_or(name)
 }

@@ -1,5 +1,4 @@
-//! `pyroscope.scrape`: pulls profiles from programs, all of them or, in a cluster, those of the targets that
-//! this node holds.
+//! `pyroscope.scrape`: pulls profiles from all targets or, in a cluster, from those that this node owns.
 
 mod arguments;
 mod counts;
@@ -31,28 +30,28 @@ use pull::{Pull, pulls};
 use running::{Running, Shared, Status};
 use share::Share;
 
-/// How often the targets' state is made the component's health.
+/// The interval at which the component's health is updated from the targets' state.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a component that is removed waits for other nodes that want its targets: 5 s for whoever still
-/// has it, and as long as a handover may take.
+/// How long a removed component waits to hand over its targets: 5 s for nodes that still have the component
+/// to claim them, plus the handover timeout.
 const FAREWELL: Duration = Duration::from_secs(8);
-/// How often it looks whether they have them.
+/// The interval at which a removed component checks whether the handover is complete.
 const LOOK: Duration = Duration::from_millis(100);
-/// Profiles that are shown at most.
+/// The maximum number of profiles in the debug information.
 const SHOWN: usize = 1000;
 
-/// The component.
+/// The `pyroscope.scrape` component.
 pub struct Scrape {
     arguments: Arguments,
     shared: Arc<Shared>,
     share: Share,
-    /// What there is to pull, by target.
+    /// The profiles of all targets, by target key.
     wanted: HashMap<u64, Vec<Arc<Pull>>>,
-    /// What is pulled here.
+    /// The scrape loops on this node, by target key.
     running: HashMap<u64, Vec<Running>>,
-    /// What is wrong with targets that are none.
+    /// The errors of invalid targets.
     invalid: Vec<String>,
-    /// Why the newest arguments are not in use.
+    /// The reason why the latest arguments were rejected.
     refused: Option<String>,
     told: Told,
 }
@@ -140,7 +139,7 @@ impl Scrape {
                 None
             }
             (Err(error), _) | (_, Err(error)) => {
-                self.arguments.targets = arguments.targets; // they come and go all the same
+                self.arguments.targets = arguments.targets; // Targets are still updated.
                 setup.health().refused(error);
                 Some(setup.health().get().message)
             }
@@ -148,8 +147,8 @@ impl Scrape {
         self.claim();
     }
 
-    /// Other nodes may still have the component, as configurations change node by node: they take the targets
-    /// with what was counted.
+    /// Hands over the targets and their cumulative state. Configurations change node by node, so other nodes
+    /// may still have the component.
     async fn take_leave(&mut self) {
         self.arguments.targets.clear();
         self.claim();
@@ -163,7 +162,8 @@ impl Scrape {
         }
     }
 
-    /// Finds out what there is to pull, and says so to the cluster. What is pulled already goes on.
+    /// Computes the profiles to scrape and claims their targets in the cluster. Unchanged scrape loops keep
+    /// running.
     fn claim(&mut self) {
         self.wanted.clear();
         self.invalid.clear();
@@ -186,7 +186,8 @@ impl Scrape {
         for key in targets {
             self.start(key, None, before.remove(&key).unwrap_or_default(), HashMap::new());
         }
-        // The others begin nothing more. The cluster will say whether another node goes on with them.
+        // These loops belong to removed targets. Keep them until the cluster sends a stop event, which may
+        // request a handover; none follows a change of the clustering mode.
         if is_changed {
             before.into_values().flatten().for_each(|running| drop(running.finish()));
         } else {
@@ -194,8 +195,8 @@ impl Scrape {
         }
     }
 
-    /// Pulls everything of a target that this node has. `counted`: what its programs had counted, as the last
-    /// owner says.
+    /// Starts the scrape loops of a target, if this node owns it. `counted` is the cumulative state from the
+    /// previous owner.
     fn start(
         &mut self,
         key: u64,
@@ -220,7 +221,7 @@ impl Scrape {
                 }
                 (Some(last), None) => {
                     let counts = last.counts();
-                    drop(last.finish()); // goes on to its end
+                    drop(last.finish()); // A running scrape completes.
                     counts
                 }
                 (None, None) => Arc::default(),
@@ -233,7 +234,7 @@ impl Scrape {
         }
     }
 
-    /// A target is this node's from now on.
+    /// Handles gaining ownership of a target.
     fn take(&mut self, start: StartEvent) {
         self.share.take(start.key, start.lease);
         let before = self.running.remove(&start.key).unwrap_or_default();
@@ -241,7 +242,7 @@ impl Scrape {
         self.start(start.key, Some(start.first_slot), before, counted);
     }
 
-    /// A target is no longer this node's.
+    /// Handles losing ownership of a target.
     fn give(&mut self, stop: StopEvent) {
         self.share.give(stop.key);
         let running = self.running.remove(&stop.key).unwrap_or_default();
@@ -255,8 +256,8 @@ impl Scrape {
         });
     }
 
-    /// Healthy means working: if nothing can be pulled it shows, and what is wrong with a part is told beside
-    /// it, and in the log when it is new.
+    /// Updates the component's health. It is unhealthy if no profile can be scraped. Partial failures are
+    /// included in the health message, and logged when they change.
     fn report(&mut self, setup: &Setup) {
         let all = self.running.values().flatten();
         let tried: Vec<(String, String)> = all
@@ -296,8 +297,8 @@ impl Scrape {
     }
 }
 
-/// What the programs of a target had counted, for its next owner: an ID, a length, and what [`Counts`]
-/// writes, for each profile that still fits.
+/// Serialises a target's cumulative state for its next owner: an ID, a length and the serialised [`Counts`]
+/// for each profile that fits within the size limit.
 fn to_state(counts: impl Iterator<Item = (u64, Vec<u8>)>) -> Vec<u8> {
     let mut state = Vec::new();
     for (id, bytes) in counts.filter(|(_, bytes)| !bytes.is_empty()) {
@@ -321,7 +322,7 @@ fn from_state(mut state: &[u8]) -> HashMap<u64, Counts> {
     counts
 }
 
-/// What the UI shows of a running component.
+/// Debug information for the UI.
 #[derive(Block, Clone, Debug, PartialEq)]
 struct DebugInfo {
     #[syntax(block)]

@@ -1,5 +1,6 @@
-//! Profiles in the format of pprof (`proto/profile.proto` in github.com/google/pprof). Texts are places in
-//! `string_table`, which are shared with the bytes that the profile was read from.
+//! The pprof format (`proto/profile.proto` in github.com/google/pprof).
+//!
+//! Strings are indexes into `string_table`, whose entries share the buffer that the profile was read from.
 
 use bytes::Bytes;
 use prost::Message;
@@ -9,7 +10,8 @@ use prost::Message;
 pub(super) struct Pprof {
     #[prost(message, repeated, tag = "1")]
     pub sample_type: Vec<ValueType>,
-    /// Each a [`Sample`]; most have not changed since the last profile, and need not be made.
+    /// Encoded [`Sample`] messages. Most are unchanged since the previous profile and are never fully
+    /// decoded.
     #[prost(bytes = "bytes", repeated, tag = "2")]
     pub sample: Vec<Bytes>,
     #[prost(message, repeated, tag = "3")]
@@ -40,7 +42,7 @@ pub(super) struct Pprof {
     pub doc_url: i64,
 }
 
-/// What a value means.
+/// The type and unit of a value.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(super) struct ValueType {
     #[prost(int64, tag = "1")]
@@ -49,7 +51,7 @@ pub(super) struct ValueType {
     pub unit: i64,
 }
 
-/// Values of a stack.
+/// A stack and its values.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Sample {
     #[prost(uint64, repeated, tag = "1")]
@@ -73,7 +75,7 @@ pub(super) struct Label {
     pub num_unit: i64,
 }
 
-/// A file of the program in memory.
+/// A binary that is mapped into the program's memory.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Mapping {
     #[prost(uint64, tag = "1")]
@@ -98,7 +100,7 @@ pub(super) struct Mapping {
     pub has_inline_frames: bool,
 }
 
-/// A place in the program.
+/// A code location.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Location {
     #[prost(uint64, tag = "1")]
@@ -113,7 +115,7 @@ pub(super) struct Location {
     pub is_folded: bool,
 }
 
-/// A line of the source.
+/// A source line.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(super) struct Line {
     #[prost(uint64, tag = "1")]
@@ -140,7 +142,7 @@ pub(super) struct Function {
 }
 
 impl Pprof {
-    /// The text at a place.
+    /// Returns the string at an index, or an empty string if the index is invalid.
     pub fn text(&self, at: i64) -> &[u8] {
         usize::try_from(at).ok().and_then(|at| self.string_table.get(at)).map_or(&[], |text| text)
     }
@@ -150,7 +152,7 @@ impl Pprof {
 pub(super) mod tests {
     use super::*;
 
-    /// A profile of allocations by stacks of one place, each with its name.
+    /// Builds an allocation profile whose stacks each have one frame with the given name.
     pub fn allocations(time: i64, stacks: &[(&str, [i64; 4])]) -> Bytes {
         let fixed = ["", "alloc_objects", "count", "alloc_space", "bytes", "inuse_objects", "inuse_space"];
         let mut profile = Pprof { time_nanos: time, ..Pprof::default() };

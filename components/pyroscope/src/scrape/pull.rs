@@ -1,4 +1,4 @@
-//! What is pulled from a target: one URL for each kind of profile.
+//! Builds the scrape definitions of a target: one URL per profile type.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,42 +11,43 @@ use super::Arguments;
 use super::kinds::{Kind, sent_name};
 use crate::names::{NAME, SERVICE};
 
-/// Labels that decide where a target is scraped, and for all of its profiles where those are.
+/// Labels that determine a target's URL. The path labels apply to all of its profiles.
 const ADDRESS: &str = "__address__";
 const SCHEME: &str = "__scheme__";
 const PARAM: &str = "__param_";
 const PATH: &str = "__profile_path__";
 const PATH_PREFIX: &str = "__profile_path_prefix__";
-/// For how many seconds a target measures while it answers.
+/// The query parameter for the profiling duration.
 const SECONDS: &str = "seconds";
-/// By which component a profile was taken, as Alloy says it, so that queries find it.
+/// Labels that identify the scraping component. The name is Alloy's, so that existing queries match.
 const SCOPE: [(&str, &str); 2] = [
     ("otel.scope.name", "com.grafana.alloy/pyroscope.scrape"),
     ("otel.scope.version", env!("CARGO_PKG_VERSION")),
 ];
 
-/// A profile of a target, which is pulled again and again.
+/// One profile type of one target, which is scraped periodically.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Pull {
-    /// Its name on all nodes.
+    /// An ID that is the same on all nodes.
     pub id: u64,
-    /// The target's name in the cluster.
+    /// The target's ownership key in the cluster.
     pub key: u64,
     pub url: Uri,
-    /// The same without passwords.
+    /// The URL with secrets redacted.
     pub shown_url: String,
-    /// The labels of its profiles.
+    /// The labels of the scraped profiles.
     pub labels: Labels,
     pub kind: Kind,
     pub interval: Duration,
-    /// How long an answer may take.
+    /// The scrape timeout, including the profiling duration.
     pub timeout: Duration,
 }
 
-/// Everything that is pulled from a target.
+/// Returns the scrape definitions of a target.
 ///
 /// # Errors
-/// It is none; the text says why.
+///
+/// Fails if the target has no valid address or URL.
 pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>, String> {
     let scheme = target.get(SCHEME).unwrap_or(&arguments.scheme);
     let address =
@@ -59,7 +60,7 @@ pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>,
     }
     let address = with_port(address, scheme);
     let labels = labels(target, &address, arguments);
-    // Other nodes may have other metadata of it.
+    // Ignore `__meta_*` labels, which may differ between nodes.
     let key = target.stable_hash_of(|name| !name.starts_with("__meta_"));
     let kinds = arguments.profiling_config.kinds().into_iter();
     let pull = |kind: Kind| -> Result<Pull, String> {
@@ -81,12 +82,12 @@ pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>,
             labels.set(NAME, name);
         }
         if !kind.counts.is_empty() || name != kind.name {
-            labels.set("__delta__", "false"); // the differences are there
+            labels.set("__delta__", "false"); // The profile already holds deltas.
         }
         let labels = labels.build();
-        // The same after an update, and on nodes that know other metadata of the target.
+        // The ID must be stable across upgrades, and across nodes with different target metadata.
         let is_own = |name: &str| (name == NAME || !name.starts_with("__")) && name != SCOPE[1].0;
-        // A program that measures for some seconds has taken the difference itself.
+        // With a `seconds` parameter, the target has already computed the delta.
         let counts = if measured > 0 { &[] } else { kind.counts };
         let kind = Kind { counts, ..kind };
         Ok(Pull {
@@ -103,7 +104,8 @@ pub(super) fn pulls(target: &Labels, arguments: &Arguments) -> Result<Vec<Pull>,
     kinds.map(pull).collect()
 }
 
-/// The labels of all profiles of a target. Those that begin with `__` are for relabelling, and not sent.
+/// Returns the labels that all profiles of a target share. Labels that start with `__` are available for
+/// relabelling but are not sent.
 fn labels(target: &Labels, address: &str, arguments: &Arguments) -> LabelsBuilder {
     let mut labels = target.to_builder();
     labels.retain(|_, value| !value.is_empty());
@@ -117,8 +119,7 @@ fn labels(target: &Labels, address: &str, arguments: &Arguments) -> LabelsBuilde
     labels
 }
 
-/// The service that a target seems to be, as in Alloy (`inferServiceName` in its
-/// `pyroscope/scrape/target.go`).
+/// Infers a target's service name, as Alloy does (`inferServiceName` in its `pyroscope/scrape/target.go`).
 fn service(target: &Labels) -> String {
     let get = |name| target.get(name).filter(|value| !value.is_empty());
     let annotated = get("__meta_kubernetes_pod_annotation_pyroscope_io_service_name").map(str::to_owned);
@@ -137,7 +138,7 @@ fn service(target: &Labels) -> String {
     annotated.or_else(in_pod).or_else(in_docker).unwrap_or_else(|| "unspecified".to_owned())
 }
 
-/// The address with the port of its scheme if it has none.
+/// Adds the scheme's default port to an address that has none.
 fn with_port(address: &str, scheme: &str) -> String {
     let behind_host = address.rsplit_once(']').map_or(address, |(_, rest)| rest);
     if behind_host.contains(':') {
@@ -146,7 +147,7 @@ fn with_port(address: &str, scheme: &str) -> String {
     format!("{address}:{}", if scheme == "https" { 443 } else { 80 })
 }
 
-/// The query: what the configuration says, then what the target says.
+/// Returns the query parameters. The configured `params` take precedence over the target's labels.
 fn params<'a>(target: &'a Labels, arguments: &'a Arguments) -> BTreeMap<&'a str, Vec<String>> {
     let mut params: BTreeMap<&str, Vec<String>> =
         arguments.params.iter().map(|(name, values)| (name.as_str(), values.clone())).collect();

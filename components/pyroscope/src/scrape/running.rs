@@ -1,4 +1,4 @@
-//! A profile of a target that is pulled here, at the slots that the target has in the cluster.
+//! The scrape loop for one profile of a target. It runs at the target's cluster-wide slots.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +20,12 @@ use super::pull::Pull;
 use super::share::Schedule;
 use crate::now;
 
-/// The largest profile that is taken, as it comes: those of large programs have some megabytes.
+/// The maximum size of a response body. Profiles of large programs have a few megabytes.
 const MAX_BYTES: usize = 64 << 20;
 /// So much of an answer explains its status.
 const EXCERPT: usize = 200;
 
-/// What all pulls of a component share.
+/// The state that all scrape loops of a component share.
 pub(super) struct Shared {
     pub client: ArcSwap<Client>,
     pub next: ArcSwap<Fanout<Profiles>>,
@@ -33,17 +33,17 @@ pub(super) struct Shared {
     pub dropped: IntCounter,
 }
 
-/// What the last pull has shown.
+/// The result of the last scrape.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Status {
-    /// Why it failed; empty if it did not.
+    /// The error, or empty on success.
     pub error: String,
-    /// When it began, milliseconds since the epoch; 0 if there was none.
+    /// The start time in milliseconds since the epoch, or 0 before the first scrape.
     pub began: i64,
     pub took: Duration,
 }
 
-/// See the module. Dropping it ends it at once.
+/// A running scrape loop. Dropping it aborts the loop immediately.
 pub(super) struct Running {
     pub pull: Arc<Pull>,
     pub status: Arc<Mutex<Status>>,
@@ -61,7 +61,7 @@ impl Drop for Running {
 }
 
 impl Running {
-    /// Pulls from a slot on; the next one by default. `counts`: what the program had counted before.
+    /// Starts scraping at `first_slot`, or at the next slot. `counts` holds the previous cumulative values.
     pub fn start(
         pull: Arc<Pull>,
         shared: Arc<Shared>,
@@ -91,12 +91,12 @@ impl Running {
         Self { pull, status, counts, leave, task: Some(task) }
     }
 
-    /// What the program has counted, for a successor.
+    /// Returns the cumulative state, for a loop that replaces this one.
     pub fn counts(&self) -> Arc<Mutex<Counts>> {
         self.counts.clone()
     }
 
-    /// Begins no further pull. The one that is under way goes on to its end.
+    /// Stops the loop. A scrape in progress completes.
     pub fn finish(mut self) -> Option<JoinHandle<()>> {
         self.leave.send_replace(true);
         self.task.take()

@@ -1,4 +1,4 @@
-//! Which targets this node scrapes: all of them, or its share in the cluster.
+//! Target ownership: this node scrapes either all targets or its share of the cluster's.
 
 use std::collections::HashMap;
 
@@ -7,17 +7,17 @@ use cluster::slots::SlotClock;
 use cluster::{ClaimEvent, Claims, Clock, Cluster, Lease};
 use component::Setup;
 
-/// See the module.
+/// Tracks the targets that this node owns.
 pub(super) struct Share {
     cluster: Option<Cluster>,
     id: String,
     claims: Claims,
-    /// Whether others scrape a part.
+    /// Whether the targets are distributed over the cluster.
     is_shared: bool,
     leases: HashMap<u64, Lease>,
 }
 
-/// When a target is scraped here.
+/// The lease and timing of a target on this node.
 pub(super) struct Schedule {
     pub lease: Lease,
     pub slots: SlotClock,
@@ -31,8 +31,8 @@ impl Share {
         Self { cluster, id: setup.id().to_owned(), claims, is_shared: false, leases: HashMap::new() }
     }
 
-    /// These targets are there. `is_shared`: other nodes know them too. True if that has changed: then
-    /// nothing is held any more, and nobody will say so.
+    /// Sets the targets and whether they are shared with other nodes. Returns `true` if the sharing mode
+    /// changed; all leases are then dropped without stop events.
     pub fn set(&mut self, is_shared: bool, keys: Vec<KeySpec>) -> bool {
         let cluster = self.cluster.as_ref().filter(|_| is_shared);
         let is_changed = cluster.is_some() != self.is_shared;
@@ -46,12 +46,12 @@ impl Share {
         is_changed
     }
 
-    /// Whether other nodes may know the targets.
+    /// Returns whether the targets are shared with other nodes.
     pub const fn is_shared(&self) -> bool {
         self.is_shared
     }
 
-    /// Whether this node has targets still, or hands one over.
+    /// Returns whether this node still owns a target or is handing one over.
     pub async fn holds_any(&self) -> bool {
         match self.cluster.as_ref().filter(|_| self.is_shared) {
             Some(cluster) => cluster.holds_any(&self.id).await,
@@ -59,7 +59,7 @@ impl Share {
         }
     }
 
-    /// What changes; none once the node has left its cluster. Cancel-safe.
+    /// Waits for the next ownership change. Returns `None` once the node has left its cluster. Cancel-safe.
     pub async fn next_event(&mut self) -> Option<ClaimEvent> {
         self.claims.next_event().await
     }
@@ -72,14 +72,14 @@ impl Share {
         self.leases.remove(&key);
     }
 
-    /// When a target is scraped here; none if it is not.
+    /// Returns a target's schedule, or `None` if this node does not own it.
     pub fn schedule(&self, spec: KeySpec) -> Option<Schedule> {
         let lease = self.leases.get(&spec.key)?.clone();
         Some(Schedule { lease, slots: self.claims.slots(spec), clock: self.claims.clock().clone() })
     }
 }
 
-/// Everything is scraped here.
+/// Returns claims under which this node owns every target.
 fn alone(cluster: Option<&Cluster>) -> Claims {
     Claims::standalone(cluster.map_or("", |cluster| cluster.name()))
 }

@@ -1,4 +1,4 @@
-//! The component with a program on loopback.
+//! Tests of the component against a mock program on loopback.
 
 use std::path::Path;
 
@@ -21,7 +21,7 @@ fn setup() -> Setup {
     Setup::detached("pyroscope.scrape.x", Path::new("/nowhere"), Services::default())
 }
 
-/// Does what the cluster, or its stand-in, says until so many profiles have come.
+/// Handles ownership events until `count` profiles have arrived.
 async fn until(scrape: &mut Scrape, collected: &CollectedProfiles, count: usize) -> Vec<Profile> {
     loop {
         let mut look = tokio::time::interval(Duration::from_millis(20));
@@ -121,7 +121,7 @@ fn what_was_counted_goes_to_the_next_owner() {
     assert!(from_state(&state[..state.len() - 1]).len() == 1 && from_state(&[0; 11]).is_empty());
 }
 
-/// A node with the component, until it leaves the cluster or the component is removed.
+/// A cluster node that runs the component, until it leaves the cluster or the component is removed.
 struct Node {
     cluster: Cluster,
     collected: CollectedProfiles,
@@ -174,7 +174,7 @@ fn node(network: &Network, last: u8, peers: &[&str]) -> Cluster {
     cluster
 }
 
-/// How many objects the profiles say were allocated.
+/// Returns the total number of allocated objects in the profiles.
 fn allocated(profiles: &[Profile]) -> i64 {
     let count = |profile: &Profile| {
         let plain = net::BodyEncoding::Http(net::Encoding::Gzip).unpack(&profile.body, 1 << 20).unwrap();
@@ -203,9 +203,9 @@ async fn what_a_program_counts_is_whole_though_the_component_is_removed_from_its
     .await;
 }
 
-/// Lets the node that has a target give it up, and looks whether the other one goes on counting.
+/// Makes the owner of a target give it up, and checks that the other node continues from its state.
 async fn moves(give_up: impl AsyncFnOnce(&mut Node)) {
-    // Allocates an object for each request.
+    // The mock program allocates one object per request.
     let asked = Arc::new(std::sync::atomic::AtomicI64::new(0));
     let counter = asked.clone();
     let program = Server::start(move |_| {
@@ -221,14 +221,14 @@ async fn moves(give_up: impl AsyncFnOnce(&mut Node)) {
     let has_it = async |node: &Node| node.cluster.owners().await.iter().any(|owner| owner.since_ms.is_some());
     let (mut leaves, stays) = if has_it(&b).await { (b, a) } else { (a, b) };
     let before = stays.collected.len();
-    // Who goes on can only know of these from what the one before had counted.
+    // The next owner can report these allocations only if it receives the previous owner's state.
     asked.fetch_add(1000, std::sync::atomic::Ordering::SeqCst);
     give_up(&mut leaves).await;
     testkit::until("the other one goes on", || stays.collected.len() > before + 1).await;
     stays.running.abort();
     leaves.running.abort();
     let profiles = [stays.collected.take(), leaves.collected.take()].concat();
-    // All but the first request, and perhaps the last, whose profile may be under way.
+    // The first request is the baseline, and the profile of the last may still be in flight.
     let (counted, asked) = (allocated(&profiles), asked.load(std::sync::atomic::Ordering::SeqCst));
     assert!((asked - 2..asked).contains(&counted), "{counted} of {asked}");
 }

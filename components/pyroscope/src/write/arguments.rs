@@ -1,4 +1,4 @@
-//! What `pyroscope.write` takes, with Alloy's defaults.
+//! The arguments of `pyroscope.write`, with Alloy's defaults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,57 +7,60 @@ use endpoints::DiskQueue;
 use net::{HttpClientConfig, HttpUrl};
 use syntax::{Block, Secret};
 
-/// Sends profiles to Pyroscope.
+/// Sends profiles to one or more Pyroscope servers.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// A receiver; each has its own queue.
+    /// A Pyroscope server. Repeat the block for more servers. Each has its own queue and receives all
+    /// profiles.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
-    /// Labels that all profiles get, whatever they have.
+    /// Labels added to every profile. They override labels of the same name.
     pub external_labels: BTreeMap<String, String>,
-    /// Accepted for compatibility: requests have no trace.
+    /// Has no effect: requests carry no trace context.
     #[syntax(block)]
     pub tracing: Tracing,
 }
 
-/// A receiver of profiles.
+/// A Pyroscope server. Repeat the block for more servers. Each has its own queue and receives all profiles.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Endpoint {
-    /// The name in logs, and of the queue on disk; by default made of the URL.
+    /// Name of the endpoint in logs and of its disk queue. Defaults to a name derived from the URL.
     pub name: String,
-    /// The server's address, without the path of its API.
+    /// Base URL of the server, without the API path.
     #[syntax(required)]
     pub url: HttpUrl,
-    /// How long a request may take.
+    /// Timeout of each request. Must be greater than 0.
     #[syntax(default = Duration::from_secs(10))]
     pub remote_timeout: Duration,
-    /// Accepted for compatibility: debug information is not uploaded.
+    /// Has no effect: debug information is not uploaded.
     #[syntax(default = Duration::from_secs(120))]
     pub debug_info_upload_timeout: Duration,
-    /// Headers of every request. Their values are not shown, as some are keys.
+    /// Headers added to every request. The values are treated as secrets because they may contain
+    /// credentials.
     pub headers: BTreeMap<String, Secret>,
-    /// First pause before a request is sent again.
+    /// Backoff before the first retry. Must be greater than 0.
     #[syntax(default = Duration::from_millis(500))]
     pub min_backoff_period: Duration,
-    /// Longest pause.
+    /// Maximum backoff between retries. Must be at least `min_backoff_period`.
     #[syntax(default = Duration::from_secs(300))]
     pub max_backoff_period: Duration,
-    /// How often a request is sent again before its profile is dropped. At 0, the default here, until the
-    /// receiver takes it; Alloy's default is 10.
+    /// Number of retries before a profile is dropped. The default of 0 retries indefinitely; Alloy's default
+    /// is 10.
     pub max_backoff_retries: u32,
-    /// Whether a request that was answered with 429 is sent again.
+    /// Retry requests that receive status 429 (Too Many Requests).
     #[syntax(default = true)]
     pub retry_on_http_429: bool,
-    /// TLS, proxies, authentication.
+    /// HTTP client settings: TLS, proxies and authentication.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// What waits on disk while the receiver can't be reached. Not in Alloy.
+    /// Settings of the disk queue, which holds profiles while the server is unreachable. Not available in
+    /// Alloy.
     #[syntax(block)]
     pub disk_queue: DiskQueue,
 }
 
-/// Headers that would carry a trace.
+/// Has no effect: requests carry no trace context.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Tracing {
     /// Has no effect.
@@ -75,7 +78,7 @@ impl Arguments {
 }
 
 impl Endpoint {
-    /// Everything that would keep the endpoint from starting on any machine.
+    /// Checks for errors that would prevent the endpoint from starting on any machine.
     fn validate(&self) -> Result<(), String> {
         let zeros = [
             (self.remote_timeout.is_zero(), "remote_timeout"),

@@ -1,5 +1,7 @@
-//! `pyroscope.write`: sends profiles to Pyroscope. Queue, disk and retries are `delivery`'s, the coming and
-//! going of endpoints that of every [`Writer`]; this is how profiles become requests.
+//! `pyroscope.write`: sends profiles to Pyroscope.
+//!
+//! This module converts profiles to requests. The `delivery` crate provides the queue, disk storage and
+//! retries, and [`Writer`] manages the life cycle of endpoints.
 
 mod arguments;
 mod protocol;
@@ -27,23 +29,23 @@ use arguments::Endpoint;
 use protocol::{Metrics, Pyroscope, VERSION};
 pub use waiting::Waiting;
 
-/// Requests that may be under way at a time.
+/// The number of concurrent requests per endpoint.
 const WAYS: usize = 10;
-/// Says whether Pyroscope has to compute differences; it is sent though it begins with `__`.
+/// The label that controls whether Pyroscope computes deltas. It is sent although it starts with `__`.
 const DELTA: &str = "__delta__";
-/// By which Pyroscope spreads the load of an SDK's uploads (`LabelNameSessionID` in its
+/// The label by which Pyroscope distributes an SDK's uploads (`LabelNameSessionID` in its
 /// `pkg/model/labels.go`).
 const SESSION: &str = "__session_id__";
 
 /// Exports of `pyroscope.write`.
 #[derive(syntax::Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the profiles to send.
+    /// Receiver to list in the `forward_to` argument of other `pyroscope.*` components.
     #[syntax(required)]
     pub receiver: ProfilesReceiver,
 }
 
-/// What the endpoints of a component share.
+/// The state that all endpoints of a component share.
 pub struct Write {
     external_labels: Arc<ArcSwap<Vec<(String, String)>>>,
 }
@@ -139,8 +141,8 @@ fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
         name: name.into(),
         url: endpoint.url.as_written().into(),
         queue: QueueConfig {
-            capacity: 1, // memory is bounded in bytes
-            // One profile that is sent again must not hold up the others.
+            capacity: 1, // The memory limit is in bytes.
+            // Use several shards, so that retrying one profile does not block the others.
             min_shards: WAYS,
             max_shards: WAYS,
             max_samples_per_send: 1,
@@ -159,7 +161,7 @@ fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
     }
 }
 
-/// Where profiles come in.
+/// The component's input, which removes internal labels and adds the external ones.
 struct Entrance {
     external_labels: Arc<ArcSwap<Vec<(String, String)>>>,
     outputs: Arc<Outputs<Profiles>>,
@@ -170,7 +172,7 @@ impl Consume<Profiles> for Entrance {
         let mut labels = profile.labels.to_builder();
         let is_session = |name: &str| profile.upload.is_some() && name == SESSION;
         labels.retain(|name, _| !name.starts_with("__") || [NAME, DELTA].contains(&name) || is_session(name));
-        // Where an SDK's profile goes by its name, that is the service's.
+        // An SDK upload is identified by its name, so set that to the service name.
         let service = labels.get(SERVICE).filter(|service| profile.upload.is_some() && !service.is_empty());
         if let Some(service) = service.map(str::to_owned) {
             labels.set(NAME, &service);
@@ -186,7 +188,7 @@ impl Consume<Profiles> for Entrance {
     }
 }
 
-/// Where profiles go into the queue of an endpoint.
+/// Enqueues profiles for one endpoint.
 struct IntoQueue(Arc<delivery::Endpoint<Waiting>>, Metrics);
 
 impl Consume<Profiles> for IntoQueue {
@@ -203,7 +205,7 @@ impl Consume<Profiles> for IntoQueue {
     }
 }
 
-/// What the UI shows of a running component.
+/// Debug information for the UI.
 #[derive(syntax::Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     #[syntax(block)]

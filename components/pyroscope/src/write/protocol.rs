@@ -1,6 +1,7 @@
-//! Requests to Pyroscope and what it answers. The push API speaks Connect
-//! (<https://connectrpc.com/docs/protocol>), where a status says how a call has ended; `/ingest` is plain
-//! HTTP.
+//! Sends requests to Pyroscope and classifies its responses.
+//!
+//! The push API uses Connect (<https://connectrpc.com/docs/protocol>), which reports a call's result in the
+//! HTTP status. `/ingest` is plain HTTP.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -13,22 +14,22 @@ use tokio::time::timeout;
 
 use super::waiting::{Content, Waiting};
 
-/// Where the push API is.
+/// The path of the push API.
 const PUSH: &str = "/push.v1.PusherService/Push";
-/// Says that a call follows the protocol; the protocol decides on it.
+/// The header that marks a request as a Connect call. It is set per request and cannot be configured.
 pub(super) const VERSION: &str = "connect-protocol-version";
 
-/// What is said of `url` if nothing is there.
+/// The hint about `url` in the error for a path that is not found.
 const URL: &str = "which is the server's address without the path of its API";
 
-/// What the requests of an endpoint share.
+/// The state that all requests of an endpoint share.
 pub(super) struct Pyroscope {
     pub poster: Poster,
     pub metrics: Metrics,
     pub remote_timeout: Duration,
 }
 
-/// What is counted, under Alloy's names (`internal/component/pyroscope/write/metrics.go`).
+/// The endpoint's metrics, with Alloy's names (`internal/component/pyroscope/write/metrics.go`).
 #[derive(Clone)]
 pub(super) struct Metrics {
     sent: [IntCounter; 2],
@@ -72,7 +73,7 @@ impl Metrics {
         profiles.inc();
     }
 
-    /// A profile of so many bytes will never arrive.
+    /// Counts a dropped profile of `size` bytes.
     pub fn dropped(&self, size: usize) {
         Self::count(&self.dropped, size);
     }
@@ -115,7 +116,7 @@ impl Protocol for Pyroscope {
         match response.outcome {
             Outcome::Accepted => Metrics::count(&self.metrics.sent, content.body.len()),
             Outcome::Partial(_) => response.outcome = Outcome::Rejected,
-            // An upload keeps the content type that its sender gave it.
+            // An upload keeps its client's content type, so a retry would fail again.
             Outcome::Failed if answer.status == 415 && content.upload.is_some() => {
                 response.outcome = Outcome::Rejected;
             }

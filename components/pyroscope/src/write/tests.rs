@@ -1,5 +1,5 @@
-//! The component with a receiver on loopback: `pyroscope.receive_http`, which reads what was sent, and a
-//! server that refuses.
+//! Tests of the component against `pyroscope.receive_http` and a server that rejects requests, both on
+//! loopback.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -18,7 +18,7 @@ fn setup(id: &str, folder: &Path) -> Setup {
     Setup::detached(id, folder, Services::default())
 }
 
-/// A component that sends to `url`.
+/// Starts a component that sends to `url`.
 fn write(folder: &Path, url: &str, more: &str) -> (Writing<Write>, ProfilesReceiver, Setup) {
     let source = format!(
         "external_labels = {{ env = \"prod\" }}\nendpoint {{\nurl = {url:?}\nmin_backoff_period = \"10ms\"\n{more}\n}}"

@@ -1,10 +1,18 @@
-//! A profile that waits in an endpoint's queue as the request that it makes, and as a record on disk. A
-//! record stands by itself; numbers are little-endian:
+//! The payload of an endpoint's queue, which is an encoded request, and its record format on disk.
 //!
-//! kind u8 = 7 │ record u64 │ source u64 │ time i64 │ length of the query u32 │ length of the type u32 │
-//! query │ type │ body
+//! Each record is self-contained. Numbers are little-endian. The fields are, in order:
 //!
-//! What goes to the push API has neither query nor type.
+//! - kind (`u8`, always 7)
+//! - record number (`u64`)
+//! - source (`u64`)
+//! - time (`i64`)
+//! - length of the query (`u32`)
+//! - length of the content type (`u32`)
+//! - query
+//! - content type
+//! - body
+//!
+//! The query and content type are empty for requests to the push API.
 
 use std::sync::Arc;
 
@@ -16,24 +24,24 @@ use prost::Message as _;
 use crate::messages::{Label, PushRequest, Sample, Series};
 use crate::names;
 
-/// 1 to 4 are records of metrics, 5 those of log lines, 6 those of OpenTelemetry's data.
+/// The record kind. Kinds 1 to 4 are used for metrics, 5 for log entries and 6 for OTLP.
 const RECORD: u8 = 7;
-/// Bytes before the query.
+/// The size of the fixed fields that precede the query.
 const HEAD: usize = 1 + 3 * 8 + 2 * 4;
-/// Counted for every profile beside its bytes.
+/// The memory overhead accounted for each profile in addition to its body.
 const OVERHEAD: usize = 256;
 
-/// A profile as it is sent. A clone shares it.
+/// A queued profile, encoded as a request. Clones share the data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Waiting(pub(super) Arc<Content>);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Content {
-    /// Whose it is.
+    /// The hash of the profile's labels.
     source: u64,
-    /// When it came, milliseconds since the epoch.
+    /// The profile's time in milliseconds since the epoch.
     time: i64,
-    /// If it goes to `/ingest`.
+    /// The query and content type, if the request goes to `/ingest`.
     pub upload: Option<Upload>,
     /// The request's body.
     pub body: Bytes,
@@ -56,7 +64,7 @@ impl From<Profile> for Waiting {
     }
 }
 
-/// The request by which a profile is pushed.
+/// Encodes a profile as a push request.
 fn push(profile: Profile) -> Bytes {
     let label = |(name, value): (&str, &str)| Label { name: name.to_owned(), value: value.to_owned() };
     let labels = profile.labels.iter().map(label).collect();
@@ -90,7 +98,7 @@ impl Payload for Waiting {
     }
 }
 
-/// See the module.
+/// Encodes and decodes the record format described in the module documentation.
 #[derive(Default)]
 pub struct WaitingCodec;
 
@@ -125,7 +133,7 @@ impl Codec for WaitingCodec {
     }
 }
 
-/// The record's number, what it says of its body, and that.
+/// Splits a record into its number, its metadata and its body.
 fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), Malformed> {
     if content.len() < HEAD || content.get_u8() != RECORD {
         return Err(Malformed);
