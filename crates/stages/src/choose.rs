@@ -1,4 +1,4 @@
-//! Stages that choose lines: `match` and `drop`.
+//! Stages that select lines: `match` and `drop`.
 
 use std::time::Duration;
 
@@ -15,31 +15,31 @@ use super::stage::{Edit, Pipeline, Stage, StageBlock, Tools};
 use crate::now;
 
 syntax::text_enum! {
-    /// What happens to the lines.
+    /// The action for lines that match the selector.
     pub enum Action {
-        /// They go through the stages.
+        /// Runs the nested stages on matching lines.
         Keep = "keep",
-        /// They are dropped.
+        /// Drops matching lines.
         Drop = "drop",
     }
 }
 
-/// Takes some lines through stages of their own, or drops them.
+/// Runs nested stages on the lines that match a selector, or drops those lines.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Match::check")]
 pub struct Match {
-    /// Which lines: `{app="a"} |= "text"`.
+    /// LogQL stream selector with optional line filters, such as `{app="a"} |= "text"`.
     #[syntax(required)]
     pub selector: String,
-    /// Their stages.
+    /// Stages to run on matching lines. Required with `action = "keep"`, and not allowed with `"drop"`.
     #[syntax(blocks)]
     pub stage: Vec<StageBlock>,
-    /// What happens to them: `keep` or `drop`.
+    /// Action for matching lines: `keep` runs the nested stages, `drop` drops the lines.
     #[syntax(default = Action::Keep)]
     pub action: Action,
-    /// Accepted for compatibility.
+    /// Accepted for compatibility with Alloy. Has no effect.
     pub pipeline_name: String,
-    /// The label `reason` of lines that are dropped.
+    /// Value of the `reason` label of `loki_process_dropped_lines_total` for lines that this stage drops.
     #[syntax(default = "match_stage".to_owned())]
     pub drop_counter_reason: String,
 }
@@ -106,25 +106,27 @@ impl Edit for Dropped {
     }
 }
 
-/// Drops lines to which all conditions apply.
+/// Drops lines that meet all configured conditions.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "Drop::check")]
 pub struct Drop {
-    /// The label `reason` of lines that are dropped.
+    /// Value of the `reason` label of `loki_process_dropped_lines_total` for lines that this stage drops.
     #[syntax(default = "drop_stage".to_owned())]
     pub drop_counter_reason: String,
-    /// Extracted values, separated by commas. Without `value` and `expression`, they have to be there.
+    /// Comma-separated names of the extracted values to test. Without `value` and `expression`, the condition
+    /// is met if all of them exist.
     pub source: String,
-    /// What the source must be.
+    /// Drops lines whose `source` equals this value. Cannot be combined with `expression`.
     pub value: String,
-    /// What is put between several sources.
+    /// Separator that joins the values of multiple sources before they are tested.
     #[syntax(default = ";".to_owned())]
     pub separator: String,
-    /// What the source, or else the line, must match.
+    /// Drops lines whose `source` matches this RE2 expression. Without `source`, the expression is applied to
+    /// the line.
     pub expression: String,
-    /// The age that the line must have.
+    /// Drops lines whose timestamp is older than this duration.
     pub older_than: Duration,
-    /// The length that the line must exceed.
+    /// Drops lines that are larger than this size.
     pub longer_than: ByteSize,
 }
 
@@ -193,7 +195,7 @@ impl Dropping {
         }
         let mut texts = Vec::new();
         for value in self.sources.iter().filter_map(|name| row.value(name)) {
-            // What is no text can't be compared.
+            // A null value cannot be compared.
             let Some(text) = value.text() else { return false };
             texts.push(text);
         }
@@ -224,7 +226,8 @@ mod tests {
                 action   = "drop"
             }
         "#;
-        // Labels count as extracted at the beginning of the inner stages, whatever was extracted before.
+        // The nested pipeline starts by copying the labels into the extracted values, overwriting earlier
+        // ones.
         let out = run(stages, &[r#"{"app":"b","x":1}"#, r#"{"x":2}"#, "3"]);
         assert_eq!(out.lines(), ["3"]);
         assert!(out.metrics().contains("loki_process_dropped_lines_total{reason=\"inner\"} 1"));

@@ -1,4 +1,4 @@
-//! `stage.cri` and `stage.docker`: what container runtimes write around lines.
+//! `stage.cri` and `stage.docker`: parse the log formats of container runtimes.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -16,24 +16,25 @@ use super::stage::{Edit, Stage, Tools};
 use super::timestamp::rfc3339;
 use super::warning::Warning;
 
-/// A line that a runtime has split is held together up to this size: runtimes split what is longer than
-/// 16 KiB, also a line that never ends.
+/// The size at which a reassembled line is forwarded. Runtimes split lines at 16 KiB, so a line that never
+/// ends would otherwise grow without bound.
 const MAX_LINE: usize = 1 << 20;
 /// How long a partial line waits for its remainder. The log of a container that exits without a final newline
 /// ends with a partial record.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
-/// Takes lines of container runtimes apart, as Kubernetes keeps them: time, stream, a flag, and the text. The
-/// label `stream` is set. A partial line is forwarded after 10 seconds, or when it reaches 1 MiB.
+/// Parses the CRI log format used by Kubernetes (timestamp, stream, flag and content), reassembles partial
+/// lines and sets the `stream` label. A partial line is forwarded after 10 seconds, or when it reaches 1 MiB.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Cri::check")]
 pub struct Cri {
-    /// How many streams may have a line that is not complete.
+    /// Maximum number of streams with a buffered partial line. Exceeding it flushes all partial lines. Must
+    /// be greater than 0.
     #[syntax(default = 100)]
     pub max_partial_lines: usize,
-    /// Bytes to which lines that came in parts are cut.
+    /// Maximum size of a reassembled line. Applies only if `max_partial_line_size_truncate` is true.
     pub max_partial_line_size: ByteSize,
-    /// Whether they are cut at all.
+    /// Whether to truncate reassembled lines to `max_partial_line_size`.
     pub max_partial_line_size_truncate: bool,
 }
 
@@ -73,9 +74,9 @@ impl Cri {
 pub(super) struct CriStage {
     max_lines: usize,
     max_size: Option<usize>,
-    /// Somebody may read what is extracted.
+    /// Whether a later stage may read the extracted values.
     extracts: bool,
-    /// Lines that are not complete, by their labels.
+    /// Partial lines, keyed by the hash of their labels.
     parts: Mutex<HashMap<u64, Partial>>,
     flushed: Warning,
     cut: Warning,
@@ -90,7 +91,7 @@ struct Partial {
     since: Instant,
 }
 
-/// A line of a container runtime: where its parts are.
+/// The positions of the fields in a CRI line.
 struct Parsed {
     time: Range<usize>,
     stream: &'static str,
@@ -98,7 +99,7 @@ struct Parsed {
     text: Range<usize>,
 }
 
-/// `TIME STREAM FLAG TEXT`. As in Alloy the time may be anything, and the flag may be missing.
+/// Parses `TIME STREAM FLAG TEXT`. As in Alloy, the time is not validated and the flag is optional.
 fn parse(line: &str) -> Option<Parsed> {
     let (time, rest) = line.split_at(memchr::memchr(b' ', line.as_bytes())?);
     let rest = &rest[1..];
@@ -191,7 +192,7 @@ impl CriStage {
     }
 }
 
-/// A part of a text.
+/// Returns a substring, borrowed if `text` is borrowed.
 pub(super) fn part<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
     match text {
         Text::Borrowed(text) => Text::Borrowed(&text[range]),
@@ -199,21 +200,20 @@ pub(super) fn part<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
     }
 }
 
-/// Of the labels as they are now.
+/// Hashes the row's current labels.
 pub(super) fn key(row: &Row<'_>) -> u64 {
     let mut hasher = DefaultHasher::new();
     (&*row.labels.base, &row.labels.changes).hash(&mut hasher);
     hasher.finish()
 }
 
-/// Takes lines of Docker's log files apart: JSON with the text, the stream and the time. The label `stream`
-/// is set.
+/// Parses Docker's JSON log format (content, stream and timestamp) and sets the `stream` label.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Docker {}
 
 pub(super) struct DockerStage;
 
-/// As the driver json-file writes it (<https://docs.docker.com/engine/logging/drivers/json-file/>).
+/// A record of the json-file logging driver (<https://docs.docker.com/engine/logging/drivers/json-file/>).
 #[derive(Deserialize)]
 struct DockerLine<'a> {
     #[serde(borrow, default)]
@@ -246,7 +246,7 @@ impl Edit for DockerStage {
 
 fn take<'a>(parsed: DockerLine<'a>, row: &mut Row<'a>) {
     if parsed.log.is_empty() {
-        return; // JSON of somebody else
+        return; // JSON, but not a Docker record
     }
     row.extract("output", parsed.log.clone());
     row.extract("stream", parsed.stream.clone());

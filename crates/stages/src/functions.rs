@@ -1,6 +1,6 @@
-//! Functions of templates: Promtail's, and those of Sprig that have to do with texts, numbers and lists
-//! (<https://masterminds.github.io/sprig/>). Those that read the environment, files or the network are left
-//! out.
+//! Template functions: those of Promtail, and Sprig's string, number and list functions
+//! (<https://masterminds.github.io/sprig/>). Functions that access the environment, files or the network are
+//! omitted.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -15,19 +15,19 @@ use super::words;
 
 type Result = gotmpl::Result<Value>;
 
-/// Longest text that a function makes.
+/// The maximum size of the output of `repeat`.
 const MAX_TEXT: usize = 1 << 20;
 
-/// All of them by name.
+/// Returns all functions by name.
 pub(super) fn functions() -> FuncMap {
     static ALL: LazyLock<FuncMap> = LazyLock::new(all);
     ALL.clone()
 }
 
-/// Those that every template has (<https://pkg.go.dev/text/template#hdr-Functions>).
+/// Go's built-in template functions (<https://pkg.go.dev/text/template#hdr-Functions>).
 const OWN: &str = " and call eq ge gt html index js le len lt ne not or print printf println slice urlquery ";
 
-/// Whether there is such a function.
+/// Returns whether a function with this name exists.
 pub(super) fn is_function(name: &str) -> bool {
     OWN.contains(&format!(" {name} "))
         || TEXTS.iter().any(|(known, _)| *known == name)
@@ -58,7 +58,7 @@ impl IntoValue for String {
     }
 }
 
-/// What a function is called with.
+/// The arguments of a function call.
 struct Arguments<'a>(&'a [Value]);
 
 impl Arguments<'_> {
@@ -66,7 +66,7 @@ impl Arguments<'_> {
         self.0.get(at).cloned().unwrap_or(Value::Nil)
     }
 
-    /// As a text; empty if it is missing.
+    /// Returns an argument as a string, or an empty string if it is missing.
     fn text(&self, at: usize) -> String {
         match self.0.get(at) {
             None | Some(Value::Nil) => String::new(),
@@ -87,7 +87,7 @@ impl Arguments<'_> {
     }
 }
 
-/// As Sprig's `int64`: 0 for what is none.
+/// Converts a value like Sprig's `int64`. Non-numeric values become 0.
 fn number(value: &Value) -> i64 {
     match value {
         Value::Int(number) => *number,
@@ -117,12 +117,12 @@ fn trimmed(text: &str, characters: &str) -> String {
 
 fn hash(digest: &[u8]) -> String {
     digest.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}"); // can't fail
+        let _ = write!(text, "{byte:02x}"); // writing to a `String` cannot fail
         text
     })
 }
 
-/// The characters from one place to another.
+/// Returns the characters in `from..to`. A negative `to` means the end of the string.
 fn part(text: &str, from: i64, to: i64) -> String {
     let from = from.max(0) as usize;
     let length = if to < 0 { usize::MAX } else { (to as usize).saturating_sub(from) };
@@ -155,9 +155,9 @@ fn replaced(text: &str, old: &str, new: &str, count: i64) -> String {
 
 type TextFunction = fn(&Arguments<'_>) -> String;
 
-/// Functions that give a text and can't fail.
+/// Infallible functions that return a string.
 const TEXTS: &[(&str, TextFunction)] = &[
-    // Promtail's have the text first.
+    // Promtail's functions take the string as the first argument.
     ("ToLower", |a| a.text(0).to_lowercase()),
     ("ToUpper", |a| a.text(0).to_uppercase()),
     ("Replace", |a| replaced(&a.text(0), &a.text(1), &a.text(2), a.number(3))),
@@ -169,7 +169,7 @@ const TEXTS: &[(&str, TextFunction)] = &[
     ("TrimSpace", |a| a.text(0).trim().to_owned()),
     ("Hash", |a| hash(&Sha3_256::digest(a.text(0) + &a.text(1)))),
     ("Sha2Hash", |a| hash(&Sha256::digest(a.text(0) + &a.text(1)))),
-    // Sprig's have it last.
+    // Sprig's functions take the string as the last argument.
     ("lower", |a| a.text(0).to_lowercase()),
     ("upper", |a| a.text(0).to_uppercase()),
     ("title", |a| titled(&a.text(0))),
@@ -212,7 +212,7 @@ const TEXTS: &[(&str, TextFunction)] = &[
 
 type Function = fn(&Arguments<'_>) -> Result;
 
-/// All others.
+/// The remaining functions.
 const OTHERS: &[(&str, Function)] = &[
     ("regexReplaceAll", |a| {
         let regex = compile(&a.text(0)).map_err(failed)?;
@@ -308,7 +308,7 @@ const OTHERS: &[(&str, Function)] = &[
     ("toJson", |a| Ok(to_json(&a.value(0)).to_string().into_value())),
 ];
 
-/// How many are wanted; all of them if the number is negative.
+/// Converts a count argument to a limit. A negative count means no limit.
 fn most(number: i64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }
@@ -340,7 +340,7 @@ fn to_json(value: &Value) -> serde_json::Value {
         Value::Bool(is_true) => (*is_true).into(),
         Value::Int(number) => (*number).into(),
         Value::Uint(number) => (*number).into(),
-        // Go writes whole numbers without a fraction.
+        // Go formats integral floats without a fraction.
         Value::Float(number) => match number.to_string().parse::<i64>() {
             Ok(whole) => whole.into(),
             Err(_) => (*number).into(),

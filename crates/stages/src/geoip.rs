@@ -1,4 +1,4 @@
-//! `stage.geoip`: where an address is, by a database of MaxMind.
+//! `stage.geoip`: looks up IP addresses in a MaxMind database.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,34 +13,36 @@ use super::row::{Row, Value};
 use super::stage::{Edit, Tools};
 
 syntax::text_enum! {
-    /// What a database says of addresses.
+    /// The type of a MaxMind database.
     pub enum Database {
-        /// City, country and more.
+        /// City, subdivision, country, continent and location.
         City = "city",
-        /// The network's number and owner.
+        /// Autonomous system number and organization.
         Asn = "asn",
         /// Country and continent.
         Country = "country",
     }
 }
 
-/// Extracts where an address is, by a database of MaxMind.
+/// Looks up an IP address in a MaxMind database and extracts the results as `geoip_*` values.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "GeoIp::check")]
 pub struct GeoIp {
-    /// The database's file.
+    /// Path of the MaxMind database file.
     #[syntax(required)]
     pub db: String,
-    /// The extracted value that has the address.
+    /// Name of the extracted value that contains the IP address.
     #[syntax(required)]
     pub source: String,
-    /// What the database says: `city`, `asn` or `country`.
+    /// Type of the database, which determines the extracted values: `city`, `asn` or `country`. Required
+    /// unless `custom_lookups` is set.
     pub db_type: Option<Database>,
-    /// Other values: names, and the JMESPath expression whose result each gets.
+    /// Additional values to extract. Maps each name to a JMESPath expression that is evaluated on the
+    /// database record.
     pub custom_lookups: BTreeMap<String, Option<String>>,
 }
 
-/// Where values are in the database's records, as GeoIP2 has them.
+/// The names of the extracted values, with their JSON pointers into a GeoIP2 record.
 const CITY: &[(&str, &str)] = &[
     ("geoip_city_name", "/city/names/en"),
     ("geoip_country_name", "/country/names/en"),

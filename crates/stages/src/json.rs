@@ -18,25 +18,27 @@ use super::row::{Row, Text, Value};
 use super::stage::{Edit, Stage, Tools};
 use super::warning::Warning;
 
-/// Whether it is names with hyphens between them.
+/// Returns whether the expression consists of identifiers joined by hyphens.
 fn is_difference(expression: &str) -> bool {
     expression.contains('-') && expression.split('-').all(is_name)
 }
 
-/// Up to here a float has every whole number. IDs are often larger, and lose no digit as text.
+/// The limit up to which an `f64` represents every integer. Larger integers, such as IDs, are kept as strings
+/// so that they lose no digits.
 const EXACT: u64 = 1 << 53;
 
-/// Extracts values of JSON.
+/// Parses the line as JSON and extracts values from it.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Json::check")]
 pub struct Json {
-    /// Names, and the JMESPath expression whose result each gets; without one, the name itself.
+    /// Values to extract. Maps each name to a JMESPath expression; an empty expression uses the name itself.
+    /// Required unless `regex` is set.
     pub expressions: BTreeMap<String, Option<String>>,
-    /// All fields whose names this expression matches are extracted too.
+    /// Also extracts all top-level fields whose names match this RE2 expression.
     pub regex: String,
-    /// The extracted value to read instead of the line.
+    /// Name of the extracted value to parse. By default, the stage parses the line.
     pub source: Option<String>,
-    /// Drops lines that are no JSON.
+    /// Whether to drop lines that are not valid JSON objects.
     pub drop_malformed: bool,
 }
 
@@ -45,7 +47,7 @@ impl Json {
         self.compile().map(drop)
     }
 
-    /// Names with a hyphen have to be quoted.
+    /// Returns a warning if an expression looks like an unquoted field name with a hyphen.
     pub(super) fn remark(&self) -> Option<String> {
         let wrong = self.expressions.values().flatten().find(|expression| is_difference(expression))?;
         Some(format!(
@@ -71,7 +73,7 @@ impl Json {
             if is_name(expression) {
                 fields.push((name.clone(), expression.to_owned()));
             } else {
-                // Alloy's JMESPath subtracts there, which gives nothing for texts.
+                // Alloy's JMESPath treats the hyphen as a subtraction, which yields null for strings.
                 let meant = if is_difference(expression) { "`null`" } else { expression };
                 let search = jmespath::compile(meant).map_err(|error| {
                     format!("expression {expression:?} is no JMESPath: {}", first_line(&error))
@@ -93,14 +95,14 @@ fn first_line(error: &impl fmt::Display) -> String {
     error.to_string().lines().next().unwrap_or_default().to_owned()
 }
 
-/// Whether an expression is the name of a field and nothing else: nearly all are.
+/// Returns whether the expression is a plain field name, which is the common case.
 fn is_name(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
         && !text.starts_with(|first: char| first.is_ascii_digit())
 }
 
 pub(super) struct JsonStage {
-    /// Names and the fields that they get.
+    /// Pairs of an extracted value's name and the top-level field that it is read from.
     fields: Vec<(String, String)>,
     searches: Vec<(String, Expression<'static>)>,
     regex: Option<Regex>,
@@ -134,7 +136,7 @@ impl Edit for JsonStage {
     }
 }
 
-/// Names and their values, in which the text is borrowed where it can be.
+/// Extracted names and values. Strings borrow from the input where possible.
 type Found<'s, 'd> = Vec<(Text<'s>, Value<'d>)>;
 
 fn owned<'s>(found: Found<'s, '_>) -> Found<'s, 's> {
@@ -150,7 +152,7 @@ fn owned<'s>(found: Found<'s, '_>) -> Found<'s, 's> {
 impl JsonStage {
     fn read<'s, 'd>(&'s self, text: &'d str) -> Result<Found<'s, 'd>, serde_json::Error> {
         let mut found = Vec::with_capacity(self.fields.len());
-        // What is missing is there, but empty: a label of that name does not count then.
+        // A missing field is extracted as null, which shadows a label of the same name.
         found.extend(self.fields.iter().map(|(name, _)| (Text::from(name), Value::Null)));
         let mut json = serde_json::Deserializer::from_str(text);
         json.deserialize_map(Fields { stage: self, found: &mut found })?;
@@ -168,7 +170,7 @@ impl JsonStage {
     }
 }
 
-/// Takes the wanted fields of an object.
+/// A visitor that collects the configured fields of an object.
 struct Fields<'s, 'f, 'd> {
     stage: &'s JsonStage,
     found: &'f mut Found<'s, 'd>,
@@ -203,11 +205,11 @@ impl<'d> Visitor<'d> for Fields<'_, '_, 'd> {
     }
 }
 
-/// A name, borrowed if it has no escapes.
+/// A field name, borrowed if it has no escapes.
 #[derive(serde::Deserialize)]
 struct Name<'d>(#[serde(borrow)] Text<'d>);
 
-/// A value: texts, numbers and truth as they are, all else as JSON.
+/// Deserializes a value. Scalars keep their type; arrays and objects become JSON strings.
 struct Simple;
 
 impl<'d> DeserializeSeed<'d> for Simple {
@@ -281,11 +283,11 @@ fn simple(value: Json_) -> Value<'static> {
 const MAX_COPIED_METADATA: usize = 64 << 20;
 const MAX_COPIED_VALUES: u64 = 16 << 30;
 
-/// Makes a line of each element of a JSON array. Other lines go on as they are.
+/// Splits a JSON array into one line per element. Other lines pass through unchanged.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "SplitJson::check")]
 pub struct SplitJson {
-    /// The extracted value to read instead of the line.
+    /// Name of the extracted value to parse. By default, the stage parses the line.
     pub source: Option<String>,
 }
 

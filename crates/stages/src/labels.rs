@@ -1,4 +1,4 @@
-//! Stages for labels: `labels`, `static_labels`, `label_drop`, `label_keep` and `tenant`.
+//! Stages that edit labels: `labels`, `static_labels`, `label_drop`, `label_keep` and `tenant`.
 
 use std::collections::BTreeMap;
 
@@ -9,28 +9,29 @@ use super::row::Row;
 use super::stage::Edit;
 
 syntax::text_enum! {
-    /// Where values come from.
+    /// The source of label values.
     pub enum ValueSource {
-        /// What stages have extracted.
+        /// Values extracted by earlier stages.
         Extracted = "extracted",
-        /// The structured metadata.
+        /// The line's structured metadata.
         StructuredMetadata = "structured_metadata",
     }
 }
 
-/// Makes labels of extracted values.
+/// Sets labels from extracted values or structured metadata.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Labels::check")]
 pub struct Labels {
-    /// Labels, and the name of the value that each gets; without one, its own name.
+    /// Labels to set. Maps each label name to the name of its source value; an empty source uses the label
+    /// name.
     #[syntax(required)]
     pub values: BTreeMap<String, Option<String>>,
-    /// Where the values are: `extracted` or `structured_metadata`.
+    /// Where to look up the source values: `extracted` or `structured_metadata`.
     #[syntax(default = ValueSource::Extracted)]
     pub source_type: ValueSource,
 }
 
-/// The name of a value, or else the label's.
+/// Returns `source`, or `name` if `source` is unset or empty.
 pub(super) fn source<'a>(name: &'a str, source: &'a Option<String>) -> &'a str {
     source.as_deref().filter(|source| !source.is_empty()).unwrap_or(name)
 }
@@ -53,16 +54,16 @@ impl Edit for Labels {
     }
 }
 
-/// Sets labels.
+/// Sets labels to fixed values.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "StaticLabels::check")]
 pub struct StaticLabels {
-    /// Labels and their values.
+    /// Labels to set on every line. Entries with an empty value are ignored.
     #[syntax(required)]
     pub values: BTreeMap<String, Option<String>>,
 }
 
-/// Any name will do: lines may go on as OTLP, whose attributes have dots.
+/// Accepts any non-empty name, because lines may be converted to OTLP, whose attribute names contain dots.
 fn check(values: &BTreeMap<String, Option<String>>) -> Result<(), String> {
     if values.contains_key("") { Err("a label must have a name".to_owned()) } else { Ok(()) }
 }
@@ -90,11 +91,11 @@ impl Edit for StaticLabels {
     }
 }
 
-/// Removes labels.
+/// Removes the listed labels.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "LabelDrop::check")]
 pub struct LabelDrop {
-    /// Their names.
+    /// Names of the labels to remove. Must not be empty.
     #[syntax(required)]
     pub values: Vec<String>,
 }
@@ -116,11 +117,11 @@ impl Edit for LabelDrop {
     }
 }
 
-/// Removes all other labels.
+/// Removes all labels except the listed ones.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "LabelKeep::check")]
 pub struct LabelKeep {
-    /// The names of those that stay.
+    /// Names of the labels to keep. Must not be empty.
     #[syntax(required)]
     pub values: Vec<String>,
 }
@@ -142,15 +143,15 @@ impl Edit for LabelKeep {
     }
 }
 
-/// Sets the tenant that the line is sent for.
+/// Sets the tenant ID of the line. Exactly one of `label`, `source` and `value` must be set.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "Tenant::check")]
 pub struct Tenant {
-    /// The label that has it.
+    /// Name of the label that contains the tenant ID.
     pub label: String,
-    /// The extracted value that has it.
+    /// Name of the extracted value that contains the tenant ID.
     pub source: String,
-    /// The tenant itself.
+    /// Fixed tenant ID.
     pub value: String,
 }
 

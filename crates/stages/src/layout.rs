@@ -1,4 +1,5 @@
-//! Go's way to write times by example: `Mon Jan _2 15:04:05 MST 2006` (<https://pkg.go.dev/time#Layout>).
+//! Parses times with Go's reference-time layouts, such as `Mon Jan _2 15:04:05 MST 2006`
+//! (<https://pkg.go.dev/time#Layout>).
 
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
@@ -21,7 +22,7 @@ const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/// A time of day on a date, wherever that is.
+/// A civil date and time, without a time zone.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Clock {
     pub year: i64,
@@ -33,7 +34,7 @@ pub(super) struct Clock {
     pub nanos: i64,
 }
 
-/// Days from the epoch to a date; none if there is no such date or time.
+/// Returns the number of days since the epoch, or `None` if the date or time is invalid.
 pub(super) fn days(clock: &Clock) -> Option<i64> {
     let Clock { year, month, day, hour, minute, second, .. } = *clock;
     let is_leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
@@ -46,7 +47,7 @@ pub(super) fn days(clock: &Clock) -> Option<i64> {
     if !(1..=length).contains(&day) || hour > 23 || minute > 59 || second > 59 {
         return None;
     }
-    // Years that begin in March have their leap day at the end
+    // Starting the year in March puts the leap day at its end
     // (<https://howardhinnant.github.io/date_algorithms.html#days_from_civil>).
     let year = if month <= 2 { year - 1 } else { year };
     let (era, of_era) = (year.div_euclid(400), year.rem_euclid(400));
@@ -54,7 +55,7 @@ pub(super) fn days(clock: &Clock) -> Option<i64> {
     Some(era * 146_097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719_468)
 }
 
-/// A part of a layout.
+/// An element of a layout.
 #[derive(Clone, Debug, PartialEq)]
 enum Part {
     Text(String),
@@ -62,7 +63,7 @@ enum Part {
     Year,
     LongMonth,
     Month,
-    /// Numbers: whether they have two digits in any case.
+    /// In this and the other numeric variants, the flag means that two digits are required.
     MonthNumber(bool),
     LongWeekday,
     Weekday,
@@ -74,7 +75,7 @@ enum Part {
     Hour12(bool),
     Minute(bool),
     Second(bool),
-    /// `.000`: so many digits.
+    /// `.000`: exactly this many digits.
     Fraction(usize),
     /// `.999`: any number of digits, or none.
     AnyFraction,
@@ -87,7 +88,7 @@ enum Part {
     },
 }
 
-/// What a layout may have, longest first where one begins like another.
+/// The layout elements. If one is a prefix of another, the longer one comes first.
 const KNOWN: [(&str, Part); 33] = [
     ("January", Part::LongMonth),
     ("Jan", Part::Month),
@@ -124,7 +125,7 @@ const KNOWN: [(&str, Part); 33] = [
     ("Z07", Part::Offset { takes_z: true, colon: false, length: 1 }),
 ];
 
-/// A layout.
+/// A compiled layout.
 pub(super) struct Layout {
     parts: Vec<Part>,
     has_year: bool,
@@ -148,12 +149,12 @@ impl Layout {
         Self { parts, has_year: layout.contains("06") }
     }
 
-    /// Whether nothing in it stands for a part of a time.
+    /// Returns whether the layout contains only literal text.
     pub fn is_text(&self) -> bool {
         self.parts.iter().all(|part| matches!(part, Part::Text(_)))
     }
 
-    /// Nanoseconds since the epoch. `now` tells the year where the layout has none.
+    /// Parses `text` into nanoseconds since the epoch. If the layout has no year, it is inferred from `now`.
     pub fn parse(&self, text: &str, zone: &TimeZone, now: i64) -> Option<i64> {
         let mut read =
             Read { rest: text, clock: Clock { day: 1, month: 1, ..Clock::default() }, ..Read::default() };
@@ -167,7 +168,7 @@ impl Layout {
     }
 }
 
-/// The part that a layout begins with, and its length.
+/// Returns the element at the start of `layout`, and its length.
 fn next(layout: &str) -> Option<(Part, usize)> {
     if let Some(digits) = layout.strip_prefix(['.', ',']) {
         let digit = digits.chars().next().filter(|digit| "09".contains(*digit))?;
@@ -178,23 +179,23 @@ fn next(layout: &str) -> Option<(Part, usize)> {
         return Some((if digit == '0' { Part::Fraction(length) } else { Part::AnyFraction }, length + 1));
     }
     if layout.starts_with("_2006") {
-        return None; // a line and a year
+        return None; // an underscore followed by a year
     }
     let (text, part) = KNOWN.iter().find(|(text, _)| layout.starts_with(text))?;
-    // `Monitor` has no weekday in it.
+    // The `Mon` in `Monitor` is not a weekday.
     let is_word = matches!(part, Part::Month | Part::Weekday)
         && layout[text.len()..].starts_with(|char: char| char.is_ascii_lowercase());
     (!is_word).then(|| (part.clone(), text.len()))
 }
 
-/// What has been read of a text.
+/// The parser state: the remaining input and the fields parsed so far.
 #[derive(Default)]
 struct Read<'t> {
     rest: &'t str,
     clock: Clock,
     day_of_year: Option<i64>,
     is_afternoon: Option<bool>,
-    /// Seconds east of Greenwich.
+    /// The UTC offset in seconds.
     offset: Option<i64>,
     zone: &'t str,
 }
@@ -228,7 +229,7 @@ impl<'t> Read<'t> {
             Part::Minute(is_fixed) => self.clock.minute = self.number(*is_fixed)?,
             Part::Second(is_fixed) => {
                 self.clock.second = self.number(*is_fixed)?;
-                // A fraction may come though the layout has none.
+                // The input may have fractional seconds even if the layout does not.
                 if !matches!(next, Some(Part::Fraction(_) | Part::AnyFraction)) {
                     self.fraction(None)?;
                 }
@@ -252,7 +253,7 @@ impl<'t> Read<'t> {
         Some(())
     }
 
-    /// A space stands for any number of them.
+    /// Consumes literal text. A space matches a run of spaces.
     fn text(&mut self, text: &str) -> Option<()> {
         let mut chars = text.chars().peekable();
         while let Some(char) = chars.next() {
@@ -285,7 +286,7 @@ impl<'t> Read<'t> {
         self.digits(if is_fixed { 2 } else { 1 }, 2)
     }
 
-    /// Which of the words comes; only their first `length` letters count.
+    /// Consumes one of `words` and returns its index. Only the first `length` letters are compared.
     fn word(&mut self, words: &[&str], length: usize) -> Option<i64> {
         let begins = |word: &&str| {
             let word = &word[..word.len().min(length)];
@@ -296,7 +297,7 @@ impl<'t> Read<'t> {
         Some(place as i64)
     }
 
-    /// `length`: how many digits there must be; none if there may be any number of them.
+    /// Consumes fractional seconds. `length` is the required number of digits; `None` allows any number.
     fn fraction(&mut self, length: Option<usize>) -> Option<()> {
         let digits = self.rest.strip_prefix(['.', ',']).unwrap_or_default();
         let count = digits.bytes().take_while(u8::is_ascii_digit).count();
@@ -311,7 +312,7 @@ impl<'t> Read<'t> {
         Some(())
     }
 
-    /// An abbreviation such as `CEST`, or `GMT+3`, or `+03` where a zone has none.
+    /// Consumes a zone abbreviation such as `CEST` or `GMT+3`, or `+03` for a zone without one.
     fn name(&mut self) -> Option<()> {
         if let Some(digits) = self.rest.strip_prefix(['+', '-']) {
             let count = digits.bytes().take_while(u8::is_ascii_digit).count();
@@ -365,7 +366,7 @@ impl<'t> Read<'t> {
         if !has_year {
             clock.year = year_near(now, clock.month)?;
             if (clock.month, clock.day) == (2, 29) && days(clock).is_none() {
-                (clock.month, clock.day) = (3, 1); // as Go adds years
+                (clock.month, clock.day) = (3, 1); // matches Go's date normalization
             }
         }
         if let Some(day) = self.day_of_year {
@@ -383,7 +384,7 @@ fn of_day(clock: &Clock) -> i64 {
     clock.hour * 3600 + clock.minute * 60 + clock.second
 }
 
-/// A time without a year is one of the last or the next months.
+/// Infers the year of a time that has none: the current year, adjusted around the turn of the year.
 fn year_near(now: i64, month: i64) -> Option<i64> {
     let now = jiff::Timestamp::from_nanosecond(now.into()).ok()?.to_zoned(TimeZone::UTC);
     let year = i64::from(now.year());
@@ -394,7 +395,8 @@ fn year_near(now: i64, month: i64) -> Option<i64> {
     })
 }
 
-/// The offset of a time zone at this time. An abbreviation that it does not have counts as UTC, as in Go.
+/// Returns the UTC offset of `zone` at this time. As in Go, an abbreviation that the zone does not use means
+/// UTC.
 fn offset_in(zone: &TimeZone, clock: &Clock, name: &str) -> Option<i64> {
     let date = DateTime::new(
         clock.year.try_into().ok()?,
@@ -406,8 +408,8 @@ fn offset_in(zone: &TimeZone, clock: &Clock, name: &str) -> Option<i64> {
         0,
     );
     let timestamp = zone.to_ambiguous_timestamp(date.ok()?).compatible().ok()?;
-    // The abbreviation may be that of another season, as in the hour that comes twice in autumn. Go takes any
-    // that the zone has (`Location.lookupName`).
+    // The abbreviation may belong to another season, for example in the repeated hour when daylight saving
+    // time ends. Go accepts any abbreviation of the zone (`Location.lookupName`).
     let named = [0, 1, -91, 91, -182, 182].into_iter().find_map(|days: i64| {
         let near = timestamp.checked_add(SignedDuration::from_hours(days * 24)).ok()?;
         let info = zone.to_offset_info(near);

@@ -1,5 +1,7 @@
-//! `loki.process`: takes lines through stages. A line is a [`Row`](row) that stages edit, drop, keep for a
-//! while or turn into several; what leaves the last one becomes a batch again.
+//! `loki.process`: runs log lines through a pipeline of stages.
+//!
+//! Each line becomes a [`Row`](row), which stages edit, drop, buffer or split. The rows that leave the last
+//! stage are reassembled into a batch.
 
 mod choose;
 mod formats;
@@ -51,24 +53,23 @@ use streams::{Batch, Streams};
 pub use timestamp::rfc3339;
 pub use warning::Warning;
 
-/// Where log lines can be sent.
+/// A receiver of log lines.
 type LogsReceiver = Receiver<Logs>;
 
-/// Nanoseconds since the epoch.
+/// Returns the current time in nanoseconds since the epoch.
 #[must_use]
 pub fn now() -> i64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// Takes log lines through stages, one after the other: these extract values, make labels of them, rewrite
-/// the lines or drop them.
+/// Runs log lines through a pipeline of stages, which extract values, set labels, and rewrite or drop lines.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward the processed lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// The stages, in their order.
+    /// Processing stages, which run in the order in which they are declared.
     #[syntax(blocks)]
     pub stage: Vec<StageBlock>,
 }
@@ -76,7 +77,7 @@ pub struct Arguments {
 /// Exports of `loki.process`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the lines.
+    /// Receiver for the log lines to process.
     #[syntax(required)]
     pub receiver: LogsReceiver,
 }
@@ -89,10 +90,10 @@ fn rows_of<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
     })
 }
 
-/// One generation of stages.
+/// The pipeline built from one version of the arguments.
 pub struct Process {
     pipeline: Pipeline,
-    /// The blocks of the stages.
+    /// The block name of each stage.
     names: Vec<&'static str>,
     streams: Streams,
     id: Box<str>,

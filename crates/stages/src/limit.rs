@@ -1,4 +1,4 @@
-//! `stage.limit`: so many lines a second.
+//! `stage.limit`: rate-limits lines.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Instant;
@@ -14,7 +14,7 @@ use super::row::Row;
 use super::stage::{Stage, Tools};
 use super::warning::Warning;
 
-/// The least number of label values that are told apart, as in Alloy.
+/// The lower bound of `max_distinct_labels`, as in Alloy.
 const MIN_VALUES: usize = 10_000;
 /// The memory of delayed lines at which all sources of the component are blocked.
 const MAX_DELAYED_BYTES: usize = 64 << 20;
@@ -22,22 +22,23 @@ const MAX_DELAYED_BYTES: usize = 64 << 20;
 /// time that the timer and a resumed source need to react, so that the full rate is reached.
 const LEAD: f64 = 1.0;
 
-/// Lets so many lines a second pass. Others wait, or are dropped.
+/// Limits the rate of lines. Lines above the rate are delayed or dropped.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Limit::check")]
 pub struct Limit {
-    /// Lines a second.
+    /// Maximum sustained rate in lines per second. Must be greater than 0.
     #[syntax(required)]
     pub rate: f64,
-    /// How many may come at once.
+    /// Maximum number of lines in a burst. Must be greater than 0.
     #[syntax(required)]
     pub burst: u32,
     /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of 64 MiB, and the
     /// file, container or connection that they came from is paused.
     pub drop: bool,
-    /// Counts for each value of this label by itself.
+    /// Applies a separate limit to each value of this label. Lines without the label are not limited.
+    /// Requires `drop = true`.
     pub by_label_name: String,
-    /// How many values are told apart; at least 10000.
+    /// Maximum number of values of `by_label_name` to track. Values below 10000 are raised to 10000.
     #[syntax(default = MIN_VALUES)]
     pub max_distinct_labels: usize,
 }
@@ -106,7 +107,7 @@ impl Bucket {
         self.left
     }
 
-    /// Takes one, if there is one.
+    /// Takes a token and returns whether one was available.
     fn take(&mut self, limit: &Limit) -> bool {
         let is_there = self.fill(limit) >= 1.0;
         self.left -= f64::from(u8::from(is_there));

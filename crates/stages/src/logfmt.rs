@@ -1,5 +1,5 @@
-//! `stage.logfmt`: `key=value key="another value"` (<https://brandur.org/logfmt>), with the borders of
-//! `go-logfmt`.
+//! `stage.logfmt`: parses `key=value key="another value"` (<https://brandur.org/logfmt>), with the token
+//! boundaries of `go-logfmt`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,15 +11,16 @@ use super::regex::compile;
 use super::row::{Row, Text};
 use super::stage::Edit;
 
-/// Extracts values of logfmt.
+/// Parses the line as logfmt and extracts values from it.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "Logfmt::check")]
 pub struct Logfmt {
-    /// Names, and the key whose value each gets; without one, that of its own name.
+    /// Values to extract. Maps each name to a logfmt key; an empty key uses the name itself. Required unless
+    /// `regex` is set.
     pub mapping: BTreeMap<String, Option<String>>,
-    /// The extracted value to read instead of the line.
+    /// Name of the extracted value to parse. By default, the stage parses the line.
     pub source: String,
-    /// All keys that this expression matches are extracted too.
+    /// Also extracts all keys that match this RE2 expression.
     pub regex: String,
 }
 
@@ -80,7 +81,7 @@ impl Reading {
     }
 }
 
-/// Keys and their values, up to the first mistake.
+/// Iterates over the key-value pairs, stopping at the first syntax error.
 fn pairs(text: &str) -> impl Iterator<Item = (&str, Cow<'_, str>)> {
     let mut rest = text;
     std::iter::from_fn(move || {
@@ -107,7 +108,7 @@ fn plain(text: &str) -> Option<(Cow<'_, str>, &str)> {
     (!after.starts_with(['=', '"'])).then_some((value.into(), after))
 }
 
-/// A text in quotes, with the escapes of JSON.
+/// Parses a quoted string with JSON escapes, and returns it with the remaining input.
 fn quoted(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut escaped = false;
     let end = text.bytes().enumerate().skip(1).find(|(_, byte)| {

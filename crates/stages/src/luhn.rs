@@ -1,4 +1,4 @@
-//! `stage.luhn`: hides numbers whose last digit is a check digit, as those of credit cards are.
+//! `stage.luhn`: redacts numbers with a valid Luhn check digit, such as credit card numbers.
 
 use ::regex::Regex;
 use syntax::Block;
@@ -7,21 +7,21 @@ use super::regex::compile;
 use super::row::Row;
 use super::stage::Edit;
 
-/// Replaces numbers that pass Luhn's check, as those of credit cards do.
+/// Redacts numbers that pass the Luhn check, such as credit card numbers.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Luhn::check")]
 pub struct Luhn {
-    /// What is put in their place.
+    /// Text that replaces each matching number.
     #[syntax(default = "**REDACTED**".to_owned())]
     pub replacement: String,
-    /// The extracted value to read instead of the line. The result becomes the line.
+    /// Name of the extracted value to read instead of the line. The redacted result replaces the line.
     pub source: Option<String>,
-    /// How many digits a number has at least.
+    /// Minimum number of digits of a number to redact.
     #[syntax(default = 13)]
     pub min_length: i64,
-    /// Characters that may stand between digits.
+    /// Characters that may separate the digits of a number, such as `" -"`.
     pub delimiters: String,
-    /// Numbers within a match of this expression stay.
+    /// RE2 expression for text to exempt. Numbers inside a match are not redacted.
     pub skip_regex: String,
 }
 
@@ -64,7 +64,7 @@ impl Edit for Hiding {
 }
 
 impl Hiding {
-    /// The text without such numbers; none if there are none.
+    /// Returns the redacted text, or `None` if there is nothing to redact.
     fn hide(&self, text: &str) -> Option<String> {
         let mut hidden = String::new();
         let mut copied = 0;
@@ -100,7 +100,7 @@ impl Hiding {
     }
 }
 
-/// Whether the check digit is right. Numbers beyond 63 bits are none, as in Alloy.
+/// Verifies the check digit. As in Alloy, numbers that do not fit in an `i64` are invalid.
 fn is_valid(digits: &str) -> bool {
     let digit = |(place, digit): (usize, u8)| {
         let digit = u32::from(digit - b'0') * (1 + place as u32 % 2);

@@ -1,5 +1,7 @@
-//! `stage.metrics`: metrics made of lines. They have the labels of the lines, whatever these are, so the
-//! library's own can't be used.
+//! `stage.metrics`: derives metrics from log lines.
+//!
+//! The series carry the labels of the lines, whose names are not known in advance, so the metric types of the
+//! `prometheus` crate cannot be used.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,79 +19,81 @@ use super::stage::{Edit, Tools};
 use super::warning::Warning;
 use crate::names::is_name;
 
-/// Streams that a metric is shown for. A label that is new in every line would fill the memory of everybody
-/// who scrapes it.
+/// The maximum number of series per metric. A label that differs on every line would otherwise exhaust the
+/// memory of the scrapers.
 const MAX_STREAMS: usize = 50_000;
 
-/// Makes metrics of lines. They have the labels of the lines. Each metric has at most 50,000 series.
+/// Derives metrics from log lines. The series carry the labels of the lines. Each metric has at most 50,000
+/// series.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Measure {
-    /// The metrics.
+    /// Metrics to derive.
     #[syntax(blocks)]
     pub metric: Vec<MetricBlock>,
 }
 
-/// A metric.
+/// The definition of a metric.
 #[derive(BlockEnum, Clone, Debug, PartialEq)]
 #[syntax(prefix = "metric")]
 pub enum MetricBlock {
-    /// Counts.
+    /// Defines a counter that counts lines or sums extracted values.
     Counter(CounterBlock),
-    /// Goes up and down.
+    /// Defines a gauge that is updated from extracted values.
     Gauge(GaugeBlock),
-    /// Counts values by their size.
+    /// Defines a histogram of extracted values.
     Histogram(HistogramBlock),
 }
 
 syntax::text_enum! {
-    /// What a counter does.
+    /// How a line updates a counter.
     pub enum CounterAction {
-        /// Counts the lines.
+        /// Increments by 1.
         Inc = "inc",
-        /// Adds the values.
+        /// Adds the extracted value.
         Add = "add",
     }
 }
 
 syntax::text_enum! {
-    /// What a gauge does.
+    /// How a line updates a gauge.
     pub enum GaugeAction {
-        /// Takes the value.
+        /// Sets the gauge to the extracted value.
         Set = "set",
-        /// Goes up by one.
+        /// Increments by 1.
         Inc = "inc",
-        /// Goes down by one.
+        /// Decrements by 1.
         Dec = "dec",
-        /// Adds the value.
+        /// Adds the extracted value.
         Add = "add",
-        /// Subtracts it.
+        /// Subtracts the extracted value.
         Sub = "sub",
     }
 }
 
-/// What all metrics have.
+/// Arguments common to all metric types.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Common::check")]
 pub struct Common {
-    /// The name, without the prefix.
+    /// Name of the metric, without `prefix`.
     #[syntax(required)]
     pub name: String,
-    /// What it shows.
+    /// Help text of the metric.
     pub description: String,
-    /// The extracted value that counts; by default the one with the metric's name.
+    /// Name of the extracted value that updates the metric. Defaults to `name`. Lines without this value are
+    /// ignored.
     pub source: String,
-    /// What the name begins with.
+    /// Prefix of the metric name.
     #[syntax(default = "loki_process_custom_".to_owned())]
     pub prefix: String,
-    /// After such a time without a line, a stream is no longer shown. `0s`, as `convert` writes it, is the
-    /// default.
+    /// Time without an update after which a series is removed. Must be at least `1s`. `0s`, which `convert`
+    /// generates, selects the default.
     #[syntax(default = IDLE)]
     pub max_idle_duration: Duration,
-    /// Only lines whose value is this one count.
+    /// If set, only lines whose source value equals this string update the metric.
     pub value: String,
 }
 
-/// How long a stream without lines is shown, as in Alloy and Promtail.
+/// The default of `max_idle_duration`, as in Alloy and Promtail.
 const IDLE: Duration = Duration::from_secs(300);
 
 impl Common {
@@ -112,19 +116,19 @@ impl Common {
     }
 }
 
-/// Counts lines, or adds up values.
+/// Defines a counter that counts lines or sums extracted values.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "CounterBlock::check")]
 pub struct CounterBlock {
-    /// What all metrics have.
+    /// Arguments common to all metric types.
     #[syntax(squash)]
     pub common: Common,
-    /// `inc` counts the lines, `add` adds the values.
+    /// How each line updates the counter: `inc` increments it by 1, `add` adds the source value.
     #[syntax(required)]
     pub action: CounterAction,
-    /// Counts all lines, whatever is extracted.
+    /// Whether to count every line, regardless of `source`. Cannot be combined with `value`.
     pub match_all: bool,
-    /// With `match_all`: adds the lengths of the lines.
+    /// Whether to add the size of each line in bytes. Requires `match_all = true` and `action = "add"`.
     pub count_entry_bytes: bool,
 }
 
@@ -140,24 +144,25 @@ impl CounterBlock {
     }
 }
 
-/// A value that goes up and down.
+/// Defines a gauge that is updated from extracted values.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct GaugeBlock {
-    /// What all metrics have.
+    /// Arguments common to all metric types.
     #[syntax(squash)]
     pub common: Common,
-    /// `set`, `inc`, `dec`, `add` or `sub`.
+    /// How each line updates the gauge: `set`, `add` and `sub` use the source value; `inc` and `dec` change
+    /// it by 1.
     #[syntax(required)]
     pub action: GaugeAction,
 }
 
-/// Counts values by their size.
+/// Defines a histogram of extracted values.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct HistogramBlock {
-    /// What all metrics have.
+    /// Arguments common to all metric types.
     #[syntax(squash)]
     pub common: Common,
-    /// The upper bounds of the buckets.
+    /// Upper bounds of the histogram buckets.
     #[syntax(required)]
     pub buckets: Vec<f64>,
 }
@@ -176,7 +181,7 @@ impl Measure {
     pub(super) fn build(&self, tools: &Tools<'_>) -> Result<Measuring, BuildError> {
         let metric = |block: &MetricBlock| {
             let common = block.common();
-            // Who asks again, as after new arguments, goes on where the metric was.
+            // Registering the same name again, as on reload, returns the existing metric with its state.
             let help = if common.description.is_empty() { "Made of log lines." } else { &common.description };
             let shown = tools.metrics.custom(&common.full_name(), help, |opts| {
                 let desc = Desc::new(opts.name, opts.help, Vec::new(), opts.const_labels)?;
@@ -199,7 +204,7 @@ pub(super) struct Measuring {
     too_many_series: Warning,
 }
 
-/// A metric that a stage has. When no stage has it any more, it is no longer shown.
+/// A stage's handle to a metric. Dropping the last handle removes the metric's series.
 struct InUse(Shown);
 
 impl Drop for InUse {
@@ -225,7 +230,7 @@ impl Edit for Measuring {
     }
 }
 
-/// What a line does to a metric.
+/// The update that a line applies to a metric.
 #[derive(Clone, Copy)]
 enum Change {
     Add(f64),
@@ -261,7 +266,7 @@ fn change(block: &MetricBlock, row: &Row<'_>) -> Option<Change> {
     })
 }
 
-/// A number, or a duration in seconds.
+/// Converts a value to a number. Durations are converted to seconds.
 fn number(value: &Value<'_>) -> Option<f64> {
     match value {
         Value::Number(number) => Some(*number),
@@ -276,7 +281,7 @@ fn number(value: &Value<'_>) -> Option<f64> {
     }
 }
 
-/// A metric with all of its streams.
+/// A metric and its series.
 #[derive(Clone)]
 struct Shown {
     desc: Desc,
@@ -285,7 +290,7 @@ struct Shown {
 
 #[derive(Default)]
 struct State {
-    /// How many stages have it: for a moment, those of old and new arguments.
+    /// The number of stages that use the metric. During a reload, the old and new stages overlap.
     users: usize,
     block: Option<MetricBlock>,
     streams: HashMap<u64, Stream>,
@@ -295,14 +300,14 @@ struct Stream {
     labels: Vec<(String, String)>,
     /// The value, or the sum of a histogram.
     value: f64,
-    /// Of a histogram.
+    /// The cumulative bucket counts of a histogram.
     buckets: Vec<u64>,
     count: u64,
     changed: Instant,
 }
 
 impl Shown {
-    /// Another kind of metric begins anew, and so does a histogram with other buckets.
+    /// Acquires a handle. The series are reset if the metric type or the histogram buckets have changed.
     fn take_up(self, block: &MetricBlock) -> InUse {
         let is_same = |known: &MetricBlock| match (known, block) {
             (MetricBlock::Histogram(known), MetricBlock::Histogram(block)) => known.buckets == block.buckets,

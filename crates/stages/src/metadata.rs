@@ -10,13 +10,15 @@ use super::regex::compile;
 use super::row::{Row, Text};
 use super::stage::Edit;
 
-/// Sets structured metadata. Labels that are used for it are removed.
+/// Sets structured metadata from extracted values or labels. Labels that are used as a source are removed.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "StructuredMetadata::check")]
 pub struct StructuredMetadata {
-    /// Names, and the extracted value or label that each gets; without one, that of its own name.
+    /// Structured metadata to set. Maps each name to the name of an extracted value or label; an empty source
+    /// uses the name itself.
     pub values: BTreeMap<String, Option<String>>,
-    /// Takes all extracted values and labels whose names this expression matches.
+    /// Also sets structured metadata from all extracted values and labels whose names match this RE2
+    /// expression.
     pub regex: String,
 }
 
@@ -26,7 +28,7 @@ impl StructuredMetadata {
     }
 
     pub(super) fn build(&self) -> Result<Setting, String> {
-        // Loki makes names of its own of these (`pkg/distributor/distributor.go`, structured metadata).
+        // Loki normalizes other names itself (`pkg/distributor/distributor.go`, structured metadata).
         if self.values.contains_key("") {
             return Err("a name must not be empty".to_owned());
         }
@@ -81,11 +83,11 @@ fn set<'a>(row: &mut Row<'a>, name: Text<'a>, value: Text<'a>) {
     }
 }
 
-/// Removes structured metadata.
+/// Removes the listed structured metadata.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "StructuredMetadataDrop::check")]
 pub struct StructuredMetadataDrop {
-    /// Its names.
+    /// Names of the structured metadata to remove. Must not be empty.
     #[syntax(required)]
     pub values: Vec<String>,
 }

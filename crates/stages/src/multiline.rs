@@ -1,4 +1,4 @@
-//! `stage.multiline`: lines that belong together become one.
+//! `stage.multiline`: merges consecutive lines into one record.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -15,23 +15,23 @@ use super::row::{Held, Origin, Row};
 use super::stage::{Stage, Tools};
 use super::warning::Warning;
 
-/// Joined lines go on when they have so many bytes, whatever `max_lines` says.
+/// The size at which a record is forwarded, regardless of `max_lines`.
 const MAX_BYTES: usize = 1 << 20;
 
-/// Joins lines, such as those of a stack trace. A record is split at 1 MiB.
+/// Merges consecutive lines, such as those of a stack trace, into one record. A record is split at 1 MiB.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Multiline::check")]
 pub struct Multiline {
-    /// What the first of some lines that belong together matches.
+    /// RE2 expression that matches the first line of a record.
     #[syntax(required)]
     pub firstline: String,
-    /// How many lines are joined at most.
+    /// Maximum number of lines in a record. Further lines start a new record.
     #[syntax(default = 128)]
     pub max_lines: u64,
-    /// How long to wait for the next line.
+    /// Time to wait for the next line before the record is forwarded. Must be greater than 0.
     #[syntax(default = Duration::from_secs(3))]
     pub max_wait_time: Duration,
-    /// Whether line ends at the end of the lines are removed.
+    /// Whether to remove trailing newlines from each line before merging.
     #[syntax(default = true)]
     pub trim_newlines: bool,
 }
@@ -61,15 +61,15 @@ impl Multiline {
 pub(super) struct Joining {
     block: Multiline,
     first: Regex,
-    /// By their labels.
+    /// Incomplete records, keyed by the hash of their labels.
     open: Mutex<HashMap<u64, Open>>,
     too_many_lines: Warning,
     too_long: Warning,
 }
 
-/// Lines that are being joined.
+/// An incomplete record.
 struct Open {
-    /// The first line: its time, labels and values are those of the whole.
+    /// The first line, which provides the record's timestamp, labels and extracted values.
     start: Row<'static>,
     text: String,
     lines: u64,
@@ -78,7 +78,7 @@ struct Open {
 }
 
 impl Open {
-    /// What has been joined so far; none if that is nothing.
+    /// Takes the lines merged so far, or returns `None` if there are none.
     fn take(&mut self) -> Option<Row<'static>> {
         if self.lines == 0 {
             return None;

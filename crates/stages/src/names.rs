@@ -1,17 +1,17 @@
-//! Names of labels.
+//! Validation of label names.
 
-/// Whether Loki takes it for a label's name; of others it refuses the whole request
-/// (<https://grafana.com/docs/loki/latest/get-started/labels/#label-format>).
+/// Returns whether `text` is a valid Loki label name. Loki rejects a whole request that contains an invalid
+/// one (<https://grafana.com/docs/loki/latest/get-started/labels/#label-format>).
 #[must_use]
 pub fn is_name(text: &str) -> bool {
     let belongs = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     text.bytes().all(belongs) && text.bytes().next().is_some_and(|first| !first.is_ascii_digit())
 }
 
-/// Checks that all of these are names.
+/// Validates label names.
 ///
 /// # Errors
-/// The first that is none.
+/// Returns an error for the first invalid name.
 pub fn check_names<'a>(mut names: impl Iterator<Item = &'a str>) -> Result<(), String> {
     match names.find(|name| !is_name(name)) {
         Some(name) => Err(format!(

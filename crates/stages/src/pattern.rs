@@ -1,4 +1,5 @@
-//! `stage.pattern`: what stands between fixed texts (<https://grafana.com/docs/loki/latest/query/log_queries/#pattern>).
+//! `stage.pattern`: extracts values with a LogQL pattern
+//! (<https://grafana.com/docs/loki/latest/query/log_queries/#pattern>).
 
 use syntax::Block;
 
@@ -6,16 +7,17 @@ use super::formats::part;
 use super::row::Row;
 use super::stage::Edit;
 
-/// Extracts what stands between fixed texts: `<ip> - <_> "<method> <path>"`.
+/// Extracts values with a LogQL pattern, such as `<ip> - <_> "<method> <path>"`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "PatternStage::check")]
 pub struct PatternStage {
-    /// The texts, with `<name>` for what is extracted and `<_>` for what is not.
+    /// Pattern of literal text and captures. `<name>` extracts a value and `<_>` skips one. Captures must be
+    /// separated by literal text.
     #[syntax(required)]
     pub pattern: String,
-    /// The extracted value to read instead of the line.
+    /// Name of the extracted value to parse. By default, the stage parses the line.
     pub source: Option<String>,
-    /// Whether the values become labels too.
+    /// Whether to also set the named captures as labels.
     pub labels_from_groups: bool,
 }
 
@@ -33,7 +35,7 @@ impl PatternStage {
     }
 }
 
-/// A name, which is empty for `<_>`, and the text behind it.
+/// A capture's name, which is empty for `<_>`, and the literal that follows it.
 type Capture = (String, String);
 
 fn parse(pattern: &str) -> Result<(String, Vec<Capture>), String> {
@@ -81,7 +83,7 @@ impl Edit for Matching {
         }
         let mut at = self.start.len();
         for (name, text) in &self.captures {
-            // The last one goes to the end, and so does one whose text does not come.
+            // A capture extends to the end of the input if no literal follows it or the literal is not found.
             let found = if text.is_empty() { None } else { input[at..].find(text) };
             let end = found.map_or(input.len(), |found| at + found);
             if !name.is_empty() {

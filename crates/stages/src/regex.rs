@@ -1,4 +1,4 @@
-//! `stage.regex`, and how stages compile expressions.
+//! `stage.regex`, and regular expression compilation for all stages.
 
 use ::regex::{CaptureLocations, Regex};
 use model::re2;
@@ -7,33 +7,33 @@ use syntax::Block;
 use super::row::{Row, Text};
 use super::stage::Edit;
 
-/// Compiles an expression as Go reads it.
+/// Compiles a regular expression in Go's RE2 syntax.
 ///
 /// # Errors
-/// Go would refuse it.
+/// Returns an error if the expression is invalid in Go.
 pub fn compile(expression: &str) -> Result<Regex, String> {
     groups(expression).map(|(regex, _)| regex)
 }
 
-/// Names of groups by their number.
+/// Capture group names, indexed by group number.
 pub(super) type GroupNames = Vec<Option<Box<str>>>;
 
-/// The same, with the names of its groups.
+/// Compiles a regular expression and also returns its group names.
 pub(super) fn groups(expression: &str) -> Result<(Regex, GroupNames), String> {
     let translation = re2::translate(expression).map_err(|error| error.to_string())?;
     Ok((translation.compile().map_err(|error| error.to_string())?, translation.group_names))
 }
 
-/// Extracts what the named groups of an expression match.
+/// Extracts the named capture groups of a regular expression.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "RegexStage::check")]
 pub struct RegexStage {
-    /// An expression in RE2's syntax with named groups: `(?P<name>…)`.
+    /// RE2 expression. Each named group, `(?P<name>…)`, is extracted under its name.
     #[syntax(required)]
     pub expression: String,
-    /// The extracted value to read instead of the line.
+    /// Name of the extracted value to parse. By default, the stage parses the line.
     pub source: Option<String>,
-    /// Whether the groups become labels too.
+    /// Whether to also set the named groups as labels.
     pub labels_from_groups: bool,
 }
 

@@ -1,37 +1,37 @@
-//! A line on its way through the stages: a view of what came, and what the stages have changed.
+//! A log line in the pipeline: a view of the input batch plus the changes that stages have made.
 
 use std::borrow::Cow;
 
 use model::logs::Pairs;
 use model::{Labels, Receipt};
 
-/// A text of the batch, of a stage's arguments, or one that a stage has made.
+/// A string that is borrowed from the batch or a stage's arguments, or produced by a stage.
 pub(super) type Text<'a> = Cow<'a, str>;
 
-/// A line.
+/// A log line with its labels, structured metadata and extracted values.
 pub(super) struct Row<'a> {
     /// Nanoseconds since the epoch.
     pub time: i64,
     pub line: Text<'a>,
     pub labels: RowLabels<'a>,
-    /// What stages have extracted, by name. None hides a label of the same name.
+    /// The extracted values by name. `None` shadows a label of the same name.
     values: Vec<(Text<'a>, Option<Value<'a>>)>,
     pub metadata: Vec<(Text<'a>, Text<'a>)>,
     pub origin: Origin<'a>,
 }
 
-/// A value that a stage has extracted.
+/// An extracted value.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Value<'a> {
     Text(Text<'a>),
     Number(f64),
     Bool(bool),
-    /// There, but nothing that could be a text.
+    /// A value that exists but has no string representation.
     Null,
 }
 
 impl<'a> Value<'a> {
-    /// As a text, in the form that Go gives numbers.
+    /// Converts the value to a string, formatting numbers as Go does.
     pub fn text(&self) -> Option<Text<'a>> {
         match self {
             Self::Text(text) => Some(text.clone()),
@@ -58,7 +58,7 @@ impl<'a, T: Into<Text<'a>>> From<T> for Value<'a> {
 }
 
 impl<'a> Row<'a> {
-    /// A line as it came.
+    /// Creates a row that borrows from the input batch.
     pub fn new(
         time: i64,
         line: &'a str,
@@ -77,7 +77,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// What was extracted under this name; labels that the line came with count as extracted.
+    /// Returns an extracted value, falling back to the line's original label of that name.
     pub fn value(&self, name: &str) -> Option<Value<'a>> {
         match self.values.iter().find(|(known, _)| known == name) {
             Some((_, value)) => value.clone(),
@@ -85,22 +85,22 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// The same as a text.
+    /// Returns an extracted value as a string.
     pub fn text(&self, name: &str) -> Option<Text<'a>> {
         self.value(name)?.text()
     }
 
-    /// What a stage is to read: the line, or an extracted value.
+    /// Returns a stage's input: the extracted value `source`, or the line if `source` is `None`.
     pub fn input(&self, source: Option<&str>) -> Option<Text<'a>> {
         source.map_or_else(|| Some(self.line.clone()), |name| self.text(name))
     }
 
-    /// Extracts a value.
+    /// Sets an extracted value.
     pub fn extract(&mut self, name: impl Into<Text<'a>>, value: impl Into<Value<'a>>) {
         self.set(name.into(), Some(value.into()));
     }
 
-    /// There is no such value any more.
+    /// Removes an extracted value.
     pub fn forget(&mut self, name: &'a str) {
         self.set(name.into(), None);
     }
@@ -112,7 +112,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// All extracted values.
+    /// Returns all extracted values, including the original labels that they do not shadow.
     pub fn values(&self) -> Vec<(Text<'a>, Value<'a>)> {
         let own = self.values.iter().filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
         let is_hidden = |name: &str| self.values.iter().any(|(known, _)| known == name);
@@ -120,7 +120,7 @@ impl<'a> Row<'a> {
         own.chain(labels.map(|(name, value)| (name, Value::Text(value)))).collect()
     }
 
-    /// The labels count as extracted, as at the beginning of each pipeline.
+    /// Copies the current labels into the extracted values. Every pipeline starts with this step.
     pub fn enter(&mut self) {
         if self.labels.changes.is_empty() && self.values.is_empty() {
             return;
@@ -134,7 +134,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// The row by itself, to be kept for a while.
+    /// Detaches the row from its batch so that a stage can buffer it.
     pub fn into_owned(self) -> Row<'static> {
         let owned = |text: Text<'_>| -> Text<'static> { text.into_owned().into() };
         Row {
@@ -182,7 +182,7 @@ impl<'a> Row<'a> {
         pair_bytes(&self.metadata)
     }
 
-    /// Another row with the same labels, values and metadata.
+    /// Returns a copy of the row with a different line.
     pub fn with_line(&self, line: Text<'a>) -> Self {
         Self {
             time: self.time,
@@ -202,7 +202,7 @@ fn pair_bytes(pairs: &[(Text<'_>, Text<'_>)]) -> usize {
     size_of_val(pairs) + pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
 }
 
-/// Labels that the line came with, and what is different.
+/// A row's original labels and the changes to them.
 #[derive(Clone)]
 pub(super) struct RowLabels<'a> {
     pub base: Cow<'a, Labels>,
@@ -211,7 +211,7 @@ pub(super) struct RowLabels<'a> {
 }
 
 impl<'a> RowLabels<'a> {
-    /// Whether these are surely the same labels.
+    /// A cheap equality check, which may return false for equal label sets.
     pub fn is(&self, other: &Self) -> bool {
         std::ptr::eq(&*self.base, &*other.base) && self.changes == other.changes
     }
@@ -232,7 +232,7 @@ impl<'a> RowLabels<'a> {
         }
     }
 
-    /// The value of a label; none if it is not there.
+    /// Returns the current value of a label.
     pub fn get(&self, name: &str) -> Option<Text<'a>> {
         match self.changes.iter().find(|(known, _)| known == name) {
             Some((_, value)) => Some(value.clone()).filter(|value| !value.is_empty()),
@@ -255,7 +255,7 @@ impl<'a> RowLabels<'a> {
         }
     }
 
-    /// All labels as they are now.
+    /// Returns all current labels.
     pub fn all(&self) -> Vec<(Text<'a>, Text<'a>)> {
         let is_changed = |name: &str| self.changes.iter().any(|(known, _)| known == name);
         let mut all = self.originals();
@@ -264,7 +264,7 @@ impl<'a> RowLabels<'a> {
         all
     }
 
-    /// The finished set.
+    /// Builds the label set with the changes applied.
     pub fn build(&self) -> Labels {
         let mut labels = self.base.to_builder();
         for (name, value) in &self.changes {
@@ -274,11 +274,11 @@ impl<'a> RowLabels<'a> {
     }
 }
 
-/// Who waits for the row to be safe.
+/// The receipts to acknowledge once the row is durable.
 pub(super) enum Origin<'a> {
-    /// Whoever has handed on the batch that is being worked on.
+    /// The receipt of the batch that is being processed.
     Batch(&'a Receipt),
-    /// Those of earlier batches too.
+    /// Owned receipts, which may include those of earlier batches.
     Held(Held),
 }
 
@@ -298,7 +298,7 @@ impl Origin<'_> {
     }
 }
 
-/// Receipts of lines that are kept. A line that is dropped on the way is one that nobody waits for any more.
+/// The receipts of buffered lines. Dropping them acknowledges them, because a dropped line needs no delivery.
 #[derive(Default)]
 pub(super) struct Held(Vec<Receipt>);
 

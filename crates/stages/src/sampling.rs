@@ -1,4 +1,4 @@
-//! `stage.sampling`: a part of the lines.
+//! `stage.sampling`: forwards a random sample of the lines.
 
 use component::BuildError;
 use prometheus::IntCounter;
@@ -7,14 +7,14 @@ use syntax::Block;
 use super::row::Row;
 use super::stage::{Edit, Tools};
 
-/// Lets a part of the lines pass, by chance.
+/// Forwards a random sample of the lines and drops the rest.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Sampling::check")]
 pub struct Sampling {
-    /// The label `reason` of lines that are dropped.
+    /// Value of the `reason` label of `loki_process_dropped_lines_total` for lines that this stage drops.
     #[syntax(default = "sampling_stage".to_owned())]
     pub drop_counter_reason: String,
-    /// Their share: between 0 and 1.
+    /// Fraction of lines to keep, from 0 to 1.
     #[syntax(required)]
     pub rate: f64,
 }

@@ -1,5 +1,5 @@
-//! Which lines `stage.match` means: `{app="a", level=~"warn|error"} |= "text" !~ "expression"`, as LogQL
-//! begins.
+//! The selector of `stage.match`: a LogQL stream selector with line filters, such as `{app="a",
+//! level=~"warn|error"} |= "text" !~ "expression"`.
 
 use ::regex::Regex;
 use memchr::memmem::Finder;
@@ -8,7 +8,7 @@ use model::re2;
 use super::regex::compile;
 use super::row::Row;
 
-/// A selector.
+/// A parsed selector.
 pub(super) struct Selector {
     labels: Vec<(String, Test)>,
     line: Vec<Test>,
@@ -16,7 +16,7 @@ pub(super) struct Selector {
 
 struct Test {
     kind: Kind,
-    /// Whether the text must not be so.
+    /// Whether the test is negated.
     is_not: bool,
 }
 
@@ -93,7 +93,7 @@ impl Selector {
     }
 }
 
-/// A text in double quotes or backquotes, and what follows.
+/// Parses a string in double quotes or backquotes, and returns it with the remaining input.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let quote = text.chars().next().filter(|char| "\"`".contains(*char))?;
     let mut escaped = false;

@@ -1,4 +1,4 @@
-//! What a stage is, and the list of them.
+//! The stage traits, the pipeline and the list of stage blocks.
 
 use std::cell::Cell;
 
@@ -15,32 +15,32 @@ use super::{
 };
 use super::{sampling, template, text, timestamp, windows};
 
-/// A stage that hands on rows: the one that came, others, or none.
+/// A pipeline stage, which emits zero or more rows for each input row.
 pub(super) trait Stage: Send + Sync {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>));
 
-    /// Hands on rows that were kept for long enough, or all.
+    /// Emits buffered rows: those that are due, or all of them.
     fn release<'a>(&'a self, _which: Release, _next: &mut dyn FnMut(Row<'a>)) {}
 
-    /// Whether time alone makes it release rows.
+    /// Returns whether the stage needs the timer to release rows.
     fn is_timed(&self) -> bool {
         false
     }
 
-    /// Whether it has rows that it will hand on later.
+    /// Returns whether the stage has buffered rows.
     fn keeps(&self) -> bool {
         false
     }
 
-    /// Whether so much has come that whoever sends has to wait.
+    /// Returns whether the stage's buffer is full, which blocks all sources.
     fn is_exhausted(&self) -> bool {
         false
     }
 }
 
-/// A stage that edits rows. Most do no more.
+/// A stage that only edits or drops rows, as most stages do.
 pub(super) trait Edit: Send + Sync {
-    /// Whether the row goes on.
+    /// Edits the row. Returns false to drop it.
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool;
 }
 
@@ -52,7 +52,7 @@ impl<E: Edit> Stage for E {
     }
 }
 
-/// Stages in a row.
+/// A sequence of stages.
 pub(super) struct Pipeline(Vec<Box<dyn Stage>>);
 
 impl Pipeline {
@@ -66,13 +66,13 @@ impl Pipeline {
         stages.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Takes a row through all stages.
+    /// Runs a row through all stages.
     pub fn run<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) {
         row.enter();
         go(&self.0, row, out);
     }
 
-    /// Does the same, and says how many stages have let something through.
+    /// Runs a row through all stages and returns the number of stages that it passed.
     pub fn follow<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) -> usize {
         row.enter();
         let passed = Cell::new(0);
@@ -125,7 +125,7 @@ fn go<'a>(stages: &'a [Box<dyn Stage>], row: Row<'a>, out: &mut dyn FnMut(Row<'a
 }
 
 impl StageBlock {
-    /// What can't have been meant, though it breaks nothing.
+    /// Returns a warning for a configuration that is valid but probably a mistake.
     fn remark(&self) -> Option<String> {
         match self {
             Self::Timestamp(stage) => stage.remark(),
@@ -136,7 +136,7 @@ impl StageBlock {
     }
 }
 
-/// What stages are built with.
+/// The context for building stages.
 pub(super) struct Tools<'a> {
     pub component_id: &'a str,
     pub metrics: &'a Metrics,
@@ -145,7 +145,7 @@ pub(super) struct Tools<'a> {
 }
 
 impl Tools<'_> {
-    /// Counts lines that are dropped for this reason.
+    /// Returns the counter of lines dropped for `reason`.
     pub fn dropped(&self, reason: &str) -> Result<IntCounter, BuildError> {
         let help = "A count of all log lines dropped as a result of a pipeline stage";
         let dropped = self.metrics.counters("loki_process_dropped_lines_total", help, &["reason"]);
@@ -175,71 +175,71 @@ impl Tools<'_> {
     }
 }
 
-/// A stage, in the order of the configuration.
+/// A stage block. Stages run in the order in which they are declared.
 #[derive(BlockEnum, Clone, Debug, PartialEq)]
 #[syntax(prefix = "stage")]
 pub enum StageBlock {
-    /// Takes lines of container runtimes apart.
+    /// Parses the CRI log format.
     Cri(formats::Cri),
-    /// Removes colours.
+    /// Removes ANSI color codes and other terminal escape sequences from the line.
     Decolorize(text::Decolorize),
-    /// Takes lines of Docker's log files apart.
+    /// Parses Docker's JSON log format.
     Docker(formats::Docker),
-    /// Drops lines.
+    /// Drops lines that meet the configured conditions.
     Drop(choose::Drop),
-    /// Extracts the fields of a Windows event's message.
+    /// Extracts the `name: value` fields of a Windows event message.
     Eventlogmessage(windows::EventLogMessage),
-    /// Extracts where an address is.
+    /// Looks up an IP address in a MaxMind database.
     Geoip(geoip::GeoIp),
-    /// Extracts values of JSON.
+    /// Extracts values from JSON.
     Json(json::Json),
-    /// Removes labels.
+    /// Removes the listed labels.
     LabelDrop(labels::LabelDrop),
-    /// Removes all other labels.
+    /// Removes all labels except the listed ones.
     LabelKeep(labels::LabelKeep),
-    /// Makes labels of extracted values.
+    /// Sets labels from extracted values.
     Labels(labels::Labels),
-    /// Lets so many lines a second pass.
+    /// Limits the rate of lines.
     Limit(limit::Limit),
-    /// Extracts values of logfmt.
+    /// Extracts values from logfmt.
     Logfmt(logfmt::Logfmt),
-    /// Replaces numbers of credit cards and the like.
+    /// Redacts numbers that pass the Luhn check, such as credit card numbers.
     Luhn(luhn::Luhn),
-    /// Has stages for some lines only, or drops these.
+    /// Runs nested stages on matching lines, or drops them.
     Match(choose::Match),
-    /// Makes metrics of lines.
+    /// Derives metrics from lines.
     Metrics(measure::Measure),
-    /// Joins lines.
+    /// Merges consecutive lines into one record.
     Multiline(multiline::Multiline),
-    /// Replaces the line.
+    /// Replaces the line with an extracted value.
     Output(text::Output),
-    /// Puts labels into the line.
+    /// Embeds labels and extracted values in the line as JSON.
     Pack(text::Pack),
-    /// Extracts what stands between fixed texts.
+    /// Extracts values with a LogQL pattern.
     Pattern(pattern::PatternStage),
-    /// Extracts what groups of an expression match.
+    /// Extracts the named capture groups of a regular expression.
     Regex(regex::RegexStage),
-    /// Replaces what groups of an expression match.
+    /// Replaces the text that the capture groups of a regular expression match.
     Replace(template::Replace),
-    /// Lets a part of the lines pass.
+    /// Forwards a random sample of the lines and drops the rest.
     Sampling(sampling::Sampling),
-    /// Makes a line of each element of an array.
+    /// Splits a JSON array into one line per element.
     SplitJson(json::SplitJson),
-    /// Sets labels.
+    /// Sets labels to fixed values.
     StaticLabels(labels::StaticLabels),
-    /// Sets structured metadata.
+    /// Sets structured metadata from extracted values or labels.
     StructuredMetadata(metadata::StructuredMetadata),
-    /// Removes structured metadata.
+    /// Removes the listed structured metadata.
     StructuredMetadataDrop(metadata::StructuredMetadataDrop),
-    /// Makes a value by a template.
+    /// Sets an extracted value from a Go template.
     Template(template::Template),
-    /// Sets the tenant.
+    /// Sets the tenant ID.
     Tenant(labels::Tenant),
-    /// Sets the time.
+    /// Sets the timestamp of the line from an extracted value.
     Timestamp(timestamp::Timestamp),
-    /// Cuts what is too long.
+    /// Truncates lines, labels, structured metadata or extracted values that exceed a size limit.
     Truncate(text::Truncate),
-    /// Extracts the fields of a Windows event.
+    /// Extracts the description and the sections of fields of a Windows event message.
     Windowsevent(windows::WindowsEvent),
 }
 

@@ -1,4 +1,4 @@
-//! Rows become a batch again. Label sets that stages have made are kept, so that the same changes cost once.
+//! Reassembles rows into a batch. Modified label sets are cached, so that each is built only once.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -13,14 +13,14 @@ use parking_lot::Mutex;
 
 use super::row::{Origin, Row, RowLabels, Text};
 
-/// Label sets that are kept. A label that is new in every line would fill any cache.
+/// The maximum number of cached label sets. A label that differs on every line would fill any cache.
 const MAX_KNOWN: usize = 10_000;
-/// Label sets that were seen once are remembered by their hash, in so many places.
+/// The number of slots for the hashes of label sets that have been seen once.
 const SEEN: usize = 4096;
-/// Label sets of a batch that rows are compared with before they are looked up.
+/// The number of recent label sets that a row is compared with before the cache lookup.
 const RECENT: usize = 4;
 
-/// Label sets by what they were made of.
+/// A cache of label sets, keyed by the original labels and the changes to them.
 #[derive(Default)]
 pub(super) struct Streams {
     cache: Mutex<Cache>,
@@ -30,7 +30,8 @@ pub(super) struct Streams {
 #[derive(Default)]
 struct Cache {
     known: HashTable<Known>,
-    /// A set is kept when it is seen again: those of quiet files would take the room of others.
+    /// The admission filter. A set is cached the second time it is seen, so that those of quiet files do not
+    /// displace others.
     seen: Vec<u32>,
 }
 
@@ -41,19 +42,19 @@ struct Known {
     labels: Labels,
 }
 
-/// Rows that have passed the stages. Of each only what goes on is kept, so that the next row finds the
-/// memory of the rest in the processor's cache.
+/// The rows that have passed all stages. Only the output fields are kept, so that the next row reuses the
+/// remaining memory while it is still in the CPU cache.
 pub(super) struct Batch<'a> {
     known: &'a Streams,
     lines: Vec<Line<'a>>,
     streams: Vec<Labels>,
     places: HashMap<Labels, u32>,
-    /// Lines come in few streams, mostly: the newest label sets, with their places.
+    /// The most recent label sets with their stream indexes. Most batches have few streams.
     recent: VecDeque<(RowLabels<'a>, u32)>,
     metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
     /// The receipts of the rows, by stream, so that a later component can buffer one stream by itself.
     receipts: Vec<Receipts<'a>>,
-    /// Room for the changes of labels that the last row has left, for the next one.
+    /// The previous row's buffer of label changes, for reuse by the next row.
     pub spare: Vec<(Text<'a>, Text<'a>)>,
 }
 
@@ -79,7 +80,7 @@ impl<'a> Receipts<'a> {
     }
 }
 
-/// As [`Entry`], with a text that may be its own.
+/// Like [`Entry`], but may own its text.
 struct Line<'a> {
     time: i64,
     text: Text<'a>,
@@ -88,7 +89,7 @@ struct Line<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// With room for so many rows.
+    /// Creates a batch with capacity for `rows` rows.
     pub fn new(known: &'a Streams, rows: usize) -> Self {
         Self {
             known,

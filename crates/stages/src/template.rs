@@ -1,4 +1,4 @@
-//! `stage.template` and `stage.replace`: Go's templates.
+//! `stage.template` and `stage.replace`, which use Go templates.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::row::Row;
 use super::stage::{Edit, Tools};
 use super::warning::Warning;
 
-/// Steps of a template's loops: no template may hold up its lines.
+/// The maximum number of `range` iterations, so that a template cannot stall the pipeline.
 const MAX_STEPS: u64 = 10_000;
 
 fn parse(text: &str, missing: MissingKey) -> Result<gotmpl::Template, String> {
@@ -28,7 +28,7 @@ fn parse(text: &str, missing: MissingKey) -> Result<gotmpl::Template, String> {
     }
 }
 
-/// The first function that is not there. Go's parser refuses such a template, this one does not.
+/// Returns the first undefined function. Go's parser rejects undefined functions, but `gotmpl` does not.
 fn unknown(list: &ListNode) -> Option<&str> {
     list.nodes.iter().find_map(|node| match node {
         Node::Action(action) => unknown_in(&action.pipe),
@@ -50,16 +50,16 @@ fn unknown_in(pipe: &PipeNode) -> Option<&str> {
     })
 }
 
-/// Makes a value by a template of Go, with the functions of Sprig
+/// Sets an extracted value from a Go template, which can use Sprig functions
 /// (<https://masterminds.github.io/sprig/strings.html>).
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Template::check")]
 pub struct Template {
-    /// The extracted value that is set. If the result is empty, it is removed.
+    /// Name of the extracted value to set. An empty result removes the value.
     #[syntax(required)]
     pub source: String,
-    /// The template: `{{ .Value }}` is the value of before, `{{ .Entry }}` the line, `{{ .name }}` another
-    /// value.
+    /// Go template. `{{ .Value }}` is the current value of `source`, `{{ .Entry }}` is the line, and `{{
+    /// .name }}` is the extracted value `name`.
     #[syntax(required)]
     pub template: String,
 }
@@ -88,7 +88,7 @@ pub(super) struct Making {
     failed: Warning,
 }
 
-/// The extracted values as templates see them.
+/// Converts the extracted values to template data.
 fn data(row: &Row<'_>) -> BTreeMap<Arc<str>, Data> {
     let values = row.values().into_iter();
     values
@@ -118,16 +118,16 @@ impl Edit for Making {
     }
 }
 
-/// Replaces what the groups of an expression match.
+/// Replaces the text that the capture groups of a regular expression match.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Replace::check")]
 pub struct Replace {
-    /// An expression in RE2's syntax. What its groups match is replaced.
+    /// RE2 expression. The text that each capture group matches is replaced.
     #[syntax(required)]
     pub expression: String,
-    /// The extracted value to change instead of the line.
+    /// Name of the extracted value to modify. By default, the stage modifies the line.
     pub source: String,
-    /// What each is replaced by: a template, in which `{{ .Value }}` is what was matched.
+    /// Replacement for each captured text. It is a Go template in which `{{ .Value }}` is the captured text.
     pub replace: String,
 }
 
@@ -159,7 +159,7 @@ pub(super) struct Replacing {
     regex: Regex,
     names: Vec<Option<String>>,
     source: Option<String>,
-    /// Most templates are a text and no more.
+    /// Whether the replacement is literal text, which is the common case.
     is_plain: bool,
     text: String,
     template: gotmpl::Template,
@@ -184,7 +184,7 @@ impl Edit for Replacing {
     }
 }
 
-/// The new text, and what became of the named groups of the first match.
+/// The new text, and the replacements of the named groups in the first match.
 type Replaced<'s> = (String, Vec<(&'s String, String)>);
 
 impl Replacing {
@@ -205,7 +205,8 @@ impl Replacing {
                 if let Some(name) = self.names.get(group).and_then(Option::as_ref).filter(|_| number == 0) {
                     first.push((name, new.clone()));
                 }
-                // A group within another one has been replaced with it, and so has nothing at its end.
+                // Skip groups that were replaced as part of an enclosing group, including an empty one at its
+                // end.
                 let begun = captures.get(0).map_or(0, |whole| whole.start());
                 let is_at_end = found.is_empty() && found.start() == copied && copied > begun;
                 if copied <= found.start() && !is_at_end {

@@ -1,4 +1,4 @@
-//! Runs lines through stages, for tests.
+//! Test helpers that run lines through stages.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,13 +12,13 @@ use parking_lot::Mutex;
 
 use super::{Arguments, Process};
 
-/// What came out.
+/// The output of a run.
 pub(super) struct Out {
     rows: Vec<Row>,
     setup: Setup,
     is_settled: bool,
     is_full: bool,
-    /// Its metrics go with it.
+    /// Keeps the stages' metrics alive.
     _process: Process,
 }
 
@@ -51,7 +51,7 @@ impl Consume<Logs> for Sink {
     fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
 }
 
-/// Takes lines with the label `app="a"` through stages, in one batch, and then ends.
+/// Runs one batch of lines with the label `app="a"` through `stages`, then flushes them.
 pub(super) fn run(stages: &str, lines: &[&str]) -> Out {
     let setup = setup();
     let process = process(stages, &setup);
@@ -69,8 +69,8 @@ pub(super) fn setup() -> Setup {
     Setup::detached("loki.process.x", Path::new("/nowhere"), Services::default())
 }
 
-/// Takes lines through a component: what comes out, whether the receipt is settled, and whether whoever sends
-/// has to wait.
+/// Sends lines to a component. Returns the output, whether the receipt was acknowledged, and whether the
+/// component applied backpressure.
 pub(super) fn give(process: &Process, setup: &Setup, lines: &[&str]) -> (Vec<Row>, bool, bool) {
     let (sink, receiver) = (Sink::default(), Receiver::new("sink"));
     receiver.fill(sink.clone());
@@ -90,7 +90,7 @@ pub(super) fn give(process: &Process, setup: &Setup, lines: &[&str]) -> (Vec<Row
     (rows, is_settled.load(Ordering::Relaxed), is_full)
 }
 
-/// Why stages are refused.
+/// Returns the error message for invalid `stages`.
 pub(super) fn refused(stages: &str) -> String {
     let arguments = format!("forward_to = []\n{stages}");
     let error = syntax::decode_str::<Arguments>(&arguments, &syntax::Scope::new()).unwrap_err();
@@ -114,7 +114,7 @@ impl Out {
         self.rows[row].metadata.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect()
     }
 
-    /// How many label sets there are.
+    /// Returns the number of distinct label sets.
     pub fn streams(&self) -> usize {
         self.rows.iter().map(|row| &row.labels).collect::<std::collections::BTreeSet<_>>().len()
     }
@@ -123,12 +123,12 @@ impl Out {
         self.setup.metrics().text()
     }
 
-    /// Whether whoever sent the lines knows that they are safe.
+    /// Returns whether the receipt of the input was acknowledged.
     pub fn is_settled(&self) -> bool {
         self.is_settled
     }
 
-    /// Whether whoever sends has to wait.
+    /// Returns whether the component applied backpressure.
     pub fn is_full(&self) -> bool {
         self.is_full
     }

@@ -1,4 +1,4 @@
-//! Stages that buffer lines or have limits, in virtual time.
+//! Tests of stages that buffer lines or have limits, in virtual time.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ fn limit(rate: f64, burst: u32) -> String {
     format!("stage.limit {{\nrate = {rate}\nburst = {burst}\n}}\n")
 }
 
-/// A file: its lines have the label `file`, and it records how its last receipt ended.
+/// A mock file source. Its lines have the label `file`, and it records the outcome of its last receipt.
 struct Source {
     labels: Labels,
     throttle: Throttle,

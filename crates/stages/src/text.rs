@@ -1,4 +1,4 @@
-//! Stages that rewrite texts: `output`, `pack`, `truncate` and `decolorize`.
+//! Stages that rewrite text: `output`, `pack`, `truncate` and `decolorize`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,11 +10,11 @@ use syntax::{Block, ByteSize};
 use super::row::{Row, Text, Value};
 use super::stage::{Edit, Tools};
 
-/// Replaces the line by an extracted value.
+/// Replaces the line with an extracted value.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Output::check")]
 pub struct Output {
-    /// The value's name.
+    /// Name of the extracted value that replaces the line. If the value is missing, the line is unchanged.
     #[syntax(required)]
     pub source: String,
 }
@@ -34,14 +34,15 @@ impl Edit for Output {
     }
 }
 
-/// Puts extracted values and labels into the line, as JSON that `unpack` of Loki reads. The labels are
-/// removed.
+/// Embeds labels and extracted values in the line, as JSON that Loki's `unpack` parser reads. The embedded
+/// labels are removed.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Pack {
-    /// Their names.
+    /// Names of the labels and extracted values to embed.
     #[syntax(required)]
     pub labels: Vec<String>,
-    /// Whether the line gets the time of now: lines of several streams may not be in order.
+    /// Whether to set the timestamp to the current time. This prevents out-of-order lines when removing
+    /// labels merges streams.
     #[syntax(default = true)]
     pub ingest_timestamp: bool,
 }
@@ -73,7 +74,7 @@ impl Edit for Pack {
     }
 }
 
-/// Removes colours and other commands for terminals.
+/// Removes ANSI color codes and other terminal escape sequences from the line.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Decolorize {}
 
@@ -81,7 +82,7 @@ pub(super) struct Decolorizer(Option<Regex>);
 
 impl Decolorizer {
     pub fn new() -> Self {
-        // Control sequences (ECMA-48, section 5.4), and commands that a BEL ends, such as titles (xterm).
+        // Matches control sequences (ECMA-48, section 5.4) and BEL-terminated commands such as xterm titles.
         let commands =
             "[\u{1b}\u{9b}](?:\\[[0-?]*[ -/]*[@-~]|\\][^\u{7}\u{1b}]*(?:\u{7}|\u{1b}\\\\)|[0-?]*[@-~])";
         Self(Regex::new(commands).ok())
@@ -100,7 +101,7 @@ impl Edit for Decolorizer {
 }
 
 syntax::text_enum! {
-    /// What is cut.
+    /// The kind of field to truncate.
     pub enum Field {
         /// The line.
         Line = "line",
@@ -113,26 +114,27 @@ syntax::text_enum! {
     }
 }
 
-/// Cuts what is too long.
+/// Truncates lines, labels, structured metadata or extracted values that exceed a size limit.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Truncate {
-    /// What is cut, and to which length.
+    /// Truncation rules, applied in order.
     #[syntax(block)]
     pub rule: Vec<TruncateRule>,
 }
 
-/// What is cut, and to which length.
+/// A size limit for one kind of field.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "TruncateRule::check")]
 pub struct TruncateRule {
-    /// The most bytes that it may have, the suffix included.
+    /// Maximum size in bytes, including `suffix`. Must be greater than 0.
     #[syntax(required)]
     pub limit: ByteSize,
-    /// What is put behind a text that was cut.
+    /// Text to append to a truncated field. Must be shorter than `limit`.
     pub suffix: String,
-    /// Names of labels or values; all if there are none.
+    /// Names of the labels, structured metadata or extracted values to truncate. If empty, the rule applies
+    /// to all of them. Not allowed with `source_type = "line"`.
     pub sources: Vec<String>,
-    /// What is cut: `line`, `label`, `structured_metadata` or `extracted`.
+    /// Kind of field to truncate: `line`, `label`, `structured_metadata` or `extracted`.
     #[syntax(default = Field::Line)]
     pub source_type: Field,
 }
@@ -155,7 +157,7 @@ impl TruncateRule {
         self.sources.is_empty() || self.sources.iter().any(|source| source == name)
     }
 
-    /// The text as it may be; none if it is short enough.
+    /// Returns the truncated text, or `None` if it is short enough.
     fn cut<'a>(&self, text: &str) -> Option<Text<'a>> {
         let limit = usize::try_from(self.limit.0).unwrap_or(usize::MAX) - self.suffix.len();
         (text.len() > limit)
@@ -198,7 +200,7 @@ impl Edit for Cutting {
     }
 }
 
-/// How many texts were cut.
+/// Applies a rule and returns the number of truncated fields.
 fn cut<'a>(rule: &'a TruncateRule, row: &mut Row<'a>) -> u64 {
     let mut count = 0;
     match rule.source_type {

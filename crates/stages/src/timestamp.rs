@@ -1,4 +1,4 @@
-//! `stage.timestamp`: the time that stands in a line.
+//! `stage.timestamp`: sets the timestamp of a line from an extracted value.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -14,49 +14,53 @@ use super::row::Row;
 use super::stage::Edit;
 use crate::now;
 
-/// Streams whose last time is remembered, as in Alloy.
+/// The maximum number of streams whose last timestamp is tracked, as in Alloy.
 const MAX_STREAMS: usize = 10_000;
 const NANOS: i64 = 1_000_000_000;
 
 syntax::text_enum! {
-    /// What becomes of a line whose time can't be read.
+    /// The action for a line whose timestamp is missing or cannot be parsed.
     pub enum OnFailure {
-        /// It gets that of the line before, and a nanosecond.
+        /// Uses the timestamp of the stream's previous line plus one nanosecond.
         Fudge = "fudge",
-        /// It keeps its own.
+        /// Keeps the line's existing timestamp.
         Skip = "skip",
     }
 }
 
 syntax::text_enum! {
-    /// What becomes of a line with the time of the line before.
+    /// The action for a line with the same timestamp as the previous line.
     pub enum OnDuplicate {
-        /// It gets a nanosecond more, so that Loki does not take equal lines for one.
+        /// Adds one nanosecond, so that Loki does not deduplicate identical lines.
         Fudge = "fudge",
-        /// It keeps it.
+        /// Keeps the duplicate timestamp.
         Keep = "keep",
     }
 }
 
-/// Sets the time of a line.
+/// Sets the timestamp of the line from an extracted value.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Timestamp::check")]
 pub struct Timestamp {
-    /// The extracted value that has it.
+    /// Name of the extracted value that contains the timestamp.
     #[syntax(required)]
     pub source: String,
-    /// How it is written: `RFC3339`, `Unix`, `UnixMs` and others, or Go's way to write a time:
+    /// Format of the timestamp: `ANSIC`, `UnixDate`, `RubyDate`, `RFC822`, `RFC822Z`, `RFC850`, `RFC1123`,
+    /// `RFC1123Z`, `RFC3339`, `RFC3339Nano`, `Unix`, `UnixMs`, `UnixUs`, `UnixNs`, or a Go layout such as
     /// `2006-01-02 15:04:05`.
     #[syntax(required)]
     pub format: String,
-    /// How else it may be written.
+    /// Formats to try in order if `format` does not match.
     pub fallback_formats: Vec<String>,
-    /// The time zone of times that name none, as `Europe/Berlin`. For Go's way to write a time only.
+    /// IANA time zone for timestamps without an offset, such as `Europe/Berlin`, or `Local`. Defaults to UTC.
+    /// Applies only to custom Go layouts.
     pub location: Option<String>,
-    /// What becomes of a line whose time can't be read: `fudge` or `skip`.
+    /// Action if the timestamp is missing or cannot be parsed: `fudge` uses the previous line's timestamp
+    /// plus one nanosecond, `skip` keeps the existing timestamp.
     #[syntax(default = OnFailure::Fudge)]
     pub action_on_failure: OnFailure,
-    /// What becomes of a line with the time of the line before: `fudge` or `keep`.
+    /// Action if the timestamp equals that of the previous line: `fudge` adds one nanosecond, `keep` leaves
+    /// it unchanged.
     #[syntax(default = OnDuplicate::Fudge)]
     pub action_on_duplicate_timestamp: OnDuplicate,
 }
@@ -66,7 +70,7 @@ impl Timestamp {
         self.build().map(drop)
     }
 
-    /// A format in which nothing stands for a part of a time reads none.
+    /// Returns a warning if a format contains no time elements and so cannot parse a timestamp.
     pub(super) fn remark(&self) -> Option<String> {
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
         let wrong = formats.into_iter().find(|format| match Format::new(format, &TimeZone::UTC) {
@@ -84,7 +88,7 @@ impl Timestamp {
         }
         let zone = match self.location.as_deref() {
             None | Some("" | "UTC") => TimeZone::UTC,
-            Some("Local") => TimeZone::system(), // as Go's `time.LoadLocation` has it
+            Some("Local") => TimeZone::system(), // as in Go's `time.LoadLocation`
             Some(name) => TimeZone::get(name).map_err(|_| {
                 format!("location {name:?} is no time zone; write a name such as Europe/Berlin")
             })?,
@@ -102,17 +106,17 @@ impl Timestamp {
     }
 }
 
-/// A way to write times.
+/// A timestamp format.
 enum Format {
-    /// Seconds since the epoch, perhaps with a fraction.
+    /// Seconds since the epoch, with an optional fraction.
     Unix,
-    /// Parts of a second since the epoch: so many nanoseconds each.
+    /// An integer since the epoch, in units of this many nanoseconds.
     Parts(i64),
     Layout(Layout, TimeZone),
 }
 
 impl Format {
-    /// Names are those of Go's package `time`, and Promtail's for numbers.
+    /// Accepts the layout names of Go's `time` package, Promtail's names for Unix times, or a custom layout.
     fn new(format: &str, zone: &TimeZone) -> Self {
         let known = match format {
             "Unix" => return Self::Unix,
@@ -150,8 +154,8 @@ fn unix(text: &str) -> Option<i64> {
 }
 
 thread_local! {
-    /// The date and time of day that were read last, and their seconds since the epoch: the next line mostly
-    /// has the same.
+    /// The most recently parsed date and time with its seconds since the epoch. Consecutive lines usually
+    /// share it.
     static LAST: Cell<Option<([u8; 19], i64)>> = const { Cell::new(None) };
 }
 
@@ -159,7 +163,7 @@ fn number(digits: &[u8]) -> Option<i64> {
     digits.iter().try_fold(0, |sum, byte| Some(sum * 10 + i64::from(char::from(*byte).to_digit(10)?)))
 }
 
-/// `2026-01-02T03:04:05` as seconds since the epoch.
+/// Parses `2026-01-02T03:04:05` into seconds since the epoch.
 fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
     if let Some((_, seconds)) = LAST.get().filter(|(last, _)| last == text) {
         return Some(seconds);
@@ -181,7 +185,7 @@ fn whole_seconds(text: &[u8; 19]) -> Option<i64> {
     Some(seconds)
 }
 
-/// A time as container runtimes write it: nanoseconds since the epoch.
+/// Parses an RFC 3339 timestamp, as written by container runtimes, into nanoseconds since the epoch.
 pub fn rfc3339(text: &str) -> Option<i64> {
     let bytes = text.as_bytes();
     let seconds = whole_seconds(bytes.first_chunk()?)?;
@@ -189,7 +193,7 @@ pub fn rfc3339(text: &str) -> Option<i64> {
     let mut nanos = 0;
     if matches!(bytes.get(at), Some(b'.' | b',')) {
         at += 1;
-        // What the next digit counts; nothing from the tenth on.
+        // The weight of each digit in nanoseconds. Digits after the ninth are ignored.
         let mut weights = [100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1].iter();
         while let Some(digit) = bytes.get(at).filter(|byte| byte.is_ascii_digit()) {
             nanos += i64::from(digit - b'0') * weights.next().unwrap_or(&0);
@@ -212,7 +216,7 @@ pub(super) struct Setting {
     formats: Vec<Format>,
     on_failure: OnFailure,
     on_duplicate: OnDuplicate,
-    /// By labels: the last time that was read, and the one that its line got.
+    /// The last parsed timestamp and the last assigned timestamp, keyed by the hash of the labels.
     last: Mutex<HashMap<u64, (i64, i64)>>,
     /// The first format, as it was configured.
     format: String,
@@ -220,8 +224,8 @@ pub(super) struct Setting {
 }
 
 impl Setting {
-    /// Says once that a time can't be read: else nobody learns why all lines have the same. The text is not
-    /// shown, as it may be any part of a line.
+    /// Parses a timestamp and logs the first failure, which would otherwise go unnoticed. The log omits the
+    /// text, because it may be any part of a line.
     fn parse(&self, text: &str) -> Option<i64> {
         let time = self.formats.iter().find_map(|format| format.parse(text));
         if time.is_none() && !self.has_warned.swap(true, Ordering::Relaxed) {

@@ -1,4 +1,4 @@
-//! `stage.eventlogmessage` and `stage.windowsevent`: the texts of Windows' events.
+//! `stage.eventlogmessage` and `stage.windowsevent`: parse Windows event messages.
 
 use syntax::Block;
 
@@ -6,16 +6,18 @@ use super::row::Row;
 use super::stage::Edit;
 use crate::names::{check_names, is_name};
 
-/// Extracts the fields of a Windows event's message: a line for each, `name: value`.
+/// Extracts the fields of a Windows event message that has one `name: value` pair per line.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "EventLogMessage::check")]
 pub struct EventLogMessage {
-    /// The extracted value that has the message.
+    /// Name of the extracted value that contains the event message.
     #[syntax(default = "message".to_owned())]
     pub source: String,
-    /// Whether fields are left out whose names no label can have; else other characters become `_`.
+    /// Whether to skip fields whose names are not valid label names. If false, invalid characters are
+    /// replaced with `_`.
     pub drop_invalid_labels: bool,
-    /// Whether values that are there are replaced; else the new ones are called `…_extracted`.
+    /// Whether fields overwrite existing extracted values. If false, a conflicting field gets the suffix
+    /// `_extracted`.
     pub overwrite_existing: bool,
 }
 
@@ -38,16 +40,18 @@ impl Edit for EventLogMessage {
     }
 }
 
-/// Extracts the fields of a Windows event: a description, then sections of fields.
+/// Extracts the description and the sections of fields of a Windows event message.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "WindowsEvent::check")]
 pub struct WindowsEvent {
-    /// The extracted value that has the message.
+    /// Name of the extracted value that contains the event message.
     #[syntax(default = "message".to_owned())]
     pub source: String,
-    /// Whether fields are left out whose names no label can have; else other characters become `_`.
+    /// Whether to skip fields whose names are not valid label names. If false, invalid characters are
+    /// replaced with `_`.
     pub drop_invalid_labels: bool,
-    /// Whether values that are there are replaced; else the new ones are called `…_extracted`.
+    /// Whether fields overwrite existing extracted values. If false, a conflicting field gets the suffix
+    /// `_extracted`.
     pub overwrite_existing: bool,
 }
 
@@ -75,8 +79,8 @@ impl Edit for WindowsEvent {
     }
 }
 
-/// The fields of a section. Its first line may be a title, which the names then begin with; lines without a
-/// name belong to the field before.
+/// Parses the fields of a section. The first line may be a title, which prefixes the field names. Lines
+/// without a name continue the previous field.
 fn fields(section: &str) -> Vec<(String, String)> {
     let mut fields: Vec<(String, String)> = Vec::new();
     let (mut title, mut goes_on) = (String::new(), false);
@@ -110,7 +114,7 @@ struct Names {
 }
 
 impl Names {
-    /// The name that a field gets; none if it is left out.
+    /// Returns the name to extract a field under, or `None` to skip the field.
     fn of(&self, name: &str, row: &Row<'_>) -> Option<String> {
         let mut own = name.to_owned();
         if !is_name(name) {

@@ -1,7 +1,7 @@
-//! Texts in another spelling, as Sprig's functions of these names give them
+//! Case conversion and abbreviation, matching Sprig's functions
 //! (<https://masterminds.github.io/sprig/strings.html>).
 
-/// The words of a text: at what is no letter or digit, and where capitals begin.
+/// Splits a string into words at non-alphanumeric characters and case changes.
 fn words(text: &str) -> Vec<String> {
     let chars: Vec<char> = text.chars().collect();
     let mut words = vec![String::new()];
@@ -24,7 +24,7 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// `FirstName` → `first_name`, with another character between.
+/// `FirstName` → `first_name`, with `between` as the separator.
 pub(super) fn joined_by(text: &str, between: &str) -> String {
     words(text).iter().map(|word| word.to_lowercase()).collect::<Vec<_>>().join(between)
 }
@@ -52,7 +52,7 @@ pub(super) fn initials(text: &str) -> String {
     text.split_whitespace().filter_map(|word| word.chars().next()).collect()
 }
 
-/// The beginning of a text, with three dots if something is missing.
+/// Truncates a string to `length` characters, including a trailing ellipsis.
 pub(super) fn abbreviated(text: &str, length: i64) -> String {
     let length = usize::try_from(length).unwrap_or_default();
     if length < 4 || text.chars().count() <= length {
