@@ -1,6 +1,6 @@
-//! What conditions and statements cost per log record.
+//! Benchmarks of the cost of conditions and statements per log record.
 
-#![allow(missing_docs, clippy::unwrap_used)] // a benchmark that can't go on has failed
+#![allow(missing_docs, clippy::unwrap_used)] // a panic fails the benchmark
 
 use divan::{Bencher, counter::ItemsCount};
 use otlp::{Kind, Telemetry, from_json};
@@ -12,7 +12,7 @@ fn main() {
     divan::main();
 }
 
-/// Records as an SDK sends them, with eight attributes each.
+/// Builds log records like those of an SDK, with eight attributes each.
 fn logs() -> Telemetry {
     let attribute =
         |(key, value): &(&str, &str)| format!(r#"{{"key":"{key}","value":{{"stringValue":"{value}"}}}}"#);
@@ -78,7 +78,7 @@ fn statement(bencher: Bencher<'_, '_>, text: &str) {
     });
 }
 
-/// What showing the records costs, to be subtracted from the others.
+/// The baseline cost of iterating over the records. Subtract it from the other results.
 #[divan::bench]
 fn nothing(bencher: Bencher<'_, '_>) {
     let logs = logs();

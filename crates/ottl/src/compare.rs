@@ -1,4 +1,4 @@
-//! How values are compared: never an error, only false where types don't fit
+//! Comparison of values. Comparing incompatible types is not an error; the values are unequal
 //! (<https://github.com/open-telemetry/opentelemetry-collector-contrib/blob/main/pkg/ottl/LANGUAGE.md#comparison-rules>).
 
 use std::cmp::Ordering;
@@ -7,7 +7,7 @@ use otlp::Value;
 
 use crate::datum::Datum;
 
-/// A comparison.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Comparison {
     Equal,
@@ -30,7 +30,7 @@ impl Comparison {
         }
     }
 
-    /// Whether it holds for values in this order; `None` are those that have none.
+    /// Evaluates the operator for an ordering. `None` means that the values are unordered.
     fn takes(self, order: Option<Ordering>) -> bool {
         match self {
             Self::Equal => order == Some(Ordering::Equal),
@@ -42,7 +42,7 @@ impl Comparison {
         }
     }
 
-    /// Whether it holds for values that are only equal or not.
+    /// Evaluates the operator for values that support only equality.
     fn takes_equality(self, is_equal: bool) -> bool {
         match self {
             Self::Equal => is_equal,
@@ -51,7 +51,7 @@ impl Comparison {
         }
     }
 
-    /// Whether it holds.
+    /// Evaluates `left OPERATOR right`.
     pub(crate) fn holds(self, left: &Datum<'_>, right: &Datum<'_>) -> bool {
         use Datum::{Duration, Messages, Plain, SpanId, Time, TraceId};
         use Value::{Bool, Bytes, Double, Empty, Int, List, Map, Text};
@@ -78,7 +78,7 @@ impl Comparison {
     }
 }
 
-/// Whether values are the same, types included. The order of a map's keys doesn't matter.
+/// Compares values deeply, including their types. The order of map keys is ignored.
 pub(crate) fn is_same(left: &Value<'_>, right: &Value<'_>) -> bool {
     match (left, right) {
         (Value::List(left), Value::List(right)) => {

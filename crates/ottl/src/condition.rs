@@ -1,4 +1,4 @@
-//! Conditions: what is compared, and how that is joined.
+//! Conditions: comparisons combined with boolean operators.
 
 use otlp::{Entry, Value};
 
@@ -12,25 +12,26 @@ use crate::place::View;
 use crate::scratch::Scratch;
 use crate::tree::{Is, Logic};
 
-/// Something that holds for a record or not.
+/// A compiled boolean expression over a record.
 #[derive(Debug)]
 pub struct Condition(pub(crate) Test);
 
 impl Condition {
-    /// Reads a condition, as in `attributes["a"] == "b" and not IsMatch(name, "x.*")`.
+    /// Parses a condition, such as `attributes["a"] == "b" and not IsMatch(name, "x.*")`.
     ///
     /// # Errors
-    /// It has a mistake, or names what the context doesn't know.
+    /// Returns an error if the condition is invalid or uses a name that the context does not define.
     pub fn parse(text: &str, context: Context) -> Result<Self, Error> {
         let tree = parser::condition(text);
         let test = tree.and_then(|tree| Test::compile(&tree, Compiler { context }));
         test.map(Self).map_err(|fault| fault.in_text(text))
     }
 
-    /// Whether it holds.
+    /// Evaluates the condition for a record.
     ///
     /// # Errors
-    /// A function or a calculation in it failed. Comparing values whose types don't fit is no error.
+    /// Returns an error if a function or an arithmetic operation fails. Comparing incompatible types is not
+    /// an error.
     pub fn holds(&self, entry: &Entry<'_>, scratch: &Scratch) -> Result<bool, RunError> {
         self.0.holds(View { entry, scratch })
     }
@@ -70,7 +71,8 @@ impl Test {
         })
     }
 
-    /// Terms of which a fixed one may decide, as in the reference even before others fail.
+    /// Compiles an `and` or `or`. As in the reference implementation, a constant term can decide the result
+    /// even if other terms would fail.
     fn joined(terms: &[Logic], is_any: bool, compiler: Compiler) -> Result<Self, Fault> {
         let mut tests =
             terms.iter().map(|term| Self::compile(term, compiler)).collect::<Result<Vec<_>, _>>()?;

@@ -1,10 +1,10 @@
-//! What a list of statements works on, and which names it knows there.
+//! Contexts: the item that statements operate on, and the names that are defined for it.
 
 use otlp::{Kind, Level};
 
 use crate::fields::{self, Fields};
 
-/// What statements are run for.
+/// The kind of item that statements run on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Context {
     /// Each resource.
@@ -13,7 +13,7 @@ pub enum Context {
     Scope,
     /// Each span.
     Span,
-    /// Each event of a span, which the caller puts into the entry's `event`.
+    /// Each span event. The caller stores it in the entry's `event` field.
     SpanEvent,
     /// Each metric with its points.
     Metric,
@@ -23,19 +23,19 @@ pub enum Context {
     Log,
 }
 
-/// Where in an entry a field lies.
+/// The message of an entry that contains a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     Resource,
     Scope,
     /// The metric of a data point.
     Metric,
-    /// What the entry is about.
+    /// The entry's own item: a span, metric, data point or log record.
     Item,
     Event,
 }
 
-/// What a name before a dot stands for.
+/// A path prefix, with the message and the fields that it refers to.
 type Group = (&'static str, Part, Fields);
 
 const RESOURCE: Group = ("resource", Part::Resource, fields::RESOURCE);
@@ -44,24 +44,24 @@ const OLD_SCOPE: Group = ("instrumentation_scope", Part::Scope, fields::SCOPE);
 const SPAN: Group = ("span", Part::Item, fields::SPAN);
 
 impl Context {
-    /// All of them, the lowest ones first: that is the order in which one is looked for.
+    /// All contexts, lowest first, which is the search order for context inference.
     pub const ALL: [Self; 7] =
         [Self::Log, Self::DataPoint, Self::Metric, Self::SpanEvent, Self::Span, Self::Scope, Self::Resource];
 
-    /// As paths and configurations call it.
+    /// Returns the name used in paths and configurations.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.groups()[0].0
     }
 
-    /// The one with this name.
+    /// Returns the context with this name.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         let name = if name == OLD_SCOPE.0 { SCOPE.0 } else { name };
         Self::ALL.into_iter().find(|context| context.name() == name)
     }
 
-    /// What [`otlp::Telemetry::rewrite`] has to show to its statements.
+    /// Returns the level at which [`otlp::Telemetry::rewrite`] must visit entries for this context.
     #[must_use]
     pub const fn level(self) -> Level {
         match self {
@@ -72,7 +72,7 @@ impl Context {
         }
     }
 
-    /// Whether telemetry of this kind has it.
+    /// Returns whether the context exists for this signal.
     #[must_use]
     pub fn is_in(self, kind: Kind) -> bool {
         match self {
@@ -83,7 +83,7 @@ impl Context {
         }
     }
 
-    /// What its paths may begin with; its own name first.
+    /// Returns the valid path prefixes, starting with the context's own name.
     pub(crate) const fn groups(self) -> &'static [Group] {
         match self {
             Self::Resource => &[RESOURCE],
@@ -104,8 +104,7 @@ impl Context {
         }
     }
 
-    /// The enumerations that it knows: what their names begin with, the values' names, and what they count
-    /// from.
+    /// Returns the context's enums, each as a name prefix and the value names in numeric order.
     pub(crate) const fn choices(self) -> &'static [(&'static str, &'static [&'static str])] {
         const METRIC: (&str, &[&str]) = ("AGGREGATION_TEMPORALITY_", &["UNSPECIFIED", "DELTA", "CUMULATIVE"]);
         const TYPE: (&str, &[&str]) = ("METRIC_DATA_TYPE_", &fields::METRIC_TYPES);
@@ -120,7 +119,7 @@ impl Context {
         }
     }
 
-    /// The number of an enumeration's value.
+    /// Returns the numeric value of an enum symbol.
     pub(crate) fn choice(self, name: &str) -> Option<i64> {
         self.choices().iter().find_map(|(prefix, names)| {
             let rest = name.strip_prefix(prefix)?;

@@ -1,4 +1,4 @@
-//! What expressions yield: values of attributes, and what only statements know, as times and IDs.
+//! The results of expressions: attribute values, and OTTL-only types such as times and IDs.
 
 use std::borrow::Cow;
 
@@ -9,25 +9,25 @@ use otlp::Value;
 use crate::error::RunError;
 use crate::number;
 
-/// A value, borrowed from the telemetry or the statement where it can be.
+/// A value, borrowed from the telemetry or the statement where possible.
 #[derive(Clone, Debug)]
 pub(crate) enum Datum<'v> {
-    /// What attributes can hold. [`Value::Empty`] is `nil`.
+    /// A value that an attribute can hold. [`Value::Empty`] is `nil`.
     Plain(Value<'v>),
-    /// A time, and where its hours are counted.
+    /// A time and its time zone.
     Time(Timestamp, TimeZone),
     /// Nanoseconds.
     Duration(i64),
     TraceId([u8; 16]),
     SpanId([u8; 8]),
-    /// Events, links and other messages, which only a path of the same kind can take.
+    /// Events, links or other messages, which can be assigned only to a path of the same type.
     Messages(Box<Messages<'v>>),
 }
 
-/// Messages as they are in the telemetry.
+/// Encoded protobuf messages from the telemetry.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Messages<'v> {
-    /// What they are, as the path calls it.
+    /// The type of the messages, named after their path.
     pub of: &'static str,
     pub each: Vec<Cow<'v, [u8]>>,
 }
@@ -57,7 +57,7 @@ impl<'v> Datum<'v> {
         matches!(self, Self::Plain(Value::Empty))
     }
 
-    /// Whether lists of messages count as lists: a status and buckets are single ones.
+    /// Returns whether the value is a list. Messages are lists, except for a status and buckets.
     pub(crate) fn is_list(&self) -> bool {
         match self {
             Self::Plain(Value::List(_)) => true,
@@ -66,7 +66,7 @@ impl<'v> Datum<'v> {
         }
     }
 
-    /// What it is, for messages.
+    /// Describes the value's type for error messages.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Plain(value) => kind(value),
@@ -78,12 +78,12 @@ impl<'v> Datum<'v> {
         }
     }
 
-    /// The error for something else than what was wanted.
+    /// Returns a type mismatch error.
     pub(crate) fn is_no<T>(&self, wanted: &str) -> Result<T, RunError> {
         Err(format!("expected {wanted}, found {}", self.kind()).into())
     }
 
-    /// What attributes can hold, the other types refused.
+    /// Converts to an attribute value, rejecting other types.
     pub(crate) fn into_value(self) -> Result<Value<'v>, RunError> {
         if let Self::Plain(value) = self { Ok(value) } else { self.is_no("what an attribute can hold") }
     }
@@ -125,7 +125,7 @@ impl<'v> Datum<'v> {
     }
 }
 
-/// Conversions that functions with loose types make; `None` stands for `nil`.
+/// Conversions for loosely typed function parameters. `None` represents `nil`.
 impl<'v> Datum<'v> {
     pub(crate) fn to_text(&self) -> Result<Option<Cow<'v, str>>, RunError> {
         Ok(Some(match self {
@@ -142,7 +142,7 @@ impl<'v> Datum<'v> {
             }
             Self::Time(time, zone) => format!("\"{}\"", crate::functions::rfc3339(*time, zone)).into(),
             Self::Duration(duration) => duration.to_string().into(),
-            // Numbers in brackets, as in the reference: `trace_id.string` is the one to read.
+            // A list of numbers, as in the reference implementation. `trace_id.string` is the readable form.
             Self::TraceId(id) => numbers(id),
             Self::SpanId(id) => numbers(id),
             Self::Messages(_) => return self.is_no("what can be written as a text"),
@@ -209,10 +209,10 @@ fn numbers(bytes: &[u8]) -> Cow<'static, str> {
     format!("{bytes:?}").replace(' ', "").into()
 }
 
-/// A map's content.
+/// The entries of a map.
 pub(crate) type Pairs<'v> = Vec<(Cow<'v, str>, Value<'v>)>;
 
-/// What a value is, for messages.
+/// Describes the value's type for error messages.
 pub(crate) fn kind(value: &Value<'_>) -> &'static str {
     match value {
         Value::Empty => "nil",
@@ -226,7 +226,7 @@ pub(crate) fn kind(value: &Value<'_>) -> &'static str {
     }
 }
 
-/// The same value, borrowed.
+/// Returns a copy of the value that borrows its strings and bytes.
 pub(crate) fn lend<'v>(value: &'v Value<'_>) -> Value<'v> {
     match value {
         Value::Empty => Value::Empty,
@@ -242,7 +242,7 @@ pub(crate) fn lend<'v>(value: &'v Value<'_>) -> Value<'v> {
     }
 }
 
-/// A value as a text of its own: what `body.string` and `stringify_all` show.
+/// Converts a value to the string that `body.string` and `stringify_all` produce.
 pub(crate) fn shown<'v>(value: &Value<'v>) -> Cow<'v, str> {
     if let Value::Text(text) = value { text.clone() } else { value.to_text().into_owned().into() }
 }

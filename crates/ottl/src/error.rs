@@ -1,27 +1,27 @@
-//! What is wrong with a statement, and what went wrong when one ran.
+//! Compile-time and run-time errors.
 
 use std::borrow::Cow;
 
-/// A statement or condition that can't be used. It reads well after `statement 3: `.
+/// An invalid statement or condition. The message is worded to follow a prefix such as `statement 3: `.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{place}column {column}: {message}")]
 pub struct Error {
-    /// Which one of several, if several were looked at.
+    /// Identifies the statement or condition if several were parsed.
     place: String,
-    /// Where, in characters from 1.
+    /// The 1-based column, in characters.
     pub column: usize,
-    /// What was expected.
+    /// The description of the error.
     pub message: String,
 }
 
 impl Error {
-    /// For the statement `number` of several.
+    /// Attributes the error to item `number` of a list.
     pub(crate) fn of(self, what: &str, number: usize) -> Self {
         Self { place: format!("{what} {number}, "), ..self }
     }
 }
 
-/// What is wrong, before it is known where: at a byte of the text.
+/// An error at a byte offset, before the offset is converted to a column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     pub at: usize,
@@ -33,14 +33,14 @@ impl Fault {
         Self { at, message: message.into() }
     }
 
-    /// Counts the column.
+    /// Converts the byte offset to a column of `text`.
     pub(crate) fn in_text(self, text: &str) -> Error {
         let before = text.char_indices().take_while(|(at, _)| *at < self.at).count();
         Error { place: String::new(), column: before + 1, message: self.message }
     }
 }
 
-/// Adds the nearest known name to a message, as a question.
+/// Appends a suggestion of the most similar known name to a message.
 pub(crate) fn suggesting<'k>(
     message: String,
     name: &'k str,
@@ -52,7 +52,7 @@ pub(crate) fn suggesting<'k>(
     }
 }
 
-/// A statement or condition failed on a record, which stays as it was before that statement.
+/// A statement or condition failed on a record. The failed statement leaves the record unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct RunError(pub(crate) Cow<'static, str>);

@@ -1,4 +1,4 @@
-//! Values as statements compute them: names are looked up and types compared once, when a statement is read.
+//! Compiled expressions. Names are resolved and types are checked once, when a statement is parsed.
 
 use otlp::Value;
 
@@ -11,7 +11,7 @@ use crate::place::{Key, Place, View};
 use crate::read::constant;
 use crate::tree::{Call, Is, Node};
 
-/// What yields a value.
+/// A compiled expression.
 #[derive(Debug)]
 pub(crate) enum Expression {
     Constant(Datum<'static>),
@@ -23,7 +23,7 @@ pub(crate) enum Expression {
     Sum(Box<(Expression, char, Expression)>),
 }
 
-/// A function that is called, and what is taken out of its result.
+/// A converter call, and the keys that index its result.
 #[derive(Debug)]
 pub(crate) struct Converter {
     row: &'static Row,
@@ -31,7 +31,7 @@ pub(crate) struct Converter {
     keys: Vec<Key>,
 }
 
-/// What the names in a statement are looked up in.
+/// Compiles syntax trees, resolving names in a context.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Compiler {
     pub context: Context,
@@ -59,7 +59,7 @@ impl Compiler {
         }))
     }
 
-    /// The value of an enumeration.
+    /// Resolves an enum symbol.
     fn choice(self, at: usize, name: &str) -> Result<i64, Fault> {
         if let Some(number) = self.context.choice(name) {
             return Ok(number);
@@ -89,7 +89,7 @@ impl Compiler {
     fn map(self, pairs: &[(String, Node)]) -> Result<Expression, Fault> {
         let mut each: Vec<(Box<str>, Expression)> = Vec::new();
         for (key, node) in pairs {
-            each.retain(|(other, _)| other.as_ref() != key); // the last one counts
+            each.retain(|(other, _)| other.as_ref() != key); // the last duplicate wins
             each.push((key.as_str().into(), self.expression(node)?));
         }
         let constants: Option<Vec<_>> =
@@ -107,19 +107,19 @@ impl Compiler {
         Ok(Converter { row, arguments, keys })
     }
 
-    /// The function that a call means, if there is one here.
+    /// Resolves the function of a call in this context.
     pub(crate) fn function(self, call: &Call) -> Result<&'static Row, Fault> {
         crate::functions::find(&call.name, self.context).map_err(|message| Fault::new(call.at, message))
     }
 }
 
 impl Expression {
-    /// A constant that attributes could hold.
+    /// Returns the value if the expression is a constant that an attribute can hold.
     fn plain(&self) -> Option<Value<'static>> {
         if let Self::Constant(Datum::Plain(value)) = self { Some(value.clone()) } else { None }
     }
 
-    /// The value; `nil` where a path leads to nothing.
+    /// Evaluates the expression. A path to a missing value yields `nil`.
     pub(crate) fn eval<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
         match self {
             Self::Constant(datum) => Ok(constant(datum)),
@@ -152,7 +152,7 @@ impl Converter {
     }
 }
 
-/// What is missing in a function's result is an error, unlike in attributes.
+/// Indexes a converter's result. Unlike with attributes, a missing key is an error.
 fn strictly_below<'v>(datum: Datum<'v>, key: &'v Key, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     match datum {
         Datum::Plain(Value::Map(pairs)) => {

@@ -1,45 +1,45 @@
-//! The fields that paths lead to, by context, with their numbers in OTLP's messages.
+//! The paths of each context, with their OTLP field numbers.
 
-/// Names after the context's, and how to get at what they stand for.
+/// Path names without the context prefix, and how each is accessed.
 pub(crate) type Fields = &'static [(&'static str, Access)];
 
-/// How a field is read and written; the numbers are those of the message that it lies in.
+/// How a field is read and written. The numbers are field numbers in the containing message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// A text.
+    /// A string.
     Text(u32),
-    /// A number without a sign.
+    /// An unsigned integer.
     Count(u32),
-    /// A value of an enumeration.
+    /// An enum value.
     Choice(u32),
-    /// Four bytes of flags. Whether numbers that don't fit are refused.
+    /// 32-bit flags. The `bool` is whether out-of-range values are rejected.
     Flags(u32, bool),
-    /// A time as nanoseconds since 1970.
+    /// A time in nanoseconds since the epoch.
     Nanos(u32),
     /// A time.
     Time(u32),
-    /// An ID of so many bytes.
+    /// An ID with the given length in bytes.
     Id(u32, usize),
-    /// The same in hexadecimal.
+    /// An ID as a hexadecimal string.
     IdText(u32, usize),
     /// Attributes.
     Attributes(u32),
-    /// A value of any kind.
+    /// An `AnyValue`.
     Value(u32),
-    /// The same as a text.
+    /// An `AnyValue` as a string.
     ValueText(u32),
-    /// A span's kind as a text; whether as `SPAN_KIND_SERVER`, not as `Server`.
+    /// The span kind as a string. If the `bool` is true, the form is `SPAN_KIND_SERVER` instead of `Server`.
     KindText(bool),
     /// A field of the span's status.
     StatusCode,
     StatusMessage,
-    /// Messages that can be counted, or set to those of another record.
+    /// Nested messages, which can be counted or assigned from another record.
     Messages(u32),
-    /// The trace state; with a key, one of its members.
+    /// The trace state, or one of its members if the path has a key.
     TraceState,
-    /// The event's place in its span.
+    /// The event's index in its span.
     EventIndex,
-    /// What depends on what the metric's points are.
+    /// A field that depends on the metric's type.
     Metric(OfMetric),
     Point(OfPoint),
 }
@@ -53,7 +53,7 @@ pub(crate) enum OfMetric {
     DataPoints,
 }
 
-/// Fields of a data point whose numbers depend on what kind of point it is.
+/// Fields of a data point whose field numbers depend on the type of the point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OfPoint {
     Attributes,
@@ -67,14 +67,14 @@ pub(crate) enum OfPoint {
     ExplicitBounds,
     Scale,
     ZeroCount,
-    /// Of a histogram with a scale: whether those above zero.
+    /// The buckets of an exponential histogram. The `bool` is true for the positive range.
     Buckets(bool),
     Offset(bool),
     ScaledCounts(bool),
     Quantiles,
 }
 
-/// In the order of their numbers.
+/// The span kinds in numeric order.
 pub(crate) const SPAN_KINDS: [&str; 6] =
     ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
 pub(crate) const METRIC_TYPES: [&str; 6] =

@@ -1,5 +1,5 @@
-//! The functions of the language as a table: a row has the name, the parameters with their types, where the
-//! function is known, and the code
+//! The table of OTTL functions. Each row has a name, typed parameters, the contexts in which the function is
+//! available, and its implementation
 //! (<https://github.com/open-telemetry/opentelemetry-collector-contrib/blob/main/pkg/ottl/ottlfuncs/README.md>).
 
 mod absent;
@@ -31,31 +31,31 @@ use crate::error::{RunError, suggesting};
 use crate::place::View;
 use crate::scratch::Scratch;
 
-/// A function.
+/// The definition of a function.
 #[derive(Debug)]
 pub(crate) struct Row {
     pub name: &'static str,
     parameters: &'static [Parameter],
-    /// The only contexts that know it; all if there are none.
+    /// The contexts in which the function is available. Empty means all contexts.
     contexts: &'static [Context],
     pub does: Does,
-    /// What is wrong with its arguments beyond their types.
+    /// Validates the arguments beyond their types.
     check: fn(&Arguments) -> Result<(), String>,
 }
 
-/// What yields a value.
+/// A function that returns a value.
 type Converter = for<'v> fn(&'v Arguments, View<'_, 'v>) -> Result<Datum<'v>, RunError>;
-/// What changes the record.
+/// A function that modifies the record.
 type Editor = fn(&Arguments, &mut Entry<'_>, &mut Scratch) -> Result<(), RunError>;
 
-/// The code of a function.
+/// The implementation of a function.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Does {
     Yield(Converter),
     Edit(Editor),
 }
 
-/// What a function takes.
+/// A function parameter.
 #[derive(Clone, Copy, Debug)]
 struct Parameter {
     name: &'static str,
@@ -63,7 +63,7 @@ struct Parameter {
     is_optional: bool,
 }
 
-/// The type of a parameter. Constants are compared with it when the statement is read, all else when it runs.
+/// The type of a parameter. Constants are checked when the statement is parsed, other arguments at run time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Takes {
     Any,
@@ -75,32 +75,32 @@ enum Takes {
     List,
     Time,
     Duration,
-    /// What can be converted.
+    /// The `…Like` types accept any value that can be converted.
     TextLike,
     IntLike,
     DoubleLike,
     FlagLike,
     BytesLike,
-    /// Lists of these.
+    /// List literals with elements of the corresponding type.
     Anys,
     Texts,
     TextLikes,
-    /// A path, to be written to.
+    /// A path to write to.
     Place,
-    /// Only constants.
+    /// This and the next four types accept only literals.
     Word,
     Words,
     Whole,
     Number,
     Switch,
-    /// A regular expression or a pattern with `*`, compiled once if it is constant.
+    /// A regular expression or a glob pattern, compiled once if it is constant.
     Pattern,
     Glob,
-    /// A regular expression with `%{NAME}` in it, compiled once if it is constant.
+    /// A regular expression with `%{NAME}` references, compiled once if it is constant.
     Grok,
-    /// The name of a function that takes and yields a text.
+    /// The name of a function from string to string.
     Function,
-    /// How a time is written, and where.
+    /// A time format. `Zone` is a time zone name.
     Clock,
     Zone,
 }
@@ -156,17 +156,18 @@ fn rows() -> impl Iterator<Item = &'static Row> {
     .flatten()
 }
 
-/// The function with this name.
+/// Returns the function with this name.
 pub(crate) fn row(name: &str) -> Option<&'static Row> {
     rows().find(|row| row.name == name)
 }
 
-/// Whether a context knows a function, also one that only the reference has.
+/// Returns whether a function is defined in a context, including unsupported functions of the reference
+/// implementation.
 pub(crate) fn is_known(name: &str, context: Context) -> bool {
     row(name).map_or_else(|| absent::reason(name).is_some(), |row| row.is_in(context))
 }
 
-/// The function that a context knows by this name.
+/// Looks up a function in a context.
 pub(crate) fn find(name: &str, context: Context) -> Result<&'static Row, String> {
     match row(name) {
         Some(row) if row.is_in(context) => Ok(row),
@@ -188,7 +189,7 @@ pub(crate) fn find(name: &str, context: Context) -> Result<&'static Row, String>
     }
 }
 
-/// A time as JSON has it.
+/// Formats a time in RFC 3339, as in JSON.
 pub(crate) fn rfc3339(time: jiff::Timestamp, zone: &jiff::tz::TimeZone) -> String {
     let offset = zone.to_offset(time);
     if offset.seconds() == 0 { time.to_string() } else { time.display_with_offset(offset).to_string() }

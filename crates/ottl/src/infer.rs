@@ -1,4 +1,4 @@
-//! Finds the context of a list of statements that doesn't name one.
+//! Infers the context of statements that do not specify one.
 
 use otlp::Kind;
 
@@ -8,12 +8,15 @@ use crate::functions;
 use crate::parser;
 use crate::tree::{Call, Is, Logic, Node, Path};
 
-/// The lowest context that the paths of statements and conditions name: one `datapoint.…` makes all of them
-/// run for each data point. If that one lacks a function or an enumeration, the lowest of those below it that
-/// has all of them. Every path has to begin with the name of a context.
+/// Returns the lowest context that the paths of the statements and conditions refer to. For example, a single
+/// `datapoint.…` path makes all of them run per data point.
+///
+/// If that context lacks a function or an enum symbol, the result is the lowest context below it that has all
+/// of them. Every path must start with a context name.
 ///
 /// # Errors
-/// One of them has a mistake, or there is no such context. The message says which one.
+/// Returns an error if a statement or condition is invalid, or if no context fits. The message identifies the
+/// statement or condition.
 pub fn infer<'t>(
     statements: impl IntoIterator<Item = &'t str>,
     conditions: impl IntoIterator<Item = &'t str>,
@@ -71,7 +74,7 @@ fn place(context: Context) -> usize {
     Context::ALL.iter().position(|other| *other == context).unwrap_or(usize::MAX)
 }
 
-/// The lowest context of a kind, for examples.
+/// Returns the context that error messages use as an example for a signal.
 fn item(kind: Kind) -> Context {
     match kind {
         Kind::Traces => Context::Span,
@@ -80,7 +83,7 @@ fn item(kind: Kind) -> Context {
     }
 }
 
-/// The context that a path names.
+/// Returns the context that a path starts with.
 fn named(path: &Path, kind: Kind) -> Result<Context, Fault> {
     let first = &path.fields[0].name;
     let found = Context::named(first).filter(|context| path.fields.len() > 1 && context.is_in(kind));
@@ -99,7 +102,7 @@ fn named(path: &Path, kind: Kind) -> Result<Context, Fault> {
     })
 }
 
-/// The names in a statement.
+/// The names that a statement uses.
 #[derive(Default)]
 struct Names {
     paths: Vec<Path>,
@@ -108,7 +111,7 @@ struct Names {
 }
 
 impl Names {
-    /// The first function or value of an enumeration that a context lacks.
+    /// Returns the first function or enum symbol that `context` does not define.
     fn unknown(&self, context: Context) -> Option<(usize, &str)> {
         let function = self.functions.iter().find(|(_, name)| !functions::is_known(name, context));
         let choice = self.choices.iter().find(|(_, name)| context.choice(name).is_none());
@@ -140,7 +143,7 @@ impl Names {
                 path.fields.iter().flat_map(|field| &field.keys).for_each(|key| self.node(key));
             }
             Is::Call(call) => self.call(call),
-            // Names of functions are no values of enumerations.
+            // A function name is not an enum symbol.
             Is::Name(name) if functions::row(name).is_none() => self.choices.push((node.at, name.clone())),
             Is::List(nodes) => nodes.iter().for_each(|node| self.node(node)),
             Is::Map(pairs) => pairs.iter().for_each(|(_, node)| self.node(node)),

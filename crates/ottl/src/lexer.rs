@@ -1,23 +1,23 @@
-//! A statement's text cut into words, numbers and signs.
+//! The lexer, which splits a statement into tokens.
 
 use crate::error::Fault;
 
-/// A piece of the text.
+/// A token.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Token<'t> {
     /// A name or keyword.
     Word(&'t str),
-    /// With its quotes.
+    /// A string literal, including its quotes.
     Text(&'t str),
-    /// Digits.
+    /// An integer literal.
     Int(&'t str),
-    /// Digits with a dot.
+    /// A floating-point literal.
     Double(&'t str),
     /// The digits after `0x`.
     Bytes(&'t str),
-    /// Anything else.
+    /// An operator or punctuation.
     Sign(&'static str),
-    /// Nothing is left.
+    /// The end of the input.
     End,
 }
 
@@ -34,13 +34,13 @@ impl std::fmt::Display for Token<'_> {
     }
 }
 
-/// Longer ones first.
+/// The operators and punctuation, longest first.
 const SIGNS: [&str; 21] = [
     "==", "!=", ">=", "<=", "=>", ">", "<", "+", "-", "*", "/", "=", "(", ")", "[", "]", "{", "}", ":", ",",
     ".",
 ];
 
-/// The tokens, each with the byte that it begins at. The last one is [`Token::End`].
+/// Returns the tokens with their byte offsets. The last token is [`Token::End`].
 pub(crate) fn tokens(text: &str) -> Result<Vec<(usize, Token<'_>)>, Fault> {
     let mut tokens = Vec::new();
     let mut rest = text.trim_ascii_start();
@@ -54,7 +54,7 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<(usize, Token<'_>)>, Fault> {
     Ok(tokens)
 }
 
-/// The first token and its length.
+/// Returns the first token and its length.
 fn next(text: &str) -> Result<(Token<'_>, usize), String> {
     let count =
         |from: usize, is_it: fn(&u8) -> bool| text.as_bytes()[from..].iter().take_while(|b| is_it(b)).count();
@@ -94,7 +94,7 @@ fn next(text: &str) -> Result<(Token<'_>, usize), String> {
     }
 }
 
-/// How long a text in quotes is.
+/// Returns the length of a string literal, or `None` if it is unterminated.
 fn text_len(text: &str) -> Option<usize> {
     let mut is_escaped = true; // the opening quote
     for (at, byte) in text.bytes().enumerate() {
@@ -108,7 +108,7 @@ fn text_len(text: &str) -> Option<usize> {
     None
 }
 
-/// What a text in quotes says, with Go's escapes.
+/// Decodes a string literal with Go's escapes.
 pub(crate) fn unquoted(quoted: &str) -> Result<String, String> {
     let mut rest = &quoted[1..quoted.len() - 1];
     let mut bytes = Vec::with_capacity(rest.len());
@@ -123,7 +123,7 @@ pub(crate) fn unquoted(quoted: &str) -> Result<String, String> {
         .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
 }
 
-/// Reads one escape after its backslash; what comes after it.
+/// Decodes the escape that follows a backslash, and returns the remaining input.
 fn unescape<'t>(text: &'t str, letter: char, bytes: &mut Vec<u8>) -> Option<&'t str> {
     let simple = match letter {
         'a' => 7,

@@ -1,8 +1,9 @@
-//! The OpenTelemetry Transformation Language: [`Statement`]s edit telemetry, [`Condition`]s choose from it.
+//! The OpenTelemetry Transformation Language (OTTL). [`Statement`]s edit telemetry and [`Condition`]s filter
+//! it.
 //!
-//! Both are read once for a [`Context`]: names are looked up, types compared and patterns compiled. Then they
-//! run on one [`otlp::Entry`] after the other, as [`otlp::Telemetry::rewrite`] shows them at the context's
-//! [`Context::level`], and read the telemetry where it lies.
+//! Both are compiled once for a [`Context`], which resolves names, checks types and compiles patterns. They
+//! then run on each [`otlp::Entry`] that [`otlp::Telemetry::rewrite`] visits at the context's
+//! [`Context::level`], and read the encoded telemetry in place.
 //!
 //! ```
 //! use otlp::{Kind, Telemetry, from_json};

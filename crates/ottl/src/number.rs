@@ -1,4 +1,4 @@
-//! What statements calculate with numbers, times and durations.
+//! Arithmetic on numbers, times and durations.
 
 use jiff::{SignedDuration, Timestamp};
 use otlp::Value;
@@ -6,7 +6,8 @@ use otlp::Value;
 use crate::datum::Datum;
 use crate::error::RunError;
 
-/// Without its fraction. What doesn't fit becomes the smallest number, as on the reference's processors.
+/// Truncates to an integer. Out-of-range values become `i64::MIN`, as in the reference implementation on
+/// x86-64.
 pub(crate) fn truncated(number: f64) -> i64 {
     let fits = (-9_223_372_036_854_775_808.0..9_223_372_036_854_775_808.0).contains(&number);
     if fits { number as i64 } else { i64::MIN }
@@ -21,7 +22,7 @@ pub(crate) fn negated(value: &Datum<'_>) -> Result<Datum<'static>, RunError> {
     }
 }
 
-/// `left + right` and so on.
+/// Applies a binary arithmetic operator.
 pub(crate) fn combined(left: &Datum<'_>, sign: char, right: &Datum<'_>) -> Result<Datum<'static>, RunError> {
     use Datum::{Duration, Plain, Time};
     use Value::{Double, Int};

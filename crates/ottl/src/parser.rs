@@ -1,20 +1,20 @@
-//! Reads statements and conditions
+//! The parser for statements and conditions
 //! (<https://github.com/open-telemetry/opentelemetry-collector-contrib/blob/main/pkg/ottl/LANGUAGE.md>).
 
 use crate::error::Fault;
 use crate::lexer::{Token, tokens, unquoted};
 use crate::tree::{Argument, Call, Field, Is, Logic, Node, Path, Statement};
 
-/// Parentheses and brackets within each other.
+/// The maximum nesting depth of parentheses and brackets.
 const MAX_DEPTH: usize = 64;
 
-/// Signs of arithmetic in a statement, each of which is a level of its own.
+/// The maximum number of arithmetic operators in a statement. Each adds a level to the tree.
 const MAX_SIGNS: usize = 256;
 
-/// Words that are no names.
+/// Reserved words.
 const KEYWORDS: [&str; 6] = ["nil", "not", "or", "and", "true", "false"];
 
-/// Reads a statement.
+/// Parses a statement.
 pub(crate) fn statement(text: &str) -> Result<Statement, Fault> {
     let mut parser = Parser::new(text)?;
     let statement = parser.statement()?;
@@ -22,7 +22,7 @@ pub(crate) fn statement(text: &str) -> Result<Statement, Fault> {
     Ok(statement)
 }
 
-/// Reads a condition.
+/// Parses a condition.
 pub(crate) fn condition(text: &str) -> Result<Logic, Fault> {
     let mut parser = Parser::new(text)?;
     let condition = parser.or()?;
@@ -34,7 +34,7 @@ struct Parser<'t> {
     tokens: Vec<(usize, Token<'t>)>,
     next: usize,
     depth: usize,
-    /// Signs of arithmetic so far.
+    /// The number of arithmetic operators so far.
     signs: usize,
 }
 
@@ -81,7 +81,7 @@ impl<'t> Parser<'t> {
         Err(Fault::new(self.at(), format!("expected {what}, found {}", self.peek())))
     }
 
-    /// Goes one level down.
+    /// Runs `read` one nesting level deeper, enforcing the depth limit.
     fn within<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, Fault>) -> Result<T, Fault> {
         if self.depth == MAX_DEPTH {
             return Err(Fault::new(self.at(), format!("more than {MAX_DEPTH} levels within each other")));
@@ -137,7 +137,7 @@ impl<'t> Parser<'t> {
         self.single()
     }
 
-    /// One condition without `not`, `and`, `or` outside of parentheses.
+    /// Parses a primary condition: a comparison, a boolean literal, a call or a parenthesized condition.
     fn single(&mut self) -> Result<Logic, Fault> {
         if self.peek() == Token::Sign("(") && !self.is_sum() {
             self.next += 1;
@@ -157,7 +157,8 @@ impl<'t> Parser<'t> {
         }
     }
 
-    /// Whether the parentheses that open here hold a number, not a condition: something is done with it.
+    /// Returns whether the parentheses at the current position enclose arithmetic instead of a condition,
+    /// which is the case if an operator follows them.
     fn is_sum(&self) -> bool {
         let mut depth = 0;
         for (index, (_, token)) in self.tokens.iter().enumerate().skip(self.next) {
@@ -203,12 +204,13 @@ impl<'t> Parser<'t> {
         node(is)
     }
 
-    /// Whether a word is an enumeration's value or a function that is not called.
+    /// Returns whether a word is an enum symbol or the name of a function that is not called.
     fn is_name(&self, name: &str) -> bool {
         name.starts_with(|letter: char| letter.is_ascii_uppercase()) && self.peek_at(1) != Token::Sign("(")
     }
 
-    /// Up to `]`. Commas between the first values may be missing, as in the reference.
+    /// Parses a list through `]`. As in the reference implementation, commas between the first values are
+    /// optional.
     fn list(&mut self) -> Result<Vec<Node>, Fault> {
         let mut values = Vec::new();
         while !matches!(self.peek(), Token::Sign("," | "]") | Token::End) {
@@ -221,7 +223,7 @@ impl<'t> Parser<'t> {
         Ok(values)
     }
 
-    /// Up to `}`.
+    /// Parses a map through `}`.
     fn map(&mut self) -> Result<Vec<(String, Node)>, Fault> {
         let mut pairs = Vec::new();
         while let Token::Text(quoted) = self.peek() {
@@ -245,7 +247,7 @@ impl<'t> Parser<'t> {
         Ok(left)
     }
 
-    /// Takes a sign of arithmetic.
+    /// Consumes an arithmetic operator, enforcing the limit on their number.
     fn calculates(&mut self) -> Result<(), Fault> {
         self.signs += 1;
         if self.signs > MAX_SIGNS {
@@ -290,7 +292,7 @@ impl<'t> Parser<'t> {
         Ok(Node { at, is })
     }
 
-    /// A number, a path or a call.
+    /// Parses a number, a path or a call.
     fn operand(&mut self) -> Result<Node, Fault> {
         let at = self.at();
         let is = match self.peek() {
@@ -360,7 +362,7 @@ impl<'t> Parser<'t> {
         Ok(Call { at, name: name.to_owned(), arguments, keys: self.keys()? })
     }
 
-    /// Up to `)`.
+    /// Parses arguments through `)`.
     fn arguments(&mut self) -> Result<Vec<Argument>, Fault> {
         let mut arguments = Vec::new();
         if self.sign(")") {
@@ -388,7 +390,7 @@ fn combined(left: Node, sign: &str, right: Node) -> Node {
     Node { at: left.at, is: Is::Sum(Box::new(left), sign, Box::new(right)) }
 }
 
-/// A number that begins with 0 is octal, as in Go.
+/// Parses an integer. As in Go, a leading 0 means octal.
 fn int(digits: &str) -> Option<i64> {
     match digits.strip_prefix('0') {
         Some(octal) if !octal.is_empty() => i64::from_str_radix(octal, 8).ok(),

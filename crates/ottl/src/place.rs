@@ -1,4 +1,4 @@
-//! Where a path leads: what statements read and write.
+//! Compiled paths, which statements read and write.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use crate::fields::Access;
 use crate::scratch::Scratch;
 use crate::tree::{Is, Node, Path};
 
-/// What an expression sees.
+/// The data that an expression can read.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'e, 'v> {
     pub entry: &'e Entry<'v>,
@@ -41,18 +41,18 @@ pub(crate) fn message_mut<'m, 'a>(entry: &'m mut Entry<'a>, part: Part) -> &'m m
     }
 }
 
-/// A path that is known.
+/// A resolved path.
 #[derive(Debug)]
 pub(crate) struct Place {
     pub part: Part,
-    /// `None` is the cache.
+    /// `None` refers to the cache.
     pub access: Option<Access>,
     pub keys: Vec<Key>,
     /// The field's name.
     pub name: &'static str,
 }
 
-/// What stands in brackets.
+/// A key or index in brackets.
 #[derive(Debug)]
 pub(crate) enum Key {
     Name(Box<str>),
@@ -60,7 +60,7 @@ pub(crate) enum Key {
     Computed(Expression),
 }
 
-/// Names that the reference knows and we don't.
+/// Paths of the reference implementation that are unsupported.
 const UNSUPPORTED: [(&str, &str); 2] = [
     ("schema_url", "the address of the schema can't be read or changed"),
     ("otelcol", "what is known about the request can't be read (the reference has it switched off)"),
@@ -103,7 +103,8 @@ impl Place {
         Ok(Self { part, access: Some(*access), keys, name })
     }
 
-    /// Whether it is all of a message's attributes, which can be changed in place; their field number.
+    /// Returns the field number if the path refers to a message's whole attribute map, which can be edited in
+    /// place.
     pub(crate) fn whole_attributes(&self, entry: &Entry<'_>) -> Option<u32> {
         match self.access {
             _ if !self.keys.is_empty() => None,
@@ -159,7 +160,7 @@ impl Key {
         })
     }
 
-    /// The key of a map.
+    /// Evaluates the key as a map key.
     pub(crate) fn name<'v>(&'v self, view: View<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
         match self {
             Self::Name(name) => Ok(Cow::Borrowed(name)),
@@ -168,7 +169,7 @@ impl Key {
         }
     }
 
-    /// The place in a list.
+    /// Evaluates the key as an index into a list of length `len`.
     pub(crate) fn index<'v>(&'v self, len: usize, view: View<'_, 'v>) -> Result<usize, RunError> {
         let index = match self {
             Self::Name(_) => return Err("lists have numbers as keys, not texts".into()),
@@ -180,7 +181,7 @@ impl Key {
     }
 }
 
-/// What is found below a value.
+/// Follows `keys` into a nested value. A missing map key yields `nil`.
 pub(crate) fn descend<'v>(
     mut value: Value<'v>,
     keys: &'v [Key],
@@ -205,10 +206,11 @@ pub(crate) fn descend<'v>(
     Ok(Datum::Plain(value))
 }
 
-/// A list that a statement makes longer than this was hardly meant.
+/// The maximum length of a list that is created by assigning to an index. A larger index is probably a
+/// mistake.
 const MAX_NEW_LIST: i64 = 10_000;
 
-/// Puts a value below another one. What is missing on the way is made.
+/// Stores a value at `keys` below `root`, creating missing maps and lists.
 pub(crate) fn put<'v>(
     mut root: &mut Value<'v>,
     keys: &'v [Key],
@@ -239,7 +241,7 @@ pub(crate) fn put<'v>(
     Ok(())
 }
 
-/// The map or list in which a key has its place.
+/// Creates an empty map or list that `key` can index.
 fn begin<'v>(key: &'v Key, view: View<'_, 'v>) -> Result<Value<'v>, RunError> {
     let index = match key {
         Key::Name(_) => return Ok(Value::Map(Vec::new())),

@@ -1,4 +1,4 @@
-//! Metrics and their points: the numbers of fields that depend on the kind of point, and lists of numbers.
+//! Helpers for metrics: field numbers that depend on the data point type, and repeated numeric fields.
 
 use otlp::{Entry, Message, Raw, Shape};
 use proto::wire::Reader;
@@ -6,7 +6,7 @@ use proto::wire::Reader;
 use crate::context::Part;
 use crate::fields::OfPoint;
 
-/// The field of a point that holds this, if such points have it.
+/// Returns the number of a field for this type of data point, or `None` if the type has no such field.
 pub(crate) fn number(field: OfPoint, shape: Shape) -> Option<u32> {
     use Shape::{Exponential, Gauge, Histogram, Sum, Summary};
     let (plain, histogram, exponential, summary) = match field {
@@ -34,7 +34,7 @@ pub(crate) fn number(field: OfPoint, shape: Shape) -> Option<u32> {
     Some(number).filter(|number| *number > 0)
 }
 
-/// The value of `METRIC_DATA_TYPE_…`.
+/// Returns the `METRIC_DATA_TYPE_…` value.
 pub(crate) fn type_of(shape: Shape) -> i64 {
     match shape {
         Shape::Gauge => 1,
@@ -45,7 +45,7 @@ pub(crate) fn type_of(shape: Shape) -> i64 {
     }
 }
 
-/// What its points are called, so that only those of the same kind can replace them.
+/// Returns the type name of the data points. Only points of the same type can replace them.
 pub(crate) fn names(shape: Shape) -> &'static str {
     match shape {
         Shape::Gauge | Shape::Sum => "numbers",
@@ -59,14 +59,15 @@ pub(crate) fn has_temporality(shape: Shape) -> bool {
     !matches!(shape, Shape::Gauge | Shape::Summary)
 }
 
-/// The shape that a field of `Metric` stands for.
+/// Returns the metric type that a field number of `Metric` represents.
 pub(crate) fn shape(number: u32) -> Option<Shape> {
     [Shape::Gauge, Shape::Sum, Shape::Histogram, Shape::Exponential, Shape::Summary]
         .into_iter()
         .find(|shape| *shape as u32 == number)
 }
 
-/// What a metric's points have in common: beside a data point without the points, else with them.
+/// Returns a metric's type and data message. The message includes the data points unless the entry is itself
+/// a data point.
 pub(crate) fn data_of<'a>(part: Part, entry: &Entry<'a>) -> (Option<Shape>, Message<'a>) {
     if part == Part::Metric {
         return (Some(entry.shape), entry.data.clone());
@@ -82,7 +83,7 @@ pub(crate) fn data_of<'a>(part: Part, entry: &Entry<'a>) -> (Option<Shape>, Mess
     (found, data)
 }
 
-/// A list of `fixed64` or doubles, packed or not.
+/// Reads a repeated `fixed64` or `double` field, packed or unpacked.
 pub(crate) fn fixed(message: &Message<'_>, number: u32) -> Vec<u64> {
     let mut numbers = Vec::new();
     message.each(&mut |other, field| {
@@ -98,7 +99,7 @@ pub(crate) fn fixed(message: &Message<'_>, number: u32) -> Vec<u64> {
     numbers
 }
 
-/// A list of `uint64`, packed or not.
+/// Reads a repeated `uint64` field, packed or unpacked.
 pub(crate) fn varints(message: &Message<'_>, number: u32) -> Vec<u64> {
     let mut numbers = Vec::new();
     message.each(&mut |other, field| {
@@ -117,7 +118,7 @@ pub(crate) fn varints(message: &Message<'_>, number: u32) -> Vec<u64> {
     numbers
 }
 
-/// Numbers of eight bytes, packed.
+/// Encodes a packed `fixed64` field.
 pub(crate) fn pack(numbers: &[u64]) -> Raw<'static> {
     Raw::Bytes(numbers.iter().flat_map(|number| number.to_le_bytes()).collect::<Vec<_>>().into())
 }

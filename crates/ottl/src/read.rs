@@ -1,4 +1,4 @@
-//! Reading what a path leads to.
+//! Reads the value at a path.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -11,7 +11,7 @@ use crate::place::{Place, View, descend};
 use crate::points::{self, data_of};
 
 impl Place {
-    /// The value; `nil` if there is none.
+    /// Returns the value, or `nil` if it is missing.
     pub(crate) fn read<'v>(&'v self, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
         let Some(access) = self.access else { return self.cached(view) };
         let message = view.message(self.part);
@@ -122,7 +122,7 @@ fn ints(numbers: Vec<u64>) -> Datum<'static> {
     Datum::Plain(Value::List(numbers.into_iter().map(|number| Value::Int(number as i64)).collect()))
 }
 
-/// The messages in a field; `of` says what they are.
+/// Returns the messages in a repeated field. `of` is their type name.
 fn messages<'v>(of: &'static str, message: &Message<'v>, number: u32) -> Datum<'v> {
     let mut each = Vec::new();
     message.each(&mut |other, field| {
@@ -138,18 +138,18 @@ fn text<'v>(message: &Message<'v>, number: u32) -> Datum<'v> {
     Datum::Plain(Value::Text(message.text(number)))
 }
 
-/// A time in the telemetry; the reference reads those after 2262 as if they were before 1970, too.
+/// Converts an OTLP timestamp. As in the reference implementation, times after 2262 wrap to before 1970.
 fn time(nanos: u64) -> Datum<'static> {
     let time = Timestamp::from_nanosecond((nanos as i64).into()).unwrap_or_default();
     Datum::Time(time, TimeZone::UTC)
 }
 
-/// An ID; zeros if there is none.
+/// Returns an ID, or zeros if it is missing.
 fn id<const N: usize>(message: &Message<'_>, number: u32) -> [u8; N] {
     message.bytes(number).as_ref().try_into().unwrap_or([0; N])
 }
 
-/// A span's kind as `Server` or `SPAN_KIND_SERVER`.
+/// Formats a span kind as `Server` or `SPAN_KIND_SERVER`.
 pub(crate) fn kind_name(number: u64, is_long: bool) -> String {
     let Some(name) = SPAN_KINDS.get(number as usize) else { return String::new() };
     if is_long {
@@ -160,7 +160,7 @@ pub(crate) fn kind_name(number: u64, is_long: bool) -> String {
     short
 }
 
-/// What an expression holds, borrowed.
+/// Borrows a constant.
 pub(crate) fn constant<'v>(datum: &'v Datum<'static>) -> Datum<'v> {
     match datum {
         Datum::Plain(value) => Datum::Plain(lend(value)),

@@ -1,4 +1,4 @@
-//! What statements remember while they run, and what they make beside the record that they edit.
+//! The run-time state of statements: the cache, and the metrics that they create.
 
 use std::borrow::Cow;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use otlp::{Entry, Kind, Part, Telemetry, Value};
 use proto::write;
 
-/// What lives for one record and one list of statements: [`Scratch::next`] begins with the next one.
+/// The state of one list of statements on one record. [`Scratch::next`] resets it for the next record.
 #[derive(Debug, Default)]
 pub struct Scratch {
     pub(crate) cache: Vec<(Cow<'static, str>, Value<'static>)>,
@@ -16,21 +16,23 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Forgets the cache: to be called before each record's statements.
+    /// Clears the cache. Call this before running the statements on each record.
     pub fn next(&mut self) {
         self.cache.clear();
         self.event = None;
     }
 
-    /// The same for an event of a span: the first one has the number 0.
+    /// Clears the cache and sets the 0-based index of the next span event.
     pub fn next_event(&mut self, index: usize) {
         self.next();
         self.event = Some(index);
     }
 
-    /// Metrics that were made beside the one that a statement worked on (`copy_metric`, `extract_sum_metric`
-    /// and others), with their resource and scope, since the last call. The caller appends them to the
-    /// telemetry that it rewrites. Upstream shows them to the same statements, after the others.
+    /// Takes the metrics that functions such as `copy_metric` and `extract_sum_metric` have created since the
+    /// last call, with their resource and scope.
+    ///
+    /// The caller appends them to the rewritten telemetry. Upstream runs the same statements on them, after
+    /// the original metrics.
     pub fn take_added(&mut self) -> Option<Telemetry> {
         if self.added.is_empty() {
             return None;
@@ -40,7 +42,7 @@ impl Scratch {
         Some(Telemetry::of(Kind::Metrics, part))
     }
 
-    /// Keeps a metric for [`Scratch::take_added`].
+    /// Stores a metric for [`Scratch::take_added`].
     pub(crate) fn add_metric(&mut self, entry: &Entry<'_>, metric: &[u8], points: usize) {
         self.points += points;
         write::message(1, &mut self.added, |out| {

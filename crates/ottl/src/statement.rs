@@ -1,4 +1,4 @@
-//! Statements: a function that edits, and the condition under which it runs.
+//! Statements: an editor call with an optional condition.
 
 use otlp::Entry;
 
@@ -11,7 +11,7 @@ use crate::parser;
 use crate::place::View;
 use crate::scratch::Scratch;
 
-/// Something that is done to each record for which its condition holds.
+/// A compiled statement, which edits each record that meets its condition.
 #[derive(Debug)]
 pub struct Statement {
     row: &'static Row,
@@ -20,10 +20,10 @@ pub struct Statement {
 }
 
 impl Statement {
-    /// Reads a statement, as in `set(attributes["a"], 1) where name == "b"`.
+    /// Parses a statement, such as `set(attributes["a"], 1) where name == "b"`.
     ///
     /// # Errors
-    /// It has a mistake, or names what the context doesn't know.
+    /// Returns an error if the statement is invalid or uses a name that the context does not define.
     pub fn parse(text: &str, context: Context) -> Result<Self, Error> {
         Self::compile(text, context).map_err(|fault| fault.in_text(text))
     }
@@ -40,10 +40,11 @@ impl Statement {
         Ok(Self { row, arguments, condition })
     }
 
-    /// Runs it on one record; whether its condition held.
+    /// Runs the statement on a record and returns whether its condition was met.
     ///
     /// # Errors
-    /// A function, a calculation or a conversion failed. The record is as it was before.
+    /// Returns an error if a function, an arithmetic operation or a conversion fails. The record is then
+    /// unchanged.
     pub fn run(&self, entry: &mut Entry<'_>, scratch: &mut Scratch) -> Result<bool, RunError> {
         let Does::Edit(function) = self.row.does else { return Err("this function changes nothing".into()) };
         if !self.condition.holds(View { entry, scratch })? {

@@ -1,13 +1,13 @@
-//! Statements as they are written, before anybody knows what their names mean.
+//! The syntax tree of statements, before name resolution.
 
-/// Something with the byte that it begins at.
+/// An expression with its byte offset.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Node {
     pub at: usize,
     pub is: Is,
 }
 
-/// A value.
+/// The kind of an expression.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Is {
     Nil,
@@ -16,7 +16,7 @@ pub(crate) enum Is {
     Bytes(Vec<u8>),
     Int(i64),
     Double(f64),
-    /// An enumeration's value, or the name of a function that is handed over.
+    /// An enum symbol, or a function name passed as an argument.
     Name(String),
     Path(Path),
     Call(Call),
@@ -33,7 +33,7 @@ pub(crate) struct Path {
     pub fields: Vec<Field>,
 }
 
-/// A part of a path between dots.
+/// A dot-separated segment of a path.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Field {
     pub at: usize,
@@ -50,14 +50,14 @@ pub(crate) struct Call {
     pub keys: Vec<Node>,
 }
 
-/// An argument, perhaps with its name.
+/// A positional or named argument.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Argument {
     pub name: Option<String>,
     pub value: Node,
 }
 
-/// What is true or false.
+/// A boolean expression.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Logic {
     Or(Vec<Logic>),
@@ -76,7 +76,7 @@ pub(crate) struct Statement {
 }
 
 impl Path {
-    /// As it is written, without keys.
+    /// Returns the path as written, without keys.
     pub(crate) fn name(&self) -> String {
         self.fields.iter().map(|field| field.name.as_str()).collect::<Vec<_>>().join(".")
     }

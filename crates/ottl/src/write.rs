@@ -1,4 +1,4 @@
-//! Changing what a path leads to.
+//! Writes the value at a path.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use crate::read::kind_name;
 use crate::scratch::Scratch;
 
 impl Place {
-    /// Writes a value. Only attributes and other maps take `nil`.
+    /// Writes a value. Scalar fields reject `nil`.
     pub(crate) fn write<'v, 'a: 'v>(
         &'v self,
         entry: &mut Entry<'a>,
@@ -128,7 +128,7 @@ impl Place {
         Ok(())
     }
 
-    /// A log's body.
+    /// Writes a log record's body.
     fn put_value<'v, 'a: 'v>(
         &'v self,
         number: u32,
@@ -171,7 +171,7 @@ impl Place {
     fn put_metric(&self, field: OfMetric, entry: &mut Entry<'_>, datum: Datum<'_>) -> Result<(), RunError> {
         let (Some(shape), mut data) = data_of(self.part, entry) else { return Ok(()) };
         match field {
-            // Not even upstream changes it; the functions `convert_…` do.
+            // As upstream, the type is read-only. The `convert_…` functions change it.
             OfMetric::Type => return Ok(()),
             OfMetric::Temporality => {
                 let temporality = choice(datum.into_int()?);
@@ -250,7 +250,8 @@ impl Place {
     }
 }
 
-/// Lists and maps within each other. Each is up to three messages, of which receivers take 100.
+/// The maximum nesting depth of lists and maps. Each level is up to three protobuf messages, and receivers
+/// accept 100 nested messages.
 const MAX_LEVELS: usize = 28;
 
 fn check_levels(value: &Value<'_>, left: usize) -> Result<(), RunError> {
@@ -264,7 +265,7 @@ fn check_levels(value: &Value<'_>, left: usize) -> Result<(), RunError> {
     }
 }
 
-/// Writes back what a metric's points have in common.
+/// Writes back a metric's data message.
 pub(crate) fn put_data<'a>(part: Part, entry: &mut Entry<'a>, shape: Shape, data: Message<'a>) {
     if part == Part::Metric {
         entry.data = data;
@@ -291,7 +292,7 @@ fn signed(number: i64) -> u64 {
     zigzag((number as i32).into())
 }
 
-/// A span's kind by its name, `SPAN_KIND_SERVER` or `Server`.
+/// Parses a span kind in the form `SPAN_KIND_SERVER` or `Server`.
 fn kind(text: &str, is_long: bool) -> Result<u64, RunError> {
     let found = (0..SPAN_KINDS.len() as u64).find(|number| kind_name(*number, is_long) == text);
     found.ok_or_else(|| format!("{text:.40?} is no kind of span", text = model::Short(&text)).into())
@@ -305,7 +306,7 @@ fn id(datum: &Datum<'_>, len: usize) -> Result<Vec<u8>, RunError> {
     }
 }
 
-/// An ID of zeros is none.
+/// Sets an ID. An all-zero ID clears the field.
 fn set_id(message: &mut Message<'_>, number: u32, id: &[u8]) {
     let is_there = id.iter().any(|byte| *byte != 0);
     message.set(number, is_there.then(|| Raw::Bytes(id.to_vec().into())));
@@ -327,7 +328,7 @@ pub(crate) fn replace_value(message: &mut Message<'_>, number: u32, value: &Valu
     message.replace(number, [Raw::Bytes(content.into())]);
 }
 
-/// Changes a message in a field.
+/// Edits a nested message.
 fn edit_inner(message: &mut Message<'_>, number: u32, edit: impl FnOnce(&mut Message<'_>)) {
     let before = message.bytes(number).into_owned();
     let mut inner = Message::new(&before);
@@ -337,7 +338,7 @@ fn edit_inner(message: &mut Message<'_>, number: u32, edit: impl FnOnce(&mut Mes
     message.set(number, Some(Raw::Bytes(content.into())));
 }
 
-/// Replaces messages by those of another record.
+/// Replaces a repeated field with messages of the same type.
 fn put_messages(
     message: &mut Message<'_>,
     number: u32,
@@ -354,7 +355,7 @@ fn put_messages(
 }
 
 impl Place {
-    /// Changes the map that the path leads to. `edit` says whether it did.
+    /// Edits the map at the path. `edit` returns whether it changed the map.
     pub(crate) fn edit_map<'v, 'a: 'v>(
         &'v self,
         entry: &mut Entry<'a>,

@@ -1,4 +1,4 @@
-//! Functions of the reference that are refused by name.
+//! Functions of the reference implementation that are unsupported and rejected by name.
 
 const LAMBDAS: &str = "functions with `=>` are switched off in the reference, too";
 const LOG_FORMAT: &str = "write a regular expression for `ExtractPatterns`";
@@ -27,7 +27,7 @@ const ABSENT: &[(&str, &str)] = &[
     ("ProfileID", "there are no profiles"),
 ];
 
-/// Why a function that the reference has is missing.
+/// Returns the reason why a function of the reference implementation is unsupported.
 pub(super) fn reason(name: &str) -> Option<&'static str> {
     ABSENT.iter().find(|(absent, _)| *absent == name).map(|(_, reason)| *reason)
 }

@@ -1,5 +1,5 @@
-//! The arguments of a call: compared with the parameters when a statement is read, and handed to the function
-//! with their types when it runs.
+//! Call arguments. They are checked against the parameters when a statement is parsed, and passed to the
+//! function as typed values at run time.
 
 use std::borrow::Cow;
 
@@ -23,7 +23,7 @@ pub(crate) struct Arguments(Vec<Argument>);
 
 #[derive(Debug)]
 enum Argument {
-    /// An optional one that was left out.
+    /// An omitted optional argument.
     Missing,
     Value(Expression),
     Values(Vec<Expression>),
@@ -35,7 +35,7 @@ enum Argument {
     Switch(bool),
     Pattern(Box<Pattern>),
     Grok(Box<Grok>),
-    /// One that is only known when the statement runs; whether it is one with `*`.
+    /// A pattern that is only known at run time. The `bool` is true for a glob.
     Dynamic(Expression, bool),
     Function(&'static Row),
     Clock(Box<Clock>),
@@ -60,7 +60,7 @@ impl Arguments {
                 return Err(Fault::new(written.value.at, message));
             };
             arguments[at] = parameter.argument(&written.value, compiler).map_err(|fault| {
-                // What else is wrong says itself what it is about.
+                // Other errors already name their subject.
                 match fault.message.strip_prefix("expected ") {
                     Some(what) => Fault::new(
                         fault.at,
@@ -80,7 +80,7 @@ impl Arguments {
         }
         let mut arguments = Self(arguments);
         let fault = |message: String| Fault::new(call.at, format!("`{}`: {message}", row.name));
-        // Only now, as the other arguments say what it means.
+        // A Grok pattern is compiled last, because it depends on the other arguments.
         if let Some(at) = row.parameters.iter().position(|parameter| parameter.takes == Takes::Grok)
             && let Some(Datum::Plain(Value::Text(text))) = arguments.constant(at)
         {
@@ -102,7 +102,7 @@ fn position(row: &'static Row, name: &str, written: &Written) -> Result<usize, F
     })
 }
 
-/// The parameters, for messages.
+/// Formats the parameter list for error messages.
 fn described(row: &Row) -> String {
     let names = row.parameters.iter().map(|parameter| {
         if parameter.is_optional { format!("[{}]", parameter.name) } else { parameter.name.to_owned() }
@@ -190,7 +190,7 @@ impl Takes {
         Ok(expression)
     }
 
-    /// Whether a value is of this type.
+    /// Checks that a value has this type.
     fn accepts(self, datum: Datum<'_>) -> Result<(), RunError> {
         match self {
             Self::Text | Self::Grok => datum.into_text().map(drop),
@@ -211,18 +211,18 @@ impl Takes {
     }
 }
 
-/// What functions ask for, by the parameter's place.
+/// Typed accessors for functions, by parameter index.
 impl Arguments {
     pub(super) fn is_given(&self, at: usize) -> bool {
         !matches!(self.0.get(at), None | Some(Argument::Missing))
     }
 
-    /// Whether a list has nothing in it.
+    /// Returns whether the argument is an empty list.
     pub(super) fn is_empty(&self, at: usize) -> bool {
         matches!(self.0.get(at), Some(Argument::Values(each)) if each.is_empty())
     }
 
-    /// What a constant argument is, for the check when the statement is read.
+    /// Returns the value of a constant argument, for validation at parse time.
     pub(super) fn constant(&self, at: usize) -> Option<&Datum<'static>> {
         if let Some(Argument::Value(Expression::Constant(datum))) = self.0.get(at) {
             Some(datum)
@@ -231,14 +231,14 @@ impl Arguments {
         }
     }
 
-    /// The constants in a list.
+    /// Iterates over the constants in a list argument.
     pub(super) fn constants(&self, at: usize) -> impl Iterator<Item = &Datum<'static>> {
         let each = if let Some(Argument::Values(each)) = self.0.get(at) { each.as_slice() } else { &[] };
         each.iter()
             .filter_map(|value| if let Expression::Constant(datum) = value { Some(datum) } else { None })
     }
 
-    /// Any value; `nil` if the argument was left out.
+    /// Evaluates an argument of any type. An omitted argument yields `nil`.
     pub(super) fn value<'v>(&'v self, at: usize, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
         if let Some(Argument::Value(expression)) = self.0.get(at) { expression.eval(view) } else { Ok(NIL) }
     }
@@ -251,7 +251,7 @@ impl Arguments {
         self.value(at, view)?.into_int()
     }
 
-    /// The values of a list.
+    /// Evaluates the elements of a list argument.
     pub(super) fn values<'v>(
         &'v self,
         at: usize,
@@ -301,7 +301,7 @@ impl Arguments {
         if let Some(Argument::Zone(zone)) = self.0.get(at) { Some(zone) } else { None }
     }
 
-    /// None if it is only known when the statement runs.
+    /// Returns the compiled Grok pattern, or `None` if it is only known at run time.
     pub(super) fn grok(&self, at: usize) -> Option<&Grok> {
         if let Some(Argument::Grok(grok)) = self.0.get(at) { Some(grok) } else { None }
     }
@@ -317,7 +317,7 @@ impl Arguments {
         }
     }
 
-    /// The text, or what the function in this place makes of it, if there is one.
+    /// Applies the function argument at `at` to `text`. Returns `text` unchanged if the argument is omitted.
     pub(super) fn through<'t>(
         &self,
         at: usize,

@@ -1,5 +1,4 @@
-//! Formats of times with `%`, as the reference has them, put into the words of the library that reads and
-//! writes times.
+//! Translates the `%` time formats of the reference implementation into those of `jiff`.
 
 use jiff::civil::Date;
 use jiff::fmt::strtime::{self, BrokenDownTime};
@@ -11,18 +10,18 @@ use crate::error::RunError;
 /// A compiled format.
 #[derive(Debug)]
 pub(super) struct Clock {
-    /// For UTC, whose offset is written as `Z`, and for all other zones.
+    /// The output format for UTC, whose offset is written as `Z`. `other` is for all other zones.
     utc: String,
     other: String,
-    /// What to try when reading, with the offset that the text then has.
+    /// The formats to try when parsing, each with the offset that it implies.
     read: Vec<(String, Option<Offset>)>,
-    /// What is counted below a second.
+    /// The precision of fractional seconds.
     fraction: Unit,
-    /// Times without a zone are in UTC, not where the machine is.
+    /// Whether times without a zone are in UTC instead of the system time zone.
     is_utc: bool,
 }
 
-/// Directives with what stands for them when a time is written; most are read in the same way.
+/// The directives and their `jiff` equivalents for formatting. Most also apply to parsing.
 const DIRECTIVES: &[(char, &str)] = &[
     ('Y', "%Y"),
     ('y', "%y"),
@@ -97,7 +96,7 @@ impl Clock {
             other.push_str(directive);
         }
         let utc = other.replace("%:::z", "+00").replace("%z", "Z");
-        // Fractions of seconds are read wherever seconds are.
+        // Parsing accepts a fraction after any seconds field.
         let general = if other.contains("%.f") || other.contains(",%f") {
             other.clone()
         } else {
@@ -114,12 +113,12 @@ impl Clock {
             read.push((general.replace("%z", "Z"), Some(Offset::UTC)));
         }
         if general.contains("/%Y") {
-            read.insert(0, (general.replace("/%Y", "/%y"), None)); // `%D` has either
+            read.insert(0, (general.replace("/%Y", "/%y"), None)); // `%D` allows 2 or 4 digits
         }
         Ok(Self { utc, other, read, fraction, is_utc: format.ends_with('Z') })
     }
 
-    /// Writes a time.
+    /// Formats a time.
     pub(super) fn write(&self, time: Timestamp, zone: &TimeZone) -> Result<String, RunError> {
         let nanos = match self.fraction {
             Unit::Millisecond => 1_000_000,
@@ -133,7 +132,7 @@ impl Clock {
         strtime::format(format, &zoned).map_err(|error| error.to_string().into())
     }
 
-    /// Reads a time. `zone` is where it is if the text doesn't say.
+    /// Parses a time. `zone` applies if the text has no offset.
     pub(super) fn read(
         &self,
         text: &str,
@@ -157,7 +156,7 @@ impl Clock {
         let year = parts.year().unwrap_or_else(|| now.year());
         let mut date = Date::new(year, month, day).map_err(out_of_range)?;
         if parts.year().is_none() && date > now.date().saturating_add(Span::new().days(7)) {
-            date = Date::new(year - 1, month, day).map_err(out_of_range)?; // December's logs in January
+            date = Date::new(year - 1, month, day).map_err(out_of_range)?; // a December log read in January
         }
         let (minute, second) = (parts.minute().unwrap_or(0), parts.second().unwrap_or(0));
         let nanos = parts.subsec_nanosecond().unwrap_or(0);

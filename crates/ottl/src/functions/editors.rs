@@ -1,4 +1,4 @@
-//! Functions that set values, and those that take keys out of maps.
+//! Editors that set values or remove keys from maps.
 
 use otlp::{Entry, Raw, Value};
 
@@ -89,7 +89,7 @@ fn keep_matching(
     retain(arguments.place(0)?, entry, scratch, |key| pattern.regex.is_match(key) == keeps)
 }
 
-/// Keeps keys of a map. Attributes are not even read for that.
+/// Retains the map keys for which `keeps` returns true. Attribute values are not decoded.
 fn retain(
     place: &crate::place::Place,
     entry: &mut Entry<'_>,
@@ -157,7 +157,7 @@ fn truncate_all(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
             !is_long
         });
         if !is_long {
-            return Ok(()); // the usual case, for which nothing has to be read
+            return Ok(()); // the common case, which needs no decoding
         }
     }
     place.edit_map(entry, scratch, |pairs| {
@@ -167,7 +167,7 @@ fn truncate_all(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
             if text.len() <= limit {
                 continue;
             }
-            // Texts are always UTF-8 here, so characters stay whole even with `utf8_safe = false`.
+            // Strings must be valid UTF-8, so characters stay intact even with `utf8_safe = false`.
             let end = text.floor_char_boundary(limit - marker.len());
             *value = Value::Text(format!("{}{marker}", &text[..end]).into());
             is_changed = true;

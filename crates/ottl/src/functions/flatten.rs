@@ -1,4 +1,4 @@
-//! `flatten`: what lies within maps and lists comes to the top, with its path as key.
+//! `flatten`: moves the values of nested maps and lists to the top level, keyed by their path.
 
 use std::borrow::Cow;
 
@@ -36,15 +36,15 @@ fn flatten(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scratch) 
 
 struct Flat<'v> {
     pairs: Pairs<'v>,
-    /// Keys that came more than once, and how often.
+    /// The conflicting keys, each with its last suffix.
     counts: Vec<(String, usize)>,
-    /// Whether those get a number. Else the last one counts.
+    /// Whether conflicting keys get a numeric suffix. Otherwise the last value wins.
     numbers: bool,
 }
 
 impl<'v> Flat<'v> {
-    /// Goes `depth` levels down. `list` is the key of the list that the value is an element of: with
-    /// numbers for conflicts, plain elements have that one.
+    /// Flattens up to `depth` levels. `list` is the key of the list that contains the value. When conflicts
+    /// are resolved, scalar elements use that key.
     fn put(&mut self, key: Cow<'v, str>, value: Value<'v>, depth: i64, list: Option<&str>) {
         match value {
             Value::Map(pairs) if depth > 0 => {

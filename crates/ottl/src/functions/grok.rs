@@ -1,4 +1,4 @@
-//! `ExtractGrokPatterns`: regular expressions in which `%{PATTERN:field:type}` stands for a known one.
+//! `ExtractGrokPatterns`: regular expressions in which `%{PATTERN:field:type}` refers to a named pattern.
 
 use std::borrow::Cow;
 
@@ -24,27 +24,27 @@ pub(super) const ROWS: &[Row] = &[yields(
 )];
 
 const KNOWN: &str = include_str!("grok.txt");
-/// Definitions may name each other in a circle, or twice at each step. Real ones lie six deep, and a real
-/// pattern has some kilobytes when it is written out.
+/// Limits on expansion, because definitions can be cyclic or grow exponentially. Real patterns nest six
+/// levels deep and expand to a few kilobytes.
 const MAX_DEPTH: usize = 32;
 const MAX_BYTES: usize = 1 << 20;
-/// What the names of our own groups begin with; their number follows.
+/// The name prefix of generated capture groups, which is followed by an index.
 const GROUP: &str = "grok__";
 
 /// A compiled pattern.
 #[derive(Clone, Debug)]
 pub(super) struct Grok {
     pattern: Pattern,
-    /// The number of a group, the name of its field, and its type.
+    /// The group number, name and type of each field.
     fields: Vec<(usize, String, String)>,
 }
 
-/// A pattern while it is written out.
+/// The state of a pattern's expansion.
 struct Expansion<'a> {
     definitions: &'a [Box<str>],
     is_named_only: bool,
     out: String,
-    /// Names and types of our own groups.
+    /// The field name and type of each generated group.
     fields: Vec<(&'a str, &'a str)>,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Expansion<'a> {
 }
 
 impl Grok {
-    /// The pattern, as the other arguments of its call want it.
+    /// Compiles a pattern with the options in the call's other arguments.
     pub(super) fn new(text: &str, arguments: &Arguments) -> Result<Self, String> {
         let (is_named_only, definitions) = (arguments.switch(2).unwrap_or(false), arguments.words(3));
         if definitions.iter().any(|definition| !definition.contains('=')) {
@@ -104,7 +104,7 @@ impl Grok {
             let name = name.as_deref()?;
             let own = name.strip_prefix(GROUP).and_then(|at| expansion.fields.get(at.parse::<usize>().ok()?));
             let (name, kind) = own.copied().unwrap_or((name, "string"));
-            // The reference's way to have a dot in the name of a group.
+            // The reference implementation encodes a dot in a group name as `___`.
             Some((group, name.replace("___", "."), kind.to_owned()))
         };
         let fields: Vec<_> = pattern.names.iter().enumerate().filter_map(field).collect();
@@ -115,7 +115,7 @@ impl Grok {
     }
 }
 
-/// Fields that found nothing are left out.
+/// Extracts the fields, omitting those with an empty match.
 fn extract<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let grok = match arguments.grok(1) {
         Some(grok) => Cow::Borrowed(grok),

@@ -1,4 +1,4 @@
-//! Functions that hash, encode and decode, and those that yield something new each time.
+//! Functions that hash, encode, decode or format values, and those that generate IDs.
 
 use std::sync::LazyLock;
 
@@ -137,7 +137,7 @@ fn decode<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>,
     Ok(encoding.decode_without_bom_handling(bytes).0.into_owned().into())
 }
 
-/// Go's `fmt.Sprintf`, as the configuration language has it.
+/// Formats like Go's `fmt.Sprintf`, using the implementation of the configuration language.
 fn format_values<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let mut values = vec![syntax::Value::String(arguments.word(0).unwrap_or_default().into())];
     for value in arguments.values(1, view) {
@@ -209,7 +209,7 @@ fn port(number: i64) -> Result<u16, RunError> {
     u16::try_from(number).map_err(|_| format!("{number} is not between 0 and 65535").into())
 }
 
-/// `string.format` of the configuration language.
+/// Returns the `string.format` function of the configuration language.
 fn formatter() -> Option<&'static syntax::Function> {
     static FORMAT: LazyLock<Option<syntax::Function>> = LazyLock::new(|| {
         let scope = syntax::stdlib::root(&StdlibOptions::default());

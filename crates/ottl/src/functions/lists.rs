@@ -72,7 +72,7 @@ fn position(values: Vec<Value<'_>>, item: &Datum<'_>) -> Option<usize> {
     values.into_iter().position(|value| Comparison::Equal.holds(&Datum::Plain(value), item))
 }
 
-/// Where a text is in a text, in bytes, or a value in a list; −1 if it isn't there.
+/// Returns the byte offset of a substring or the index of a list element, or −1 if it is not found.
 pub(super) fn index<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (target, value) = (arguments.value(0, view)?, arguments.value(1, view)?);
     let found = match target {
@@ -82,7 +82,8 @@ pub(super) fn index<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<
     Ok(found.map_or(-1, |at| at as i64).into())
 }
 
-/// Numbers by value; if there is any text or truth value, all as texts. Lists of anything else stay.
+/// Sorts numerically if all elements are numbers, otherwise as strings. A list that contains lists, maps or
+/// bytes is returned unchanged.
 fn sort<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let mut values = arguments.value(0, view)?.into_list()?;
     let is_plain = |value: &Value<'_>| !matches!(value, Value::List(_) | Value::Map(_) | Value::Bytes(_));
@@ -141,7 +142,7 @@ fn below<'v>(element: &Value<'v>, path: &[Box<str>]) -> Result<Value<'v>, RunErr
     Ok(value.clone())
 }
 
-/// The delimiters of pairs and of what is in them.
+/// Returns the key-value delimiter and the pair delimiter.
 pub(super) fn delimiters(arguments: &Arguments) -> (&str, &str) {
     (arguments.word(1).unwrap_or("="), arguments.word(2).unwrap_or(" "))
 }

@@ -1,4 +1,4 @@
-//! Functions of the transform processor that change metrics, or make others of them
+//! Functions of the transform processor that modify metrics or derive new ones
 //! (<https://github.com/open-telemetry/opentelemetry-collector-contrib/blob/main/processor/transformprocessor/README.md>).
 
 mod aggregate;
@@ -123,7 +123,7 @@ fn temporality(arguments: &Arguments) -> u64 {
     }
 }
 
-/// The points of a metric, encoded.
+/// Returns the encoded data points of a metric.
 fn points_in<'a>(data: &Message<'a>) -> Vec<Cow<'a, [u8]>> {
     let mut points = Vec::new();
     data.each(&mut |number, field| {
@@ -135,14 +135,14 @@ fn points_in<'a>(data: &Message<'a>) -> Vec<Cow<'a, [u8]>> {
     points
 }
 
-/// Writes a message that was made here.
+/// Encodes a message.
 fn encoded(message: &Message<'_>) -> Vec<u8> {
     let mut out = Vec::new();
     message.write(&mut out);
     out
 }
 
-/// The same points as another kind of metric.
+/// Changes the type of a metric and keeps its data points.
 fn convert(entry: &mut Entry<'_>, from: Shape, to: Shape, common: &[(u32, u64)]) {
     let (Some(shape), data) = data_of(Part::Item, entry) else { return };
     if shape != from {
@@ -154,18 +154,18 @@ fn convert(entry: &mut Entry<'_>, from: Shape, to: Shape, common: &[(u32, u64)])
     put_data(Part::Item, entry, to, new);
 }
 
-/// A metric beside the one that is edited.
+/// A new metric to add next to the one being edited.
 struct New<'m> {
     suffix: &'m str,
     unit: Option<&'m str>,
     shape: Shape,
-    /// Of a sum: its temporality and whether it only rises.
+    /// For a sum, the temporality and whether it is monotonic.
     common: (u64, bool),
     points: Vec<Vec<u8>>,
 }
 
 impl New<'_> {
-    /// Adds it, named after the metric in `about`.
+    /// Adds the metric, deriving its name from the metric `about`.
     fn add(self, about: &Message<'_>, entry: &Entry<'_>, scratch: &mut Scratch) {
         let count = self.points.len();
         let mut data = Message::default();
@@ -183,7 +183,7 @@ impl New<'_> {
     }
 }
 
-/// A number with the attributes and times of another point.
+/// Encodes a number data point with the attributes and timestamps of `point`.
 fn number_point(point: &Message<'_>, shape: Shape, value: Value<'_>, more: Option<(&str, f64)>) -> Vec<u8> {
     let mut new = Message::default();
     new.set(2, Some(Raw::Fixed64(point.number(2))));
@@ -200,7 +200,7 @@ fn number_point(point: &Message<'_>, shape: Shape, value: Value<'_>, more: Optio
     encoded(&new)
 }
 
-/// The sum or the count of a point; none if it has no sum.
+/// Returns the sum or the count of a data point, or `None` if the point does not have it.
 fn total(point: &Message<'_>, shape: Shape, what: OfPoint) -> Option<Value<'static>> {
     let number = points::number(what, shape)?;
     Some(match what {
@@ -245,7 +245,8 @@ fn extract(
     Ok(())
 }
 
-/// Of one point: the reference adds a metric with all points for each of them.
+/// Converts only the current data point. The reference implementation adds a metric with all points for each
+/// point.
 fn convert_summary(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
@@ -352,7 +353,7 @@ fn scale(point: &mut Message<'_>, shape: Shape, by: f64) {
     }
 }
 
-/// A double or a whole number, in the fields with these numbers.
+/// Scales a value that is stored in either the `double` or the `int` field.
 fn scale_number(message: &mut Message<'_>, (double, int): (u32, u32), by: f64) {
     if let Some(value) = message.double(double) {
         message.replace(double, [Raw::Fixed64((value * by).to_bits())]);
@@ -362,7 +363,7 @@ fn scale_number(message: &mut Message<'_>, (double, int): (u32, u32), by: f64) {
     }
 }
 
-/// Changes each message in a field.
+/// Edits each message in a repeated field.
 fn edit_inner(message: &mut Message<'_>, number: u32, edit: impl Fn(&mut Message<'_>)) {
     let mut edited = Vec::new();
     message.each(&mut |other, field| {

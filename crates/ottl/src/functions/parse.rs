@@ -1,4 +1,4 @@
-//! Functions that read texts of some format.
+//! Functions that parse structured text.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ pub(super) const ROWS: &[Row] = &[
     yields("ParseSeverity", &[need("target", Any), need("mapping", Map)], parse_severity),
 ];
 
-/// Adds a pair to a map; of two with the same key the last one counts.
+/// Inserts an entry into a map, replacing an existing value.
 pub(super) fn put<'v>(pairs: &mut Pairs<'v>, key: &str, value: Value<'v>) {
     match pairs.iter_mut().find(|(other, _)| other == key) {
         Some((_, old)) => *old = value,
@@ -52,11 +52,11 @@ fn parse_json<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<
     Ok(Datum::Plain(from_json(json, MAX_DEPTH).map_err(|error| format!("this is no JSON: {error}"))?))
 }
 
-/// How deep lists and maps may lie in each other; serde_json's own bound.
+/// The maximum nesting depth of lists and maps, which matches that of `serde_json`.
 const MAX_DEPTH: usize = 128;
 
-/// Numbers always have a fraction, as in the reference. They are read from their texts: serde_json's own
-/// reading may be off in the last digit.
+/// Converts JSON to a value. All numbers become doubles, as in the reference implementation. They are parsed
+/// from their text, because `serde_json` can be off in the last digit.
 fn from_json(json: &str, depth: usize) -> Result<Value<'static>, Box<dyn std::error::Error>> {
     let inner = |raw: &RawValue| from_json(raw.get(), depth.checked_sub(1).ok_or("it is nested too deeply")?);
     Ok(match json.bytes().next() {
@@ -94,7 +94,7 @@ fn parse_key_value<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<D
     Ok(Datum::Plain(Value::Map(pairs)))
 }
 
-/// Cuts a text at a delimiter outside of quotes, which go. Empty parts are none.
+/// Splits at delimiters outside quotes, and removes the quotes and empty parts.
 fn parts(text: &str, delimiter: &str) -> Result<Vec<String>, RunError> {
     let (mut parts, mut part, mut rest) = (Vec::new(), String::new(), text);
     let (mut quote, mut is_escaped) = (None, false);
@@ -158,7 +158,7 @@ fn parse_csv<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'
     Ok(Datum::Plain(Value::Map(pairs)))
 }
 
-/// The fields of a row, which may have line ends in it. `is_lazy` lets quotes stand anywhere.
+/// Splits a CSV row, which may contain newlines, into fields. `is_lazy` allows quotes anywhere.
 fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunError> {
     let mut fields = Vec::new();
     let mut rest = Some(row);
@@ -200,7 +200,7 @@ fn fields(row: &str, delimiter: &str, is_lazy: bool) -> Result<Vec<String>, RunE
     Ok(fields)
 }
 
-/// The first level whose criteria a value meets.
+/// Returns the first level whose criteria the value meets.
 fn parse_severity<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let Some(Datum::Plain(Value::Map(levels))) = arguments.constant(1) else {
         return Err("the mapping has to be written out, as in `{\"error\": [{\"range\": \"4xx\"}]}`".into());

@@ -1,4 +1,4 @@
-//! Patterns of functions: Go's regular expressions, and simple ones with `*`.
+//! Pattern arguments: Go regular expressions and globs.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use regex::{Captures, Regex};
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     pub regex: Regex,
-    /// The names of its groups.
+    /// The names of the capture groups.
     pub names: Vec<Option<Box<str>>>,
 }
 
@@ -27,7 +27,7 @@ impl Pattern {
         Ok(Self { regex, names: translation.group_names })
     }
 
-    /// Writes a replacement, with what groups found in place of `$1`, `$name` and `${name}`.
+    /// Appends `template` to `out`, substituting captures for `$1`, `$name` and `${name}`.
     pub(super) fn expand(&self, template: &str, found: &Captures<'_>, out: &mut String) {
         let mut rest = template;
         while let Some((before, after)) = rest.split_once('$') {
@@ -59,7 +59,7 @@ impl Pattern {
         out.push_str(rest);
     }
 
-    /// Replaces each match by what `make` yields; the text as it is if there is none.
+    /// Replaces each match with the result of `make`. Returns `None` if there is no match.
     pub(super) fn replace<'t, E>(
         &self,
         text: &'t str,
@@ -81,7 +81,7 @@ impl Pattern {
     }
 }
 
-/// A pattern with `*`, `?`, `[a-z]`, `[!a]` and `{this,that}` as a regular expression for the whole text.
+/// Translates a glob with `*`, `?`, `[a-z]`, `[!a]` and `{this,that}` into an anchored regular expression.
 fn translated(glob: &str) -> Option<String> {
     let mut out = String::from(r"\A(?s:");
     let (mut braces, mut characters) = (0, glob.chars().peekable());

@@ -1,4 +1,4 @@
-//! Functions that replace texts, and parts of texts that a pattern finds.
+//! Editors that replace strings, or the parts of strings that match a pattern.
 
 use std::borrow::Cow;
 
@@ -64,7 +64,7 @@ pub(super) const ROWS: &[Row] = &[
     }),
 ];
 
-/// What is put in place of a whole text, through the function and the format if they are given.
+/// Returns the replacement for a whole string, after applying the optional function and format.
 fn whole<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Cow<'v, str>, RunError> {
     let replacement = arguments.text(2, view)?;
     if !arguments.is_given(3) {
@@ -73,7 +73,7 @@ fn whole<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Cow<'v, str
     formatted(arguments, 4, arguments.through(3, replacement, view)?, view)
 }
 
-/// A text within a format, if there is one.
+/// Inserts `text` into the format argument at `at`, if it is given.
 fn formatted<'t>(
     arguments: &Arguments,
     at: usize,
@@ -92,7 +92,7 @@ fn formatted<'t>(
     }
 }
 
-/// The text with the pattern's matches replaced; `at` is the place of the replacement among the arguments.
+/// Replaces the pattern's matches in `text`. `at` is the index of the replacement argument.
 fn replaced(
     arguments: &Arguments,
     at: usize,
@@ -182,7 +182,7 @@ fn replace_all_patterns(
     if is_changed { place.write(entry, scratch, Datum::Plain(Value::Map(pairs))) } else { Ok(()) }
 }
 
-/// Values that can't be made anew stay.
+/// Replaces the values. A value whose replacement fails is unchanged.
 fn edit(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     for (_, value) in pairs {
@@ -194,7 +194,8 @@ fn edit(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunE
     is_changed
 }
 
-/// Keys that can't be made anew go, as in the reference; of two that become the same the last one counts.
+/// Replaces the keys. As in the reference implementation, an entry whose replacement fails is removed. If
+/// keys collide, the last value wins.
 fn rename(pairs: &mut Pairs<'_>, new: impl Fn(&str) -> Result<Option<String>, RunError>) -> bool {
     let mut is_changed = false;
     let mut renamed: Pairs<'_> = Vec::with_capacity(pairs.len());

@@ -1,5 +1,5 @@
-//! `set_semconv_span_name`: the name that a span should have by OpenTelemetry's conventions
-//! (<https://opentelemetry.io/docs/specs/semconv/>), made of its attributes.
+//! `set_semconv_span_name`: derives a span's name from its attributes, following the OpenTelemetry semantic
+//! conventions (<https://opentelemetry.io/docs/specs/semconv/>).
 
 use std::borrow::Cow;
 
@@ -59,11 +59,11 @@ fn set_semconv_span_name(
     Ok(())
 }
 
-/// Of a span.
+/// The attributes of a span.
 struct Attributes<'m, 'a>(&'m Message<'a>);
 
 impl<'a> Attributes<'_, 'a> {
-    /// An attribute by its name, or by that of earlier versions.
+    /// Returns an attribute by its current name, falling back to its deprecated name.
     fn get(&self, name: &str, old: &str) -> Option<Cow<'a, str>> {
         let value = self.0.attribute(9, name);
         let value = if old.is_empty() { value } else { value.or_else(|| self.0.attribute(9, old)) };
@@ -74,7 +74,7 @@ impl<'a> Attributes<'_, 'a> {
         self.0.attribute(9, name) == Some(Value::Bool(true))
     }
 
-    /// The name for a kind of span.
+    /// Derives the name for a span of this kind.
     fn name(&self, kind: u64) -> Option<String> {
         const SERVER: u64 = 2;
         const CLIENT: u64 = 3;
@@ -143,7 +143,7 @@ impl<'a> Attributes<'_, 'a> {
         Some(joined(&operation, &destination, &system))
     }
 
-    /// Address and port of the other side.
+    /// Returns the server's address and port.
     fn server(&self) -> String {
         let address = self.get("server.address", "").unwrap_or_default();
         match self.get("server.port", "") {
@@ -153,7 +153,7 @@ impl<'a> Attributes<'_, 'a> {
     }
 }
 
-/// What is done and to what, as far as it is known.
+/// Joins the operation and the target, falling back to `system` if both are empty.
 fn joined(operation: &str, target: &str, system: &str) -> String {
     match (operation, target) {
         ("", "") => system.to_owned(),

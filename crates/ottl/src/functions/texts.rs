@@ -1,4 +1,4 @@
-//! Functions on texts.
+//! Functions on strings.
 
 use otlp::Value;
 
@@ -88,7 +88,7 @@ fn split<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, 
     Ok(Datum::texts(text.split(delimiter.as_ref()).map(str::to_owned)))
 }
 
-/// Counts bytes, as the reference does; half characters are left out.
+/// Uses byte offsets, as the reference implementation does. Partial characters are omitted.
 fn substring<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (start, len) = (arguments.int(1, view)?, arguments.int(2, view)?);
     if start < 0 || len <= 0 {
@@ -129,7 +129,7 @@ fn upper(text: &str) -> String {
     text.chars().map(|character| single(character, character.to_uppercase())).collect()
 }
 
-/// Go changes letters one by one: what would become several letters stays.
+/// Go maps case one character at a time, so a character that would expand to several is unchanged.
 fn single(old: char, mut new: impl Iterator<Item = char>) -> char {
     match (new.next(), new.next()) {
         (Some(new), None) => new,
@@ -150,7 +150,7 @@ fn snake(text: &str) -> String {
     out
 }
 
-/// Whether a word begins with `letter` though nothing stands between it and the one before.
+/// Returns whether `letter` starts a new word although no separator precedes it.
 fn begins_word(before: char, letter: char, after: Option<&char>) -> bool {
     let is_end_of_capitals = after.is_some_and(char::is_ascii_lowercase);
     match letter {

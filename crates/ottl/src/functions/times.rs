@@ -75,7 +75,7 @@ fn read<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, R
     Ok(Datum::Time(time, zone))
 }
 
-/// Counted from the year 1, as Go does: a week then begins on a Monday.
+/// Truncates relative to the year 1, as Go does, so that weeks start on Monday.
 fn truncate<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     const SECONDS_BEFORE_1970: i128 = 62_135_596_800;
     let (time, zone) = arguments.value(0, view)?.into_time()?;
@@ -89,7 +89,7 @@ fn truncate<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v
     Ok(Datum::Time(time, zone))
 }
 
-/// How many units since 1970.
+/// Returns the time since the epoch in units of `unit` nanoseconds.
 fn since<'v>(arguments: &'v Arguments, view: View<'_, 'v>, unit: i128) -> Result<Datum<'v>, RunError> {
     let (time, _) = arguments.value(0, view)?.into_time()?;
     Ok((time.as_nanosecond().div_euclid(unit) as i64).into())
@@ -112,7 +112,7 @@ fn broken<'v>(arguments: &'v Arguments, view: View<'_, 'v>, unit: f64) -> Result
     Ok(Datum::double(arguments.value(0, view)?.into_duration()? as f64 / unit))
 }
 
-/// Go's durations, which may be negative: `1h30m`, `-1.5s`.
+/// Parses a Go duration, which may be negative: `1h30m`, `-1.5s`.
 fn duration(text: &str) -> Option<i64> {
     let (is_negative, rest) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),

@@ -1,4 +1,4 @@
-//! Functions that ask for the type of a value, or change it.
+//! Functions that test or convert the type of a value.
 
 use otlp::{Raw, Value};
 
@@ -104,7 +104,7 @@ fn is_empty(datum: &Datum<'_>) -> bool {
     }
 }
 
-/// The first value of an attribute that a metric's points have.
+/// Returns the attribute's value from the first data point of the metric that has it.
 fn attribute<'v>(arguments: &Arguments, view: View<'_, 'v>) -> Option<Value<'v>> {
     let (shape, data) = crate::points::data_of(crate::context::Part::Item, view.entry);
     let (number, key) = (shape?.attributes(), arguments.word(0)?);
@@ -140,7 +140,7 @@ fn check_id<const N: usize>(arguments: &Arguments) -> Result<(), String> {
     }
 }
 
-/// With base 0 the text says its base itself, as in `0x1f`.
+/// With base 0, the base is inferred from a prefix such as `0x`.
 fn parse_int<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, RunError> {
     let (text, base) = (arguments.text(0, view)?, arguments.int(1, view)?);
     let no_number = || {
@@ -213,7 +213,7 @@ fn is_in(address: std::net::IpAddr, network: &str) -> Result<bool, String> {
     })
 }
 
-/// What a list of networks that is constant has to be.
+/// Validates the constant entries of the network list.
 fn check_networks(arguments: &Arguments) -> Result<(), String> {
     let probe = std::net::IpAddr::from([0, 0, 0, 0]);
     arguments.constants(1).try_for_each(|datum| match datum {

@@ -1,4 +1,4 @@
-//! `URL`: the parts of an address, named as OpenTelemetry's conventions name them
+//! `URL`: splits a URL into parts named after the OpenTelemetry semantic conventions
 //! (<https://opentelemetry.io/docs/specs/semconv/registry/attributes/url/>).
 
 use std::borrow::Cow;
@@ -24,7 +24,7 @@ fn url<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<'v>, Ru
     Ok(Datum::Plain(Value::Map(pairs)))
 }
 
-/// The values of each parameter.
+/// Parses a query string into a list of values per parameter.
 fn parameters(query: &str) -> Result<Value<'static>, RunError> {
     let mut parameters: Pairs<'static> = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -83,7 +83,7 @@ fn parts(text: &str) -> Result<Pairs<'static>, RunError> {
     Ok(pairs)
 }
 
-/// With `%20` as a space.
+/// Decodes percent-encoding.
 fn decoded(text: &str) -> Result<String, RunError> {
     let mut bytes = Vec::with_capacity(text.len());
     let mut rest = text;

@@ -1,4 +1,4 @@
-//! Functions that read XML.
+//! Functions that parse XML.
 
 use std::collections::HashMap;
 
@@ -24,7 +24,8 @@ pub(super) const ROWS: &[Row] = &[
     yields("ParseSimplifiedXML", &[need("target", Text)], simplified),
 ];
 
-/// Elements within each other, lest a text overflows the stack. What can be written has fewer.
+/// The maximum nesting depth of elements, which prevents stack overflow. The depth limit for writing values
+/// is lower.
 const MAX_DEPTH: usize = 64;
 
 fn document(text: &str) -> Result<Document<'_>, RunError> {
@@ -35,7 +36,7 @@ fn check(depth: usize) -> Result<(), RunError> {
     if depth < MAX_DEPTH { Ok(()) } else { Err("the XML has too many levels".into()) }
 }
 
-/// An element with its tag, content, attributes and children.
+/// Converts an element to a map of its tag, content, attributes and children.
 fn element(node: Node<'_, '_>, depth: usize) -> Result<Value<'static>, RunError> {
     check(depth)?;
     let mut pairs: Pairs<'static> = vec![("tag".into(), node.tag_name().name().to_owned().into())];
@@ -63,8 +64,8 @@ fn simplified<'v>(arguments: &'v Arguments, view: View<'_, 'v>) -> Result<Datum<
     Ok(Datum::Plain(Value::Map(children(document(&text)?.root(), 0)?)))
 }
 
-/// Elements by their names: texts, or maps of what is in them. Several with the same name are a list; those
-/// with nothing in them are left out.
+/// Converts child elements to a map from tag name to text or nested map. Repeated names become lists, and
+/// empty elements are omitted.
 fn children(parent: Node<'_, '_>, depth: usize) -> Result<Pairs<'static>, RunError> {
     check(depth)?;
     let mut pairs: Pairs<'static> = Vec::new();

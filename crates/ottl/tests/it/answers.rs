@@ -1,6 +1,7 @@
-//! The answers of the reference implementation (`pkg/ottl` 0.158), recorded as data: for each statement or
-//! condition what it says for each item (`t`rue, `f`alse, `e`rror), or that it doesn't `p`arse, and what is
-//! different in the record afterwards.
+//! Compares results with recorded output of the reference implementation (`pkg/ottl` 0.158).
+//!
+//! For each statement or condition, the recording has the result per item (`t`rue, `f`alse or `e`rror) or a
+//! `p`arse failure, and the changes to the record.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use serde_json::Value;
 
 const RECORDS: &str = include_str!("reference/records.json");
 const ANSWERS: &str = include_str!("reference/answers.jsonl");
-/// Where we answer otherwise on purpose: the beginnings of statements, and why.
+/// Intentional deviations: statement prefixes and their reasons.
 const DEVIATIONS: &str = include_str!("reference/deviations.txt");
 
-/// What a record says, by path.
+/// The values of a record, by path.
 type Leaves = BTreeMap<String, Value>;
 
 #[test]
@@ -45,7 +46,7 @@ fn statements_and_conditions_answer_as_the_reference_does() {
     assert!(unused.is_empty(), "no deviations any more: {unused:#?}");
 }
 
-/// Our verdict, what changed, and the last message.
+/// Runs a statement or condition. Returns the result, the changes and the last error message.
 fn ours(context: &str, record: &Value, is_condition: bool, text: &str) -> (String, Leaves, String) {
     let kind = match record {
         record if record.get("resourceSpans").is_some() => Kind::Traces,
@@ -118,7 +119,8 @@ fn leaves(json: &str) -> Leaves {
     leaves
 }
 
-/// Attributes go by their key and metrics by their name; resources and scopes have no place of their own.
+/// Flattens JSON into paths. Attributes are identified by key and metrics by name; resources and scopes have
+/// no index.
 fn flatten(path: &str, name: &str, value: &Value, leaves: &mut Leaves) {
     match value {
         Value::Object(fields) if !fields.is_empty() => {
@@ -143,7 +145,8 @@ fn flatten(path: &str, name: &str, value: &Value, leaves: &mut Leaves) {
     }
 }
 
-/// `1.0` is `1`, the last digits of a calculation may differ, and an empty list is as empty as an empty map.
+/// Normalizes a value so that `1.0` equals `1`, the last digits of a float are ignored, and an empty list
+/// equals an empty map.
 fn plain(value: &Value) -> Value {
     match value {
         Value::Number(number) => format!("{:.12e}", number.as_f64().unwrap()).parse::<f64>().unwrap().into(),

@@ -1,6 +1,6 @@
-//! Statements and conditions against the answers of the reference, and what mistakes are told.
+//! Tests statements and conditions against the reference implementation, and tests error messages.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod answers;
 mod messages;

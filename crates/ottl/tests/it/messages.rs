@@ -1,10 +1,10 @@
-//! What mistakes are told: the column, what was expected, and the nearest name. Each reads well after
-//! `statement 3: `.
+//! Tests error messages: the column, the expectation and the suggested name. Each message must be able to
+//! follow the prefix `statement 3: `.
 
 use otlp::Kind;
 use ottl::{Condition, Context, Statement, infer};
 
-/// Statements for spans, with what is said about them.
+/// Invalid statements for the span context, with their error messages.
 const STATEMENTS: &[(&str, &str)] = &[
     ("", "column 1: expected the name of a function, found the end"),
     (r#"set(name, "x""#, "column 14: expected `)` or `,`, found the end"),
@@ -159,7 +159,7 @@ fn the_lowest_context_that_is_named_is_found() {
     assert_eq!(found(&[set, "set(datapoint.attributes[\"a\"], 1)"], &[], Kind::Metrics), Ok("datapoint"));
     assert_eq!(found(&[set], &["log.severity_number > 5"], Kind::Logs), Ok("log"));
     assert_eq!(found(&[], &["instrumentation_scope.name == \"a\""], Kind::Logs), Ok("scope"));
-    // A function or an enumeration may need a lower one.
+    // A function or an enum symbol may require a lower context.
     assert_eq!(found(&[], &["resource.attributes[\"a\"] == SEVERITY_NUMBER_INFO"], Kind::Logs), Ok("log"));
     assert_eq!(found(&["set(span.name, \"a\")"], &["IsRootSpan()"], Kind::Traces), Ok("span"));
     for (statements, conditions, kind, message) in [
@@ -193,9 +193,11 @@ fn the_lowest_context_that_is_named_is_found() {
     }
 }
 
-/// What the reference makes of lists of statements: the context, or nothing if it refuses them. Two kinds
-/// that it refuses and we take are not among them: those that only name `instrumentation_scope`, and those
-/// that hand over a function whose name could be an enumeration's (`SHA256`).
+/// The context that the reference implementation infers for each list of statements, or nothing if it rejects
+/// the list.
+///
+/// Two cases that it rejects and this crate accepts are omitted: lists that refer only to
+/// `instrumentation_scope`, and lists that pass a function whose name looks like an enum symbol (`SHA256`).
 const CONTEXTS: &str = include_str!("reference/contexts.jsonl");
 
 #[test]

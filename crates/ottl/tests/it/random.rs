@@ -1,4 +1,4 @@
-//! Texts that nobody would write: none makes the parser or a statement panic.
+//! Property tests: arbitrary input must not make the parser or a statement panic.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use proptest::prelude::*;
 
 const ANSWERS: &str = include_str!("reference/answers.jsonl");
 
-/// The texts that the reference was asked.
+/// Generates statements from the recorded reference cases.
 fn texts() -> impl Strategy<Value = String> {
     let text =
         |line| serde_json::from_str::<Vec<serde_json::Value>>(line).unwrap()[3].as_str().unwrap().to_owned();
     prop::sample::select(ANSWERS.lines().filter(|line| line.len() < 300).map(text).collect::<Vec<_>>())
 }
 
-/// The same, cut and put together anew.
+/// Generates random concatenations of fragments of those statements.
 fn pieces() -> impl Strategy<Value = String> {
     let piece = (texts(), any::<prop::sample::Index>(), any::<prop::sample::Index>());
     let cut = piece.prop_map(|(text, from, to)| {
@@ -68,7 +68,7 @@ proptest! {
     }
 }
 
-/// What the reference worked on.
+/// Returns the input records of the reference cases.
 fn records(kind: Kind) -> Vec<String> {
     let records: BTreeMap<String, serde_json::Value> =
         serde_json::from_str(include_str!("reference/records.json")).unwrap();

@@ -1,4 +1,4 @@
-//! Points that have become alike are put together.
+//! Aggregates data points that have identical attributes after an edit.
 
 use otlp::{Entry, Message, Raw, Shape, Value, json_object};
 use proto::wire::signed;
@@ -19,7 +19,7 @@ pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     }
 }
 
-/// Keeps some attributes of each point.
+/// `aggregate_on_attributes`: keeps only the listed attributes and aggregates the points.
 pub(super) fn on(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
@@ -37,7 +37,7 @@ pub(super) fn on(
     })
 }
 
-/// Gives several values of an attribute the same new one.
+/// `aggregate_on_attribute_value`: maps several values of an attribute to one and aggregates the points.
 pub(super) fn on_value(
     arguments: &Arguments,
     entry: &mut Entry<'_>,
@@ -84,7 +84,7 @@ fn merge(
     Ok(())
 }
 
-/// What points have to have in common.
+/// Returns the grouping key. Points with equal keys are aggregated.
 fn key(point: &Message<'_>, shape: Shape, is_delta: bool) -> String {
     let mut key = String::new();
     json_object(&point.attributes(shape.attributes()), &mut key);
@@ -98,7 +98,7 @@ fn key(point: &Message<'_>, shape: Shape, is_delta: bool) -> String {
     format!("{key} {} {start} {more:?}", point.number(3))
 }
 
-/// The first point with what all of them say.
+/// Returns the first point with its value replaced by the aggregate of all points.
 fn number(mut points: Vec<Message<'static>>, how: &str) -> Message<'static> {
     let start = points.iter().map(|point| point.number(2)).min().unwrap_or(0);
     let is_double = points[0].double(4).is_some();
@@ -150,7 +150,7 @@ fn whole_together(mut values: Vec<i64>, how: &str) -> i64 {
     }
 }
 
-/// Histograms with the same buckets are always added up.
+/// Merges histograms with the same buckets. They are always summed, regardless of the aggregation function.
 fn histogram(mut points: Vec<Message<'static>>, shape: Shape) -> Result<Message<'static>, RunError> {
     let is_scaled = shape == Shape::Exponential;
     let (min, max, exemplars) = if is_scaled { (12, 13, 11) } else { (11, 12, 8) };
@@ -192,10 +192,11 @@ fn fields(message: &Message<'static>, number: u32) -> Vec<Raw<'static>> {
     found
 }
 
-/// Empty buckets that are made between those of two histograms: a sender chooses where they begin.
+/// The maximum distance between the bucket offsets of two histograms. Clients control the offsets, so the
+/// allocation needs a bound.
 const MAX_GAP: usize = 10_000;
 
-/// Adds buckets that may begin at another place.
+/// Adds exponential buckets, which may have a different offset.
 fn add_buckets(to: &mut Message<'static>, from: &Message<'static>, number: u32) -> Result<(), RunError> {
     let read = |message: &Message<'static>| {
         let content = message.bytes(number);

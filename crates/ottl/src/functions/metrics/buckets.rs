@@ -1,4 +1,4 @@
-//! `merge_histogram_buckets`: a histogram with fewer buckets.
+//! `merge_histogram_buckets`: reduces the number of buckets of a histogram.
 
 use otlp::{Entry, Shape};
 
@@ -22,7 +22,7 @@ pub(super) fn check(arguments: &Arguments) -> Result<(), String> {
     }
 }
 
-/// How many buckets there may be.
+/// Validates and converts the bucket limit.
 fn count(target: f64) -> Result<usize, String> {
     let is_count = target >= 1.0 && target.fract() == 0.0 && target < 1e18;
     if is_count { Ok(target as usize) } else { Err(format!("{target} is no number of buckets")) }
@@ -42,7 +42,7 @@ pub(super) fn merge(
     if counts.len() != bounds.len() + 1 || bounds.is_empty() {
         return Ok(());
     }
-    // The places of the bounds that stay.
+    // The indexes of the bounds to keep.
     let stays: Vec<usize> = if arguments.word(1) == Some("limit_buckets") {
         let limit = count(target)?;
         if counts.len() <= limit || !bounds.is_sorted_by(|a, b| a < b) {

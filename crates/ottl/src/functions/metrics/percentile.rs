@@ -1,4 +1,4 @@
-//! `extract_percentile_metric`: a gauge with the value below which a share of a histogram lies.
+//! `extract_percentile_metric`: derives a gauge with a percentile of a histogram.
 
 use otlp::{Entry, Message, Shape, Value};
 use proto::wire::signed;
@@ -61,7 +61,7 @@ pub(super) fn extract(
     Ok(())
 }
 
-/// The bucket in which the wanted one of all values lies, and how far into it, from 0 to 1.
+/// Returns the bucket that contains the observation of rank `wanted`, and the position within it from 0 to 1.
 fn bucket(counts: &[u64], wanted: u64) -> Result<(usize, f64), RunError> {
     let mut before = 0_u64;
     for (at, count) in counts.iter().enumerate() {
