@@ -1,19 +1,20 @@
-//! The only way in: whether bytes are what they should be, so that nobody further down has to doubt it. One
-//! bad sender would spoil the batch of all others at the next receiver.
+//! Validation of incoming OTLP. All received data passes through it, so that downstream code can rely on
+//! well-formed messages. Otherwise one bad client would make the next receiver reject a batch with the data
+//! of others.
 
 use proto::wire::{Malformed, Reader, Value};
 use proto::write;
 
 use crate::schema::{Field, Holds, Message, PAIR};
 
-/// Messages within messages: as deep as decoders with types go (prost's `RECURSION_LIMIT`).
+/// The maximum nesting depth of messages, which matches typed decoders (prost's `RECURSION_LIMIT`).
 pub(crate) const MAX_DEPTH: u32 = 100;
 
-/// Why bytes are refused.
+/// The reason why validation failed.
 pub(crate) enum Fault {
-    /// A text is no UTF-8, which can be mended.
+    /// A string is not valid UTF-8, which can be repaired.
     Text,
-    /// They can't be read.
+    /// The message cannot be decoded.
     Malformed(Malformed),
 }
 
@@ -23,7 +24,7 @@ impl From<Malformed> for Fault {
     }
 }
 
-/// Checks a message and everything in it, and counts its items.
+/// Validates a message recursively and returns the number of items in it.
 pub(crate) fn check(bytes: &[u8], message: &'static Message) -> Result<u32, Fault> {
     let mut items = 0;
     walk(Reader::new(bytes), message, MAX_DEPTH, &mut items)?;
@@ -42,7 +43,7 @@ fn walk(mut rest: Reader<'_>, message: &'static Message, depth: u32, items: &mut
                 if std::ptr::eq(inner, &PAIR) && is_plain_pair(content.rest()) => {}
             (Holds::Message(inner), Value::Bytes(content)) => walk(content, inner, depth - 1, items)?,
             (Holds::Text, Value::Bytes(text)) => {
-                // Most texts are short and ASCII, which is seen sooner.
+                // Most strings are short and ASCII, which is faster to check.
                 if !text.rest().is_ascii() {
                     std::str::from_utf8(text.rest()).map_err(|_| Fault::Text)?;
                 }
@@ -53,15 +54,15 @@ fn walk(mut rest: Reader<'_>, message: &'static Message, depth: u32, items: &mut
     Ok(())
 }
 
-/// Whether an attribute is as most are: a short key, then a short text. Tags and lengths are below 128 then,
-/// so that one look tells whether all of it is ASCII.
+/// The fast path for a typical attribute with a short key and a short string value. Its tags and lengths are
+/// all below 128, so a single ASCII check validates the whole message.
 fn is_plain_pair(pair: &[u8]) -> bool {
     let [0x0a, key, rest @ ..] = pair else { return false };
     let Some([0x12, value, 0x0a, length, text @ ..]) = rest.get(usize::from(*key)..) else { return false };
     usize::from(*length) == text.len() && usize::from(*value) == text.len() + 2 && pair.is_ascii()
 }
 
-/// Whether a value is of the field's type.
+/// Checks that a scalar value matches the field's type.
 fn leaf(field: &Field, holds: Holds, value: Value<'_>) -> Result<(), Malformed> {
     match (holds, value) {
         (Holds::Bytes, Value::Bytes(_))
@@ -75,7 +76,7 @@ fn leaf(field: &Field, holds: Holds, value: Value<'_>) -> Result<(), Malformed> 
     }
 }
 
-/// Several numbers in one field.
+/// Validates a packed repeated field.
 fn numbers(holds: Holds, mut packed: Reader<'_>) -> Result<(), Malformed> {
     match holds {
         Holds::Fixed64 | Holds::Double if packed.rest().len().is_multiple_of(8) => Ok(()),
@@ -89,8 +90,8 @@ fn numbers(holds: Holds, mut packed: Reader<'_>) -> Result<(), Malformed> {
     }
 }
 
-/// The same message with U+FFFD for what is no UTF-8: senders in several languages cut texts between the
-/// bytes of a character.
+/// Copies a message, replacing invalid UTF-8 with U+FFFD. Clients in several languages truncate strings in
+/// the middle of a character.
 pub(crate) fn mend(mut rest: Reader<'_>, message: &'static Message, depth: u32, out: &mut Vec<u8>) {
     while let (from, Ok(Some((number, value)))) = (rest.rest(), rest.field()) {
         let holds = message.field(number).map(|field| field.holds);

@@ -1,4 +1,4 @@
-//! Putting single items together: those with the same resource, scope and metric share them.
+//! Builds an export request from individual items, grouping them by resource, scope and metric.
 
 use std::collections::BTreeMap;
 
@@ -9,23 +9,23 @@ use crate::message::Message;
 use crate::rewrite::Entry;
 use crate::telemetry::Kind;
 
-/// An export request that grows by single items.
+/// A builder for an export request.
 #[derive(Debug)]
 pub struct Gather {
     kind: Kind,
     request: Group,
 }
 
-/// What has the same resource, say.
+/// A node of the request tree: a resource, scope, metric or data message.
 #[derive(Debug, Default)]
 struct Group {
     items: Vec<u8>,
-    /// By field number and fields of their own.
+    /// The child groups, keyed by field number and their own encoded fields.
     inner: BTreeMap<(u32, Vec<u8>), Group>,
 }
 
 impl Gather {
-    /// Nothing yet.
+    /// Creates an empty request.
     #[must_use]
     pub fn new(kind: Kind) -> Self {
         Self { kind, request: Group::default() }
@@ -54,7 +54,7 @@ impl Gather {
         write::message(number, &mut group.items, |out| entry.item.write(out));
     }
 
-    /// The export request.
+    /// Encodes the export request.
     #[must_use]
     pub fn finish(self) -> Bytes {
         let mut out = Vec::new();

@@ -1,5 +1,5 @@
-//! OTLP's JSON (<https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding>): read straight into the
-//! binary form, and written from it.
+//! OTLP/JSON (<https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding>), transcoded directly to and
+//! from binary protobuf.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -16,13 +16,13 @@ use crate::Kind;
 use crate::schema::{Field, Holds, Message, request};
 use crate::value::text;
 
-/// An export request out of its JSON.
+/// Transcodes an export request from JSON to protobuf.
 ///
 /// # Errors
-/// It is none; the message says where and why.
+/// Returns the position and cause if the input is not a valid export request.
 pub fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
-    // One text that was cut within a character is no reason to refuse all the others.
+    // One string that was truncated within a character must not cause the whole request to be rejected.
     read(kind, json).or_else(|error| match model::mended_json(json) {
         mended if mended == json => Err(error),
         mended => read(kind, &mended),
@@ -37,7 +37,7 @@ fn read(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     Ok(out)
 }
 
-/// What is in a message.
+/// Transcodes the fields of a message.
 struct Content<'o> {
     message: &'static Message,
     out: &'o mut Vec<u8>,
@@ -77,7 +77,8 @@ impl<'de> Visitor<'de> for Content<'_> {
 #[derive(serde::Deserialize)]
 struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
-/// Also as the `.proto` files call it: Go's collector takes that, though it is not allowed.
+/// Matches a JSON key against a field name. The specification forbids the snake_case names of the `.proto`
+/// files, but the Go collector accepts them, so this does too.
 fn is_named(name: &str, key: &str) -> bool {
     let mut key = key.chars();
     let same = name.chars().all(|letter| match key.next() {
@@ -87,7 +88,7 @@ fn is_named(name: &str, key: &str) -> bool {
     same && key.next().is_none()
 }
 
-/// A list of values.
+/// Transcodes a repeated field.
 struct Several<'o> {
     field: &'static Field,
     out: &'o mut Vec<u8>,
@@ -118,7 +119,7 @@ impl<'de> Visitor<'de> for Several<'_> {
     }
 }
 
-/// A value.
+/// Transcodes a single value.
 struct One<'o> {
     field: &'static Field,
     out: &'o mut Vec<u8>,
@@ -135,7 +136,7 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
             });
         }
         let scalar = match field.holds {
-            // serde_json's own reading of a number may be off in the last digit.
+            // The float parsing of `serde_json` can be off in the last digit.
             Holds::Double => match Option::<&RawValue>::deserialize(deserializer)? {
                 Some(written) => Scalar::Text(written.get().trim_matches('"').to_owned()),
                 None => Scalar::Null,
@@ -147,7 +148,7 @@ impl<'de> DeserializeSeed<'de> for One<'_> {
     }
 }
 
-/// A value that is no list and no object.
+/// A JSON value other than an array or an object.
 #[derive(Debug)]
 enum Scalar {
     Null,
@@ -203,7 +204,7 @@ impl Visitor<'_> for AnyScalar {
     }
 }
 
-/// Writes a field; `None` if the value is none for it.
+/// Writes a field. Returns `None` if the value does not match the field's type.
 fn put(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()> {
     if matches!(scalar, Scalar::Null) {
         return Some(());
@@ -233,7 +234,7 @@ fn put(field: &Field, scalar: &Scalar, out: &mut Vec<u8>) -> Option<()> {
         Holds::Fixed32 => write::fixed32(number, u32::try_from(as_int(scalar)?).ok()?, out),
         Holds::Fixed64 => write::fixed64(number, u64::try_from(as_int(scalar)?).ok()?, out),
         Holds::SignedFixed64 => write::fixed64(number, i64::try_from(as_int(scalar)?).ok()? as u64, out),
-        // NaN and Infinity, too.
+        // This also accepts NaN and Infinity.
         Holds::Double => write::fixed64(number, as_text(scalar)?.parse::<f64>().ok()?.to_bits(), out),
         Holds::Message(_) => return None,
     }
@@ -248,7 +249,7 @@ fn as_flag(scalar: &Scalar) -> Option<bool> {
     if let Scalar::Flag(flag) = scalar { Some(*flag) } else { None }
 }
 
-/// A whole number, also as a text, or with a fraction of zero.
+/// Converts an integer, a numeric string or an integral float.
 fn as_int(scalar: &Scalar) -> Option<i128> {
     match scalar {
         Scalar::Int(number) => Some(*number),
@@ -258,7 +259,7 @@ fn as_int(scalar: &Scalar) -> Option<i128> {
     }
 }
 
-/// The 64 bits of a number with or without a sign.
+/// Returns the bits of a signed or unsigned 64-bit integer.
 fn as_bits(number: i128) -> Option<u64> {
     u64::try_from(number).or_else(|_| i64::try_from(number).map(|number| number as u64)).ok()
 }
@@ -278,7 +279,7 @@ fn from_hex(text: &str) -> Option<Vec<u8>> {
     digits.chunks(2).map(byte).collect()
 }
 
-/// An export request as JSON.
+/// Transcodes an export request from protobuf to JSON.
 #[must_use]
 pub fn to_json(kind: Kind, request_bytes: &[u8]) -> String {
     let mut out = String::with_capacity(request_bytes.len() * 3);
@@ -314,7 +315,7 @@ fn object(message: &'static Message, content: &[u8], out: &mut String) {
     out.push('}');
 }
 
-/// The values of a field, packed ones one by one.
+/// Iterates over the values of a field, unpacking packed values.
 fn of_field<'a>(content: &'a [u8], field: &'static Field) -> impl Iterator<Item = Value<'a>> {
     let mut rest = Reader::new(content);
     let mut packed = Reader::new(&[]);
@@ -356,7 +357,7 @@ fn one(holds: Holds, value: Value<'_>, out: &mut String) {
     out.push_str(&written);
 }
 
-/// A double as JSON has it, and as protobuf writes what JSON has not.
+/// Formats a double as a JSON number, or as protobuf's string for NaN and infinities.
 fn double(number: f64) -> String {
     match number {
         number if number.is_nan() => "\"NaN\"".to_owned(),
@@ -366,14 +367,14 @@ fn double(number: f64) -> String {
     }
 }
 
-/// The ID of a trace or span as it is written. One of nothing but zeros is none
+/// Formats a trace or span ID in hexadecimal. An all-zero ID is invalid and yields an empty string
 /// (<https://www.w3.org/TR/trace-context/#trace-id>).
 #[must_use]
 pub fn id(bytes: &[u8]) -> String {
     if bytes.iter().all(|byte| *byte == 0) { String::new() } else { hex(bytes) }
 }
 
-/// Hexadecimal digits, as IDs are written.
+/// Formats bytes in lowercase hexadecimal.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

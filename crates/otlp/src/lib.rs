@@ -1,7 +1,10 @@
-//! OpenTelemetry's data. It travels as the bytes that came, which are checked once ([`Telemetry::received`]):
-//! merging is putting export requests one after the other, and only an edit copies ([`Telemetry::rewrite`]).
+//! OpenTelemetry data, kept in its protobuf encoding.
 //!
-//! The crate knows neither networks nor configurations. Typed messages are in `proto` for tests alone.
+//! The bytes are validated once on arrival ([`Telemetry::received`]). Merging concatenates export requests,
+//! and only edits copy data ([`Telemetry::rewrite`]).
+//!
+//! The crate contains no networking or configuration code. The typed messages in `proto` are used only by
+//! tests.
 
 mod check;
 mod gather;
@@ -31,7 +34,7 @@ pub use telemetry::{Kind, Otlp, Part, Telemetry};
 pub use value::{Value, json_object, json_text, write_pair};
 pub use walk::{Group, Points, Shape};
 
-/// Now, in nanoseconds since the epoch.
+/// Returns the current time in nanoseconds since the epoch.
 #[must_use]
 pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_nanos() as u64)

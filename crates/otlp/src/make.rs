@@ -1,5 +1,5 @@
-//! Metrics that components make themselves: written as OTLP, with attributes that are written once and known
-//! by their bytes.
+//! Encodes the OTLP metrics that components generate. Attribute sets are encoded once and identified by their
+//! bytes.
 
 use std::collections::VecDeque;
 
@@ -9,29 +9,28 @@ use proto::write;
 use crate::value::{self, Value, contents};
 use crate::walk::Shape;
 
-/// Attributes as they are in a number's data point. Equal ones have equal bytes if they are in the same
-/// order.
+/// Attributes, encoded as fields of a number data point. Equal attributes in the same order have equal bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Pairs(Vec<u8>);
 
 impl Pairs {
-    /// Appends one.
+    /// Appends an attribute.
     pub fn push(&mut self, key: &str, value: &Value<'_>) {
         write::message(NUMBER_ATTRIBUTES, &mut self.0, |out| value::write_pair(key, value, out));
     }
 
-    /// Their encoded size in bytes.
+    /// Returns the encoded size in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         self.0.len()
     }
 
-    /// Forgets them and keeps the memory.
+    /// Removes all attributes and keeps the allocation.
     pub fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// The same as the field of another message.
+    /// Writes the attributes with another field number.
     pub fn write(&self, field: u32, out: &mut Vec<u8>) {
         contents(Reader::new(&self.0)).for_each(|(_, pair)| write::bytes(field, pair, out));
     }
@@ -41,12 +40,12 @@ const NUMBER_ATTRIBUTES: u32 = 7;
 const HISTOGRAM_ATTRIBUTES: u32 = 9;
 const EXPONENTIAL_ATTRIBUTES: u32 = 1;
 
-/// What a point covers, in nanoseconds since the epoch.
+/// The time range of a data point, in nanoseconds since the epoch.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
-    /// Its beginning.
+    /// The start time.
     pub start: u64,
-    /// Its end.
+    /// The end time.
     pub end: u64,
 }
 
@@ -57,16 +56,16 @@ impl Span {
     }
 }
 
-/// An example of what was measured.
+/// An exemplar of a measurement.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Exemplar {
-    /// When.
+    /// The time of the measurement, in nanoseconds since the epoch.
     pub time: u64,
-    /// What.
+    /// The measured value.
     pub value: f64,
-    /// In which trace.
+    /// The trace ID.
     pub trace: Vec<u8>,
-    /// In which span.
+    /// The span ID.
     pub span: Vec<u8>,
 }
 
@@ -79,8 +78,8 @@ impl Exemplar {
     }
 }
 
-/// Writes a `ResourceMetrics` with one scope; `metrics` writes what [`metric`] does. `ResourceSpans` have the
-/// same fields.
+/// Writes a `ResourceMetrics` with one scope. `metrics` writes its content with [`metric`]. A `ResourceSpans`
+/// has the same field numbers.
 pub fn resource(about: &[u8], scope: &str, out: &mut Vec<u8>, metrics: impl FnOnce(&mut Vec<u8>)) {
     write::message(1, out, |out| {
         write::bytes(1, about, out);
@@ -91,8 +90,8 @@ pub fn resource(about: &[u8], scope: &str, out: &mut Vec<u8>, metrics: impl FnOn
     });
 }
 
-/// Writes a metric; `points` writes its points. A sum only rises; `is_delta`: each point is about its own
-/// span.
+/// Writes a metric. `points` writes its data points. Sums are monotonic, and `is_delta` selects delta
+/// temporality.
 pub fn metric(
     name: &str,
     [description, unit]: [&str; 2],
@@ -117,7 +116,7 @@ pub fn metric(
     });
 }
 
-/// Writes a whole number as a point.
+/// Writes an integer data point.
 pub fn count(pairs: &Pairs, span: Span, count: u64, exemplars: &[Exemplar], out: &mut Vec<u8>) {
     write::message(1, out, |out| {
         span.write(out);
@@ -127,12 +126,12 @@ pub fn count(pairs: &Pairs, span: Span, count: u64, exemplars: &[Exemplar], out:
     });
 }
 
-/// A histogram that grows.
+/// A histogram that accumulates observations.
 #[derive(Clone, Debug)]
 pub enum Histogram {
-    /// With these bounds.
+    /// A histogram with explicit bucket bounds.
     Explicit(Buckets),
-    /// With bounds that follow the values.
+    /// An exponential histogram, whose scale adapts to the values.
     Exponential(Exponential),
 }
 
@@ -144,19 +143,19 @@ pub struct Buckets {
 }
 
 impl Histogram {
-    /// With bounds that are given again with each call.
+    /// Creates an explicit-bucket histogram. The caller must pass the same `bounds` to later calls.
     #[must_use]
     pub fn explicit(bounds: &[f64]) -> Self {
         Self::Explicit(Buckets { sum: 0.0, counts: vec![0; bounds.len() + 1] })
     }
 
-    /// With at most so many buckets.
+    /// Creates an exponential histogram with at most `max_size` buckets.
     #[must_use]
     pub fn exponential(max_size: usize) -> Self {
         Self::Exponential(Exponential { max_size: max_size.max(2), ..Exponential::default() })
     }
 
-    /// Adds a value that is not negative.
+    /// Records a non-negative value.
     pub fn observe(&mut self, value: f64, bounds: &[f64]) {
         match self {
             Self::Explicit(buckets) => {
@@ -168,7 +167,7 @@ impl Histogram {
         }
     }
 
-    /// What its points are.
+    /// Returns the metric type.
     #[must_use]
     pub const fn shape(&self) -> Shape {
         match self {
@@ -177,7 +176,7 @@ impl Histogram {
         }
     }
 
-    /// Writes it as a point.
+    /// Writes the histogram as a data point.
     pub fn write(
         &self,
         pairs: &Pairs,
@@ -219,7 +218,7 @@ impl Histogram {
 #[derive(Clone, Debug, Default)]
 pub struct Exponential {
     max_size: usize,
-    /// None before the first value above 0.
+    /// `None` until the first positive value.
     scale: Option<i32>,
     sum: f64,
     zeros: u64,
@@ -228,7 +227,7 @@ pub struct Exponential {
     counts: VecDeque<u64>,
 }
 
-/// The finest scale that the specification knows.
+/// The highest scale in the specification.
 const MAX_SCALE: i32 = 20;
 
 impl Exponential {
@@ -260,7 +259,7 @@ impl Exponential {
         self.counts[at] += 1;
     }
 
-    /// Joins each two buckets.
+    /// Lowers the scale by one, merging each pair of buckets.
     fn halve(&mut self) {
         let mut joined = VecDeque::with_capacity(self.counts.len() / 2 + 1);
         let offset = self.offset >> 1;
@@ -342,7 +341,7 @@ mod tests {
             let scale = histogram.scale.unwrap();
             let mut expected = vec![0_u64; histogram.counts.len()];
             for value in &values {
-                // By the finest scale first, as that is where values on a bound were put.
+                // Index at the highest scale first, because that decides the bucket of a value on a boundary.
                 let at = (index(*value, MAX_SCALE) >> (MAX_SCALE - scale)) - histogram.offset;
                 expected[at as usize] += 1;
             }

@@ -1,4 +1,5 @@
-//! A message that can be edited: read where it lies, and opened into a list of fields by the first change.
+//! An editable protobuf message. Reads use the encoded bytes in place; the first edit "opens" the message
+//! into a list of fields.
 
 use std::borrow::Cow;
 
@@ -8,16 +9,16 @@ use proto::write;
 use crate::seek::{inner, seek};
 use crate::value::{self, Value};
 
-/// What a field holds, as it is on the wire.
+/// A field value in its wire representation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Raw<'a> {
-    /// A number.
+    /// A varint.
     Number(u64),
     /// Eight bytes.
     Fixed64(u64),
     /// Four bytes.
     Fixed32(u32),
-    /// A text, bytes or a message.
+    /// A string, bytes or a nested message.
     Bytes(Cow<'a, [u8]>),
 }
 
@@ -42,7 +43,7 @@ impl Raw<'_> {
         }
     }
 
-    /// Whether proto3 leaves such a value out.
+    /// Returns whether this is a default value, which proto3 omits.
     fn is_default(&self) -> bool {
         match self {
             Self::Number(value) | Self::Fixed64(value) => *value == 0,
@@ -61,36 +62,36 @@ impl Raw<'_> {
     }
 }
 
-/// See the module.
+/// An editable view of an encoded message.
 #[derive(Clone, Debug, Default)]
 pub struct Message<'a> {
-    /// As it came; counts until it is opened.
+    /// The original bytes, which are authoritative until the message is opened.
     content: &'a [u8],
     fields: Vec<(u32, Raw<'a>)>,
-    /// The most common edit does not open it.
+    /// Appended attributes. Adding an attribute is the most common edit and does not open the message.
     added: Option<Added>,
     is_open: bool,
     is_changed: bool,
 }
 
-/// New attributes of a message that is not open.
+/// Attributes that were added without opening the message.
 #[derive(Clone, Debug)]
 struct Added {
     number: u32,
-    /// Where in the content the older ones end.
+    /// The offset in the content at which the existing attributes end.
     at: usize,
-    /// Whole fields.
+    /// The encoded fields, including their tags.
     fields: Vec<u8>,
 }
 
 impl<'a> Message<'a> {
-    /// A message as it came.
+    /// Wraps an encoded message.
     #[must_use]
     pub fn new(content: &'a [u8]) -> Self {
         Self { content, ..Self::default() }
     }
 
-    /// A message that may have been made by an edit.
+    /// Wraps borrowed or owned bytes, such as the result of an edit.
     #[must_use]
     pub fn of(content: Cow<'a, [u8]>) -> Self {
         match content {
@@ -102,37 +103,37 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// The same without some of its fields.
+    /// Wraps an encoded message, omitting the fields for which `goes` returns true.
     pub(crate) fn without(content: &'a [u8], goes: impl Fn(u32) -> bool) -> Self {
         let mut message = Self::new(content);
         message.open().retain(|(number, _)| !goes(*number));
         Self { is_changed: false, ..message }
     }
 
-    /// The same with memory of another one.
+    /// Wraps an encoded message, reusing the field buffer of another message.
     pub(crate) fn reusing(content: &'a [u8], mut fields: Vec<(u32, Raw<'a>)>) -> Self {
         fields.clear();
         Self { content, fields, ..Self::default() }
     }
 
-    /// Gives the memory back.
+    /// Returns the field buffer for reuse.
     pub(crate) fn into_memory(self) -> Vec<(u32, Raw<'a>)> {
         self.fields
     }
 
-    /// The bytes that it came as.
+    /// Returns the original bytes, without edits.
     #[must_use]
     pub fn content(&self) -> &'a [u8] {
         self.content
     }
 
-    /// Whether anything was written into it.
+    /// Returns whether the message has been edited.
     #[must_use]
     pub fn is_changed(&self) -> bool {
         self.is_changed
     }
 
-    /// Writes its content.
+    /// Encodes the message's fields.
     pub fn write(&self, out: &mut Vec<u8>) {
         if self.is_open {
             self.fields.iter().for_each(|(number, value)| value.write(*number, out));
@@ -144,7 +145,8 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Of a message that is not open: what stands before the added attributes, these, and the rest.
+    /// Returns the bytes before the added attributes, the added attributes, and the bytes after them. Valid
+    /// only if the message is not open.
     fn pieces(&self) -> (&'a [u8], &[u8], &'a [u8]) {
         match &self.added {
             Some(added) => (&self.content[..added.at], &added.fields, &self.content[added.at..]),
@@ -152,7 +154,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Shows the fields in order, until `see` has seen enough and says false.
+    /// Calls `see` for each field in order, until it returns false.
     pub fn each(&self, see: &mut dyn FnMut(u32, &Raw<'a>) -> bool) {
         if self.is_open {
             let _all = self.fields.iter().all(|(number, value)| see(*number, value));
@@ -164,7 +166,7 @@ impl<'a> Message<'a> {
             && fields_of(after).all(|(number, value)| see(number, &value));
     }
 
-    /// The value of a field; the last one if there are several.
+    /// Returns the value of a field, or the last value if the field is repeated.
     #[must_use]
     pub fn get(&self, number: u32) -> Option<Raw<'a>> {
         if self.is_open {
@@ -182,7 +184,7 @@ impl<'a> Message<'a> {
         found.map(Raw::from)
     }
 
-    /// A number, or the bits of a double; 0 if it is not there.
+    /// Returns an integer field or the bits of a double, or 0 if the field is absent.
     #[must_use]
     pub fn number(&self, number: u32) -> u64 {
         match self.get(number) {
@@ -192,19 +194,19 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// A double, if it is there.
+    /// Returns a double field, if present.
     #[must_use]
     pub fn double(&self, number: u32) -> Option<f64> {
         if let Some(Raw::Fixed64(bits)) = self.get(number) { Some(f64::from_bits(bits)) } else { None }
     }
 
-    /// Bytes; none if they are not there.
+    /// Returns a bytes field, which is empty if absent.
     #[must_use]
     pub fn bytes(&self, number: u32) -> Cow<'a, [u8]> {
         if let Some(Raw::Bytes(content)) = self.get(number) { content } else { Cow::default() }
     }
 
-    /// A text; empty if it is not there.
+    /// Returns a string field, which is empty if absent.
     #[must_use]
     pub fn text(&self, number: u32) -> Cow<'a, str> {
         match self.bytes(number) {
@@ -213,7 +215,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// An `AnyValue`, if it is there.
+    /// Returns an `AnyValue` field, if present.
     #[must_use]
     pub fn value(&self, number: u32) -> Option<Value<'a>> {
         match self.get(number)? {
@@ -223,12 +225,12 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Replaces a field; `None`, 0 and what is empty take it away.
+    /// Sets a field. `None`, 0 and empty values remove it.
     pub fn set(&mut self, number: u32, value: Option<Raw<'a>>) {
         self.replace(number, value.filter(|value| !value.is_default()));
     }
 
-    /// Replaces a field whose value counts even if it is 0: one of several that exclude each other.
+    /// Replaces all values of a field. Default values are kept, as members of a `oneof` require.
     pub fn replace(&mut self, number: u32, values: impl IntoIterator<Item = Raw<'a>>) {
         let fields = self.open();
         let at = fields.iter().position(|(other, _)| *other >= number).unwrap_or(fields.len());
@@ -236,14 +238,14 @@ impl<'a> Message<'a> {
         fields.splice(at..at, values.into_iter().map(|value| (number, value)));
     }
 
-    /// Replaces an `AnyValue`.
+    /// Sets an `AnyValue` field.
     pub fn set_value(&mut self, number: u32, value: &Value<'a>) {
         let mut content = Vec::new();
         value.write(&mut content);
         self.replace(number, [Raw::Bytes(content.into())]);
     }
 
-    /// The fields, to be changed.
+    /// Opens the message, marks it as changed and returns its fields.
     fn open(&mut self) -> &mut Vec<(u32, Raw<'a>)> {
         self.is_changed = true;
         if !self.is_open {
@@ -258,9 +260,9 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Attributes: the `KeyValue`s of the field `number`.
+/// Access to attributes, which are the `KeyValue`s in the field `number`.
 impl<'a> Message<'a> {
-    /// The value of an attribute.
+    /// Returns the value of an attribute.
     #[must_use]
     pub fn attribute(&self, number: u32, key: &str) -> Option<Value<'a>> {
         if !self.is_open {
@@ -278,7 +280,7 @@ impl<'a> Message<'a> {
         found
     }
 
-    /// All attributes.
+    /// Returns all attributes.
     #[must_use]
     pub fn attributes(&self, number: u32) -> Vec<(Cow<'a, str>, Value<'a>)> {
         let mut all = Vec::new();
@@ -291,7 +293,7 @@ impl<'a> Message<'a> {
         all
     }
 
-    /// Replaces an attribute, or adds it as the last one.
+    /// Replaces an attribute, or appends it if it is new.
     pub fn set_attribute(&mut self, number: u32, key: &str, value: &Value<'_>) {
         if let Some(added) = self.room_for(number, key) {
             return write::message(number, added, |out| value::write_pair(key, value, out));
@@ -309,7 +311,8 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Where an attribute can be written without opening the message: if it is new, and has neighbours.
+    /// Returns the buffer to which an attribute can be appended without opening the message. This requires a
+    /// new key and at least one existing attribute.
     fn room_for(&mut self, number: u32, key: &str) -> Option<&mut Vec<u8>> {
         if self.is_open {
             return None;
@@ -330,7 +333,7 @@ impl<'a> Message<'a> {
         self.replace(number, pairs.iter().map(write));
     }
 
-    /// Keeps the attributes of which `keeps` says so. The message is touched only if one goes.
+    /// Retains the attributes for which `keeps` returns true. The message is opened only if one is removed.
     pub fn retain_attributes(&mut self, number: u32, mut keeps: impl FnMut(&str) -> bool) {
         let mut goes = false;
         self.each(&mut |other, field| {
@@ -342,7 +345,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// Takes an attribute away; whether it was there.
+    /// Removes an attribute and returns whether it was present.
     pub fn remove_attribute(&mut self, number: u32, key: &str) -> bool {
         let is_it = |(other, field): &(u32, Raw<'a>)| *other == number && is_of(field, key);
         let is_there = if self.is_open {
@@ -362,7 +365,8 @@ fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, Raw<'_>)> {
     std::iter::from_fn(move || rest.field().ok()?.map(|(number, value)| (number, value.into())))
 }
 
-/// The `KeyValue` with this key; or else where the last one ends, which is 0 without any.
+/// Finds the `KeyValue` with this key. If there is none, the error is the end offset of the last attribute,
+/// or 0 without attributes.
 fn pair<'a>(content: &'a [u8], number: u32, key: &str) -> Result<&'a [u8], usize> {
     let mut rest = content;
     while let Some((pair, after)) = seek(rest, number).and_then(inner) {

@@ -1,23 +1,23 @@
-//! Who sent telemetry.
+//! Metadata about the client that sent telemetry.
 
 use std::net::IpAddr;
 
-/// Names and values.
+/// A list of name-value pairs.
 pub type Named = Vec<(Box<str>, Box<str>)>;
 
-/// What is known of a request, for components that ask after it.
+/// The metadata of a request, for components that use it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Origin {
-    /// The sender's address.
+    /// The client's IP address.
     pub peer: Option<IpAddr>,
-    /// The request's headers, if the receiver was told to keep them, by name.
+    /// The request headers, if the receiver is configured to keep them.
     pub headers: Named,
-    /// What authentication found out, by name.
+    /// The attributes that authentication produced.
     pub attributes: Named,
 }
 
 impl Origin {
-    /// The values of a header; names are the same in any case.
+    /// Iterates over the values of a header. The name is case-insensitive.
     pub fn header<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let of_name = move |(other, _): &&(Box<str>, Box<str>)| other.eq_ignore_ascii_case(name);
         self.headers.iter().filter(of_name).map(|(_, value)| &**value)

@@ -1,4 +1,4 @@
-//! Numbers of repeated fields, packed or one by one: readers have to accept both
+//! Reads repeated numeric fields. Decoders must accept both the packed and the unpacked encoding
 //! (<https://protobuf.dev/programming-guides/encoding/#packed>).
 
 use proto::wire::Reader;

@@ -1,4 +1,4 @@
-//! Editing telemetry: everything is written anew in one pass, and what nobody changed is copied as it is.
+//! Edits telemetry by re-encoding it in a single pass. Unchanged messages are copied verbatim.
 
 use bytes::Bytes;
 use proto::wire::Reader;
@@ -12,23 +12,23 @@ use crate::telemetry::{Kind, Part, Telemetry};
 use crate::value::contents;
 use crate::walk::{Group, Shape};
 
-/// What is edited.
+/// The level at which entries are visited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
     /// Resources.
     Resource,
     /// Scopes.
     Scope,
-    /// Metrics as a whole; of traces and logs, as [`Level::Item`].
+    /// Whole metrics. For traces and logs, this is the same as [`Level::Item`].
     Metric,
     /// Spans, data points and log records.
     Item,
 }
 
-/// Something that is edited, with what is around it. Everything that is there may be changed.
+/// An item being edited, with its enclosing messages. All of the messages can be modified.
 #[derive(Clone, Debug)]
 pub struct Entry<'a> {
-    /// What it is.
+    /// The signal type.
     pub kind: Kind,
     /// The `Resource`.
     pub resource: Message<'a>,
@@ -36,20 +36,20 @@ pub struct Entry<'a> {
     pub scope: Message<'a>,
     /// The `Metric` of a data point without its points; empty elsewhere.
     pub metric: Message<'a>,
-    /// What the metric's points have in common: a `Sum` without its points, say.
+    /// The metric's data message, such as a `Sum`, without its points.
     pub data: Message<'a>,
-    /// What the metric's points are.
+    /// The metric type.
     pub shape: Shape,
     /// The span, log record or data point; at [`Level::Metric`], the metric with its points.
     pub item: Message<'a>,
-    /// An event of the span, while somebody goes through those; empty elsewhere.
+    /// The current span event while iterating over events; empty otherwise.
     pub event: Message<'a>,
-    /// Who has sent it.
+    /// The metadata of the request that carried the item.
     pub origin: Option<&'a Origin>,
 }
 
 impl Entry<'_> {
-    /// The field of the item that has its attributes.
+    /// Returns the field number of the item's attributes.
     #[must_use]
     pub const fn attributes(&self) -> u32 {
         match self.kind {
@@ -59,8 +59,8 @@ impl Entry<'_> {
         }
     }
 
-    /// Shows each event of the span in [`Entry::event`] to `edit`, with its number; those of which it says so
-    /// stay.
+    /// Calls `edit` for each span event, with the event in [`Entry::event`] and its index as the argument.
+    /// Events for which `edit` returns false are removed.
     pub fn each_event(&mut self, mut edit: impl FnMut(&mut Self, usize) -> bool) {
         const EVENTS: u32 = 11;
         let (mut events, mut is_changed) = (Vec::new(), false);
@@ -88,12 +88,14 @@ impl Entry<'_> {
     }
 }
 
-/// Says whether the entry stays.
+/// A callback that edits an entry and returns whether to keep it.
 type Edit<'e> = dyn FnMut(&mut Entry<'_>) -> bool + 'e;
 
 impl Telemetry {
-    /// Shows everything on a level to `edit`, which may change it, and says whether it stays. What is empty
-    /// then goes. Parts of which nothing is left are settled.
+    /// Calls `edit` for each entry at `level`. The callback may modify the entry, and returns whether to keep
+    /// it.
+    ///
+    /// Groups that become empty are removed, and the receipts of parts that become empty are acknowledged.
     #[must_use]
     pub fn rewrite(self, level: Level, edit: &mut Edit<'_>) -> Self {
         let kind = self.kind();
@@ -129,9 +131,9 @@ struct Pass<'a, 'e, 'f> {
     entry: Entry<'a>,
     out: Vec<u8>,
     is_changed: bool,
-    /// Items that went.
+    /// The number of removed items.
     gone: usize,
-    /// Memory of an opened item.
+    /// The field buffer, which is reused between items.
     spare: Vec<(u32, Raw<'a>)>,
 }
 
@@ -140,7 +142,7 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         let [resource, scope, metric, data, item, event] = [(); 6].map(|()| Message::default());
         let (shape, origin) = (Shape::default(), part.origin.as_deref());
         let entry = Entry { kind, resource, scope, metric, data, shape, item, event, origin };
-        // With room for a new attribute in each item: to grow, all of it would be copied.
+        // Reserve space for one new attribute per item, because growing would copy the whole buffer.
         let out = Vec::with_capacity(part.bytes.len() + part.items * 32 + 1024);
         Self { level, edit, entry, out, is_changed: false, gone: 0, spare: Vec::new() }
     }
@@ -149,7 +151,7 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         if depth == 0 { &mut self.entry.resource } else { &mut self.entry.scope }
     }
 
-    /// A resource or a scope; whether it stays.
+    /// Rewrites a resource or a scope and returns whether it is kept.
     fn group(&mut self, content: &'a [u8], depth: usize) -> bool {
         let group = Group::read(content);
         *self.about(depth) = group.about();
@@ -181,7 +183,7 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         true
     }
 
-    /// Writes what the group is about, in place of `len` bytes of before; how long it is now.
+    /// Replaces `len` bytes at `at` with the group's resource or scope, and returns the new length.
     fn header(&mut self, depth: usize, at: usize, len: usize) -> usize {
         let about = std::mem::take(self.about(depth));
         let mut header = Vec::new();
@@ -201,7 +203,7 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         false
     }
 
-    /// What is in a group; whether it stays.
+    /// Rewrites a child of a group and returns whether it is kept.
     fn inner(&mut self, content: &'a [u8], depth: usize) -> bool {
         let is_metric = self.entry.kind == Kind::Metrics;
         match (depth, self.level) {
@@ -215,7 +217,7 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         }
     }
 
-    /// A metric whose points are edited; whether any stays.
+    /// Rewrites the data points of a metric and returns whether the metric is kept.
     fn metric(&mut self, content: &'a [u8]) -> bool {
         let data = contents(Reader::new(content))
             .filter_map(|(number, content)| Some((Shape::of(number)?, content)))
@@ -253,7 +255,7 @@ impl<'a, 'e, 'f> Pass<'a, 'e, 'f> {
         true
     }
 
-    /// What is edited; whether it stays.
+    /// Edits an item and returns whether it is kept.
     fn item(&mut self, number: u32, content: &'a [u8]) -> bool {
         self.entry.item = Message::reusing(content, std::mem::take(&mut self.spare));
         let stays = (self.edit)(&mut self.entry);

@@ -1,57 +1,57 @@
-//! The messages of OTLP 1 as a table: what has to be checked, how each field is called in JSON
+//! The schema of OTLP 1 as tables, for validation and JSON transcoding
 //! (<https://github.com/open-telemetry/opentelemetry-proto/tree/v1.9.0/opentelemetry/proto>).
 
 use crate::Kind;
 
-/// A message.
+/// The schema of a message.
 pub struct Message {
-    /// Its fields.
+    /// The message's fields.
     pub fields: &'static [Field],
-    /// Whether it is a span, a data point or a log record.
+    /// Whether the message is a span, a data point or a log record.
     pub is_item: bool,
-    /// By field number: one more than the place in `fields`.
+    /// For each field number, the index in `fields` plus one, or 0 if there is no such field.
     slots: [u8; SLOTS],
 }
 
-/// No field has a higher number.
+/// One more than the highest field number.
 const SLOTS: usize = 17;
 
 /// A field of a message.
 pub struct Field {
-    /// Its number.
+    /// The field number.
     pub number: u32,
-    /// Its name in JSON.
+    /// The JSON name.
     pub name: &'static str,
-    /// What it holds.
+    /// The field's type.
     pub holds: Holds,
-    /// Whether there may be several.
+    /// Whether the field is repeated.
     pub repeated: bool,
 }
 
-/// What a field holds.
+/// The type of a field.
 #[derive(Clone, Copy)]
 pub enum Holds {
-    /// Text.
+    /// A string.
     Text,
     /// Bytes; in JSON, base64.
     Bytes,
-    /// An ID of so many bytes, or none; in JSON, hexadecimal.
+    /// An ID that is empty or has the given length; in JSON, hexadecimal.
     Id(usize),
-    /// True or false.
+    /// A boolean.
     Flag,
     /// `uint32` or `int32`.
     Short,
-    /// `uint64` or `int64`; in JSON, a text.
+    /// `uint64` or `int64`; in JSON, a string.
     Long,
     /// `sint32`.
     Signed,
-    /// An enumeration: what its names in JSON begin with, and the names from 0 on.
+    /// An enum: the prefix of its JSON names, and the names in numeric order from 0.
     Choice(&'static str, &'static [&'static str]),
     /// `fixed32`.
     Fixed32,
-    /// `fixed64`; in JSON, a text.
+    /// `fixed64`; in JSON, a string.
     Fixed64,
-    /// `sfixed64`; in JSON, a text.
+    /// `sfixed64`; in JSON, a string.
     SignedFixed64,
     /// A double.
     Double,
@@ -74,7 +74,7 @@ impl Message {
         Self { is_item: true, ..Self::new(fields) }
     }
 
-    /// The field with this number; none if it is newer than this table.
+    /// Returns the field with this number, or `None` if it is unknown, as from a newer OTLP version.
     #[inline]
     pub fn field(&self, number: u32) -> Option<&'static Field> {
         let slot = *self.slots.get(number as usize)? as usize;
@@ -98,7 +98,7 @@ const fn messages(number: u32, name: &'static str, of: &'static Message) -> Fiel
     many(number, name, Holds::Message(of))
 }
 
-/// What is exported at a time.
+/// Returns the schema of a signal's export request.
 #[must_use]
 pub const fn request(kind: Kind) -> &'static Message {
     match kind {
@@ -108,7 +108,7 @@ pub const fn request(kind: Kind) -> &'static Message {
     }
 }
 
-/// The message that a field holds.
+/// Returns the schema of a nested message.
 pub(crate) fn inner(of: &Message, number: u32) -> Option<&'static Message> {
     if let Holds::Message(inner) = of.field(number)?.holds { Some(inner) } else { None }
 }
@@ -149,7 +149,7 @@ static SCOPE_LOGS: Message = Message::new(&[
     one(3, "schemaUrl", Holds::Text),
 ]);
 
-/// A value of any kind.
+/// The schema of `AnyValue`.
 pub static VALUE: Message = Message::new(&[
     one(1, "stringValue", Holds::Text),
     one(2, "boolValue", Holds::Flag),
@@ -222,7 +222,7 @@ static STATUS: Message = Message::new(&[
     one(3, "code", Holds::Choice("STATUS_CODE_", &["UNSET", "OK", "ERROR"])),
 ]);
 
-/// The names of severities, from 0 on.
+/// The severity names in numeric order from 0.
 #[rustfmt::skip]
 pub const SEVERITIES: &[&str] = &[
     "UNSPECIFIED", "TRACE", "TRACE2", "TRACE3", "TRACE4", "DEBUG", "DEBUG2", "DEBUG3", "DEBUG4", "INFO", "INFO2", "INFO3",

@@ -1,7 +1,7 @@
-//! Finding a field in a message that was checked before: conditions do this for each record, so the fields
-//! before it are stepped over without a look at what is in them.
+//! Fast field lookup in validated messages. Conditions look up fields for every record, so preceding fields
+//! are skipped without decoding.
 
-/// The rest of a message from the next field with this number on.
+/// Returns the rest of the message, starting at the next field with this number.
 #[inline(always)]
 pub(crate) fn seek(mut rest: &[u8], number: u32) -> Option<&[u8]> {
     loop {
@@ -21,7 +21,8 @@ pub(crate) fn seek(mut rest: &[u8], number: u32) -> Option<&[u8]> {
     }
 }
 
-/// The text or message in the field that the bytes begin with, and what comes after it.
+/// Splits off the payload of the length-delimited field at the start of `from`, and returns it with the
+/// remainder.
 #[inline]
 pub(crate) fn inner(from: &[u8]) -> Option<(&[u8], &[u8])> {
     let (tag, after) = varint(from)?;

@@ -1,4 +1,4 @@
-//! Spans, data points and log records as somebody reads them who watches what passes.
+//! Renders spans, data points and log records for live debugging.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::walk::{Points, Shape};
 
 type Labels<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
-/// The items of all resources; each has the attributes of its resource as well.
+/// Iterates over all items. The labels of each item include its resource attributes.
 pub(crate) fn items(telemetry: &Telemetry) -> impl Iterator<Item = ItemRef<'_>> {
     let kind = telemetry.kind();
     telemetry.resources().flat_map(move |resource| {

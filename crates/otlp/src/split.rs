@@ -1,4 +1,4 @@
-//! Cutting telemetry into pieces: between items, with resource, scope and metric repeated in each piece.
+//! Splits telemetry between items. Each piece repeats the enclosing resource, scope and metric.
 
 use std::mem::{replace, take};
 
@@ -9,8 +9,8 @@ use crate::telemetry::{Kind, Part, Telemetry};
 use crate::walk::Shape;
 
 impl Telemetry {
-    /// Pieces of at most so many items and bytes, but for one item that is larger. Parts that are small
-    /// enough are not copied.
+    /// Splits into pieces of at most `max_items` items and `max_bytes` bytes. A single larger item exceeds
+    /// the byte limit. Parts that fit are not copied.
     #[must_use]
     pub fn split(self, max_items: usize, max_bytes: usize) -> Vec<Self> {
         let kind = self.kind();
@@ -18,7 +18,7 @@ impl Telemetry {
         let (mut items, mut bytes) = (0, 0);
         for part in self.into_parts() {
             if part.items == 0 {
-                part.receipt.settle(); // an empty request is as good as delivered
+                part.receipt.settle(); // an empty request counts as delivered
                 continue;
             }
             if part.items + items <= max_items && part.bytes.len() + bytes <= max_bytes {
@@ -36,14 +36,14 @@ impl Telemetry {
                 (items, bytes) = (items + piece.items, bytes + piece.bytes.len());
                 last.push(piece);
             }
-            part.receipt.settle(); // the pieces have their own
+            part.receipt.settle(); // the pieces hold their own receipts
         }
         pieces.extend(Some(last).filter(|last| !last.is_empty()));
         pieces
     }
 }
 
-/// Cuts a part; the first piece may be smaller than the others.
+/// Splits a part. `first` has the limits of the first piece, which may be lower than those of the `others`.
 fn cut(kind: Kind, part: &Part, first: (usize, usize), others: (usize, usize)) -> Vec<Part> {
     let mut cutter =
         Cutter { kind, room: first, others, out: Vec::new(), items: 0, frames: Vec::new(), cut: vec![] };
@@ -53,29 +53,30 @@ fn cut(kind: Kind, part: &Part, first: (usize, usize), others: (usize, usize)) -
     cutter.cut.into_iter().map(piece).collect()
 }
 
-/// A message that is open. Its fields, but for what lies in it, are repeated in each piece.
+/// An enclosing message that is being written. Its fields, except for its children, are repeated in each
+/// piece.
 struct Frame<'a> {
     number: u32,
     content: &'a [u8],
     open: Open,
-    /// Bytes and items that were before it.
+    /// The number of bytes and items in the piece before this message.
     before: (usize, usize),
 }
 
 struct Cutter<'a> {
     kind: Kind,
-    /// What the piece may have, and what later ones may.
+    /// The item and byte limits of the current piece. `others` has those of later pieces.
     room: (usize, usize),
     others: (usize, usize),
     out: Vec<u8>,
     items: usize,
-    /// The messages that are open.
+    /// The stack of enclosing messages.
     frames: Vec<Frame<'a>>,
     cut: Vec<(Vec<u8>, usize)>,
 }
 
 impl<'a> Cutter<'a> {
-    /// What lies in a message `depth` levels down.
+    /// Copies the children of a message at nesting level `depth`.
     fn inside(&mut self, content: &'a [u8], depth: usize) {
         let mut rest = Reader::new(content);
         while let Ok(Some((number, value))) = rest.field() {
@@ -94,7 +95,8 @@ impl<'a> Cutter<'a> {
         }
     }
 
-    /// Whether a field leads to items: whether it is one. Request, resource, scope; then metric and data.
+    /// Classifies a field: `Some(true)` is an item, `Some(false)` contains items, and `None` is neither. The
+    /// levels are request, resource, scope, metric and data.
     fn is_inner(&self, depth: usize, number: u32) -> Option<bool> {
         let is_metric = self.kind == Kind::Metrics;
         match (depth, number) {
@@ -106,7 +108,7 @@ impl<'a> Cutter<'a> {
         }
     }
 
-    /// Begins a message with the fields that are not taken apart.
+    /// Starts a message and writes the fields that do not contain items.
     fn open(&mut self, number: u32, content: &'a [u8], depth: usize) {
         let before = (self.out.len(), self.items);
         let open = Open::new(number, 3, &mut self.out);
@@ -128,10 +130,10 @@ impl<'a> Cutter<'a> {
         self.items += 1;
     }
 
-    /// Ends a piece and begins the next one at the same place.
+    /// Finishes the current piece and starts the next one with the same enclosing messages.
     fn turn(&mut self) {
         let frames = take(&mut self.frames);
-        // What has no item in this piece has begun too early.
+        // Remove enclosing messages that have no item in this piece.
         let filled = frames.iter().take_while(|frame| frame.before.1 < self.items).count();
         if let Some(empty) = frames.get(filled) {
             self.out.truncate(empty.before.0);

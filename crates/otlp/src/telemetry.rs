@@ -1,4 +1,4 @@
-//! Telemetry on its way: whole pieces of export requests.
+//! The unit in which OTLP data flows through pipelines: a list of encoded export requests.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use proto::wire::{Malformed, Reader};
 use crate::check::{self, Fault, MAX_DEPTH};
 use crate::{Origin, schema, show};
 
-/// What there is.
+/// An OpenTelemetry signal type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Kind {
     /// Spans.
@@ -22,10 +22,10 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// All of them.
+    /// All signal types.
     pub const ALL: [Self; 3] = [Self::Traces, Self::Metrics, Self::Logs];
 
-    /// As blocks, paths and folders call it.
+    /// Returns the name used in blocks, paths and directories.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -35,7 +35,7 @@ impl Kind {
         }
     }
 
-    /// What it consists of, as the names of metrics have it.
+    /// Returns the name of the signal's items, as used in metric names.
     #[must_use]
     pub const fn items(self) -> &'static str {
         match self {
@@ -46,29 +46,29 @@ impl Kind {
     }
 }
 
-/// Data of one kind. A clone shares the bytes.
+/// Telemetry of one signal type. Clones share the bytes.
 #[derive(Clone, Debug)]
 pub struct Telemetry {
     kind: Kind,
     parts: Vec<Part>,
 }
 
-/// What came together.
+/// Data that arrived in one request.
 #[derive(Clone, Debug, Default)]
 pub struct Part {
-    /// An export request: any number of them one after the other are one again, as it has nothing but one
-    /// repeated field.
+    /// An encoded export request. It consists of a single repeated field, so concatenated requests form a
+    /// valid request.
     pub bytes: Bytes,
-    /// How many spans, data points or log records it has.
+    /// The number of spans, data points or log records.
     pub items: usize,
-    /// Where it came from.
+    /// The metadata of the request.
     pub origin: Option<Arc<Origin>>,
-    /// Whoever keeps it settles this.
+    /// The receipt, which the component that stores the data acknowledges.
     pub receipt: Receipt,
 }
 
 impl Part {
-    /// The same telemetry for somebody who only reads it: nobody waits for what becomes of this copy.
+    /// Returns a copy without the receipt, for read-only consumers.
     #[must_use]
     pub fn content(&self) -> Self {
         Self {
@@ -81,10 +81,11 @@ impl Part {
 }
 
 impl Telemetry {
-    /// An export request as it came. Texts that are no UTF-8 are mended; Go's collector takes them, too.
+    /// Validates a received export request. Invalid UTF-8 in strings is repaired, because the Go collector
+    /// also accepts such requests.
     ///
     /// # Errors
-    /// It is no such request.
+    /// Returns an error if the bytes are not a valid export request.
     pub fn received(kind: Kind, bytes: Bytes) -> Result<Self, Malformed> {
         let schema = schema::request(kind);
         let (bytes, items) = match check::check(&bytes, schema) {
@@ -103,49 +104,49 @@ impl Telemetry {
         Ok(Self::of(kind, Part { bytes, items: items as usize, ..Part::default() }))
     }
 
-    /// One part, which is known to be right.
+    /// Wraps a part that is known to be valid.
     #[must_use]
     pub fn of(kind: Kind, part: Part) -> Self {
         Self { kind, parts: vec![part] }
     }
 
-    /// Nothing yet.
+    /// Creates empty telemetry.
     #[must_use]
     pub const fn empty(kind: Kind) -> Self {
         Self { kind, parts: Vec::new() }
     }
 
-    /// What it is.
+    /// Returns the signal type.
     #[must_use]
     pub const fn kind(&self) -> Kind {
         self.kind
     }
 
-    /// How many spans, data points or log records.
+    /// Returns the number of spans, data points or log records.
     #[must_use]
     pub fn items(&self) -> usize {
         self.parts.iter().map(|part| part.items).sum()
     }
 
-    /// How many bytes.
+    /// Returns the encoded size in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.parts.iter().map(|part| part.bytes.len()).sum()
     }
 
-    /// Whether there is nothing in it.
+    /// Returns whether there is no data.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.parts.iter().all(|part| part.bytes.is_empty())
     }
 
-    /// What it is made of.
+    /// Returns the parts.
     #[must_use]
     pub fn parts(&self) -> &[Part] {
         &self.parts
     }
 
-    /// Takes it apart.
+    /// Consumes the telemetry and returns its parts.
     #[must_use]
     pub fn into_parts(self) -> Vec<Part> {
         self.parts
@@ -161,14 +162,13 @@ impl Telemetry {
         self.parts.extend(other.parts);
     }
 
-    /// Each part made anew by `edit`.
+    /// Replaces each part with the result of `edit`.
     #[must_use]
     pub fn map(self, edit: impl FnMut(Part) -> Part) -> Self {
         Self { kind: self.kind, parts: self.parts.into_iter().map(edit).collect() }
     }
 
-    /// Says of each part where it came from, and who waits to know that it is safe. Earlier receipts are
-    /// settled.
+    /// Sets the origin and the receipt of every part. The previous receipts are acknowledged.
     #[must_use]
     pub fn with(self, origin: Option<Arc<Origin>>, receipt: &Receipt) -> Self {
         self.map(|Part { bytes, items, receipt: earlier, .. }| {
@@ -178,7 +178,7 @@ impl Telemetry {
     }
 }
 
-/// OpenTelemetry's data.
+/// The signal type of OpenTelemetry data.
 pub enum Otlp {}
 
 impl Signal for Otlp {

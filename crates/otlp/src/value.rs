@@ -1,4 +1,4 @@
-//! Values of attributes and bodies: of any kind, borrowed from the telemetry where nothing was changed.
+//! Attribute and body values, which borrow from the telemetry unless they were modified.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -11,34 +11,34 @@ use proto::write;
 use crate::message::Raw;
 use crate::seek::{inner, seek};
 
-/// A value of any kind.
+/// A decoded `AnyValue`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value<'a> {
-    /// None.
+    /// No value.
     #[default]
     Empty,
-    /// Text.
+    /// A string.
     Text(Cow<'a, str>),
-    /// True or false.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Int(i64),
-    /// A number.
+    /// A floating-point number.
     Double(f64),
     /// Bytes.
     Bytes(Cow<'a, [u8]>),
-    /// Values in order.
+    /// An array.
     List(Vec<Value<'a>>),
-    /// Values with names, in order.
+    /// An ordered list of key-value pairs.
     Map(Vec<(Cow<'a, str>, Value<'a>)>),
 }
 
 impl<'a> Value<'a> {
-    /// Reads an `AnyValue` that was checked when it came in.
+    /// Decodes a validated `AnyValue`.
     #[must_use]
     pub fn read(content: &'a [u8]) -> Self {
         if let (Some(0x0a), Some((content, []))) = (content.first(), inner(content)) {
-            return Self::Text(text(content)); // nothing but a text, as most are
+            return Self::Text(text(content)); // the common case: a single string
         }
         let mut rest = Reader::new(content);
         let mut value = Self::Empty;
@@ -61,7 +61,7 @@ impl<'a> Value<'a> {
         value
     }
 
-    /// Writes it as an `AnyValue`.
+    /// Encodes the value as an `AnyValue`.
     pub fn write(&self, out: &mut Vec<u8>) {
         match self {
             Self::Empty => {}
@@ -81,7 +81,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The same value, which borrows nothing.
+    /// Converts into a value that owns its data.
     #[must_use]
     pub fn into_owned(self) -> Value<'static> {
         match self {
@@ -99,7 +99,8 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// It as a text: numbers with their digits, lists and maps as JSON, bytes as base64, nothing as nothing.
+    /// Converts to a string. Lists and maps become JSON, bytes become base64, and an empty value becomes an
+    /// empty string.
     #[must_use]
     pub fn to_text(&self) -> Cow<'_, str> {
         match self {
@@ -121,7 +122,7 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Appends it as JSON, as Go writes it: maps in the order of their keys.
+    /// Appends the value as JSON in Go's format, with sorted map keys.
     pub fn write_json(&self, out: &mut String) {
         self.json(true, out);
     }
@@ -147,14 +148,14 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// The text, if it is one.
+    /// Returns the string if the value is one.
     #[must_use]
     pub fn as_text(&self) -> Option<&str> {
         if let Self::Text(text) = self { Some(text) } else { None }
     }
 }
 
-/// Appends attributes as a JSON object, in the order of their keys; of equal ones the last counts.
+/// Appends attributes as a JSON object with sorted keys. For duplicate keys, the last value wins.
 pub fn json_object(pairs: &[(Cow<'_, str>, Value<'_>)], out: &mut String) {
     object(pairs, true, out);
 }
@@ -171,12 +172,13 @@ fn object(pairs: &[(Cow<'_, str>, Value<'_>)], is_for_pages: bool, out: &mut Str
     out.push('}');
 }
 
-/// Appends a JSON text. Go writes `<`, `>` and `&` as numbers, so that pages can have it as it is.
+/// Appends a JSON string. Like Go, this escapes `<`, `>` and `&` so that the output is safe in HTML.
 pub fn json_text(text: &str, out: &mut String) {
     text_in_json(text, true, out);
 }
 
-/// `is_for_pages` is for `<`, `>` and `&`: Go writes them as they are where a value becomes a text.
+/// Appends a JSON string. `is_for_pages` enables the escaping of `<`, `>` and `&`, which Go omits when it
+/// converts a value to a string.
 fn text_in_json(text: &str, is_for_pages: bool, out: &mut String) {
     out.push('"');
     for letter in text.chars() {
@@ -198,7 +200,7 @@ fn text_in_json(text: &str, is_for_pages: bool, out: &mut String) {
     out.push('"');
 }
 
-/// A number as Go writes it into JSON: with an exponent below 1e-6 and from 1e21 on.
+/// Formats a number like Go's JSON encoder, which uses an exponent below 1e-6 and from 1e21.
 fn double(number: f64) -> String {
     let size = number.abs();
     if size != 0.0 && !(1e-6..1e21).contains(&size) && size.is_finite() {
@@ -226,12 +228,12 @@ impl From<i64> for Value<'_> {
     }
 }
 
-/// Reads a text that was checked when it came in.
+/// Decodes a validated string.
 pub(crate) fn text(content: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(content).map_or_else(|_| String::from_utf8_lossy(content), Cow::Borrowed)
 }
 
-/// The messages in a message, with their field numbers.
+/// Iterates over the length-delimited fields of a message, with their field numbers.
 pub(crate) fn contents(mut rest: Reader<'_>) -> impl Iterator<Item = (u32, &[u8])> {
     std::iter::from_fn(move || {
         while let Ok(Some((number, value))) = rest.field() {
@@ -265,7 +267,7 @@ pub(crate) fn key(content: &[u8]) -> &[u8] {
 #[inline]
 pub(crate) fn has_key(pair: &[u8], wanted: &str) -> bool {
     match pair {
-        // The key comes first and is short, as a rule.
+        // The key is usually short and the first field.
         [0x0a, len @ ..0x80, rest @ ..] => {
             usize::from(*len) == wanted.len() && rest.starts_with(wanted.as_bytes())
         }
@@ -279,7 +281,7 @@ pub fn write_pair(key: &str, value: &Value<'_>, out: &mut Vec<u8>) {
     write::message(2, out, |out| value.write(out));
 }
 
-/// Reads a `KeyValue` out of a field.
+/// Decodes a `KeyValue` from a field.
 pub(crate) fn raw_pair<'a>(field: &Raw<'a>) -> (Cow<'a, str>, Value<'a>) {
     match field {
         Raw::Bytes(Cow::Borrowed(content)) => pair(content),

@@ -1,4 +1,4 @@
-//! Reading telemetry in place: resources, their scopes, and the items of those.
+//! Iterates over resources, scopes and items in place.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use crate::message::Message;
 use crate::telemetry::Telemetry;
 use crate::value::{contents, text};
 
-/// A resource or a scope, with what belongs to it.
+/// A resource or a scope, with its children.
 #[derive(Clone, Copy, Debug)]
 pub struct Group<'a> {
     /// The `Resource` or `InstrumentationScope`.
@@ -18,7 +18,7 @@ pub struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    /// Reads a `ResourceSpans`, `ScopeSpans` and so on.
+    /// Reads a `ResourceSpans`, a `ScopeSpans`, or their equivalent for metrics or logs.
     pub(crate) fn read(content: &'a [u8]) -> Self {
         let mut group = Self { about: &[], schema_url: &[], content };
         for (number, field) in contents(Reader::new(content)) {
@@ -37,7 +37,7 @@ impl<'a> Group<'a> {
         Message::new(self.about)
     }
 
-    /// Where its schema is described.
+    /// Returns the schema URL.
     #[must_use]
     pub fn schema_url(&self) -> Cow<'a, str> {
         text(self.schema_url)
@@ -58,19 +58,19 @@ impl<'a> Group<'a> {
     }
 }
 
-/// What the points of a metric are; the numbers are those of the fields of `Metric`.
+/// The type of a metric. The discriminants are field numbers of `Metric`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Shape {
-    /// Numbers that go up and down.
+    /// A gauge.
     #[default]
     Gauge = 5,
-    /// Sums.
+    /// A sum.
     Sum = 7,
-    /// Histograms with bounds.
+    /// A histogram with explicit bounds.
     Histogram = 9,
-    /// Histograms with a scale.
+    /// An exponential histogram.
     Exponential = 10,
-    /// Quantiles.
+    /// A summary.
     Summary = 11,
 }
 
@@ -86,7 +86,7 @@ impl Shape {
         })
     }
 
-    /// The field of a point that has its attributes.
+    /// Returns the field number of a data point's attributes.
     #[must_use]
     pub const fn attributes(self) -> u32 {
         match self {
@@ -100,17 +100,17 @@ impl Shape {
 /// The points of a metric.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Points<'a> {
-    /// What they are.
+    /// The metric type.
     pub shape: Shape,
-    /// How they are aggregated: 1 for deltas, 2 for what adds up; 0 if it says nothing.
+    /// The aggregation temporality: 0 for unspecified, 1 for delta, 2 for cumulative.
     pub temporality: u64,
-    /// Whether a sum only rises.
+    /// Whether a sum is monotonic.
     pub is_monotonic: bool,
     content: &'a [u8],
 }
 
 impl<'a> Points<'a> {
-    /// The points of a `Metric`; none if it has no data.
+    /// Reads the data points of a `Metric`. Returns `None` if the metric has no data.
     #[must_use]
     pub fn of(metric: &'a [u8]) -> Option<Self> {
         let (shape, content) = contents(Reader::new(metric))
@@ -128,14 +128,14 @@ impl<'a> Points<'a> {
         Some(points)
     }
 
-    /// One after the other.
+    /// Iterates over the encoded data points.
     pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         contents(Reader::new(self.content)).filter(|(number, _)| *number == 1).map(|(_, content)| content)
     }
 }
 
 impl Telemetry {
-    /// The resources, with what belongs to them.
+    /// Iterates over the resources.
     pub fn resources(&self) -> impl Iterator<Item = Group<'_>> {
         let parts = self.parts().iter();
         parts.flat_map(|part| contents(Reader::new(&part.bytes))).map(|(_, content)| Group::read(content))

@@ -1,6 +1,6 @@
-//! Telemetry against the typed messages of `prost`, with random requests of all three kinds.
+//! Compares this crate with the typed messages of `prost`, using random requests of all three signals.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod random;
 
@@ -19,7 +19,7 @@ fn request(kind: Kind, seed: u64) -> Bytes {
     Random(seed | 1).message(schema::request(kind), 9).into()
 }
 
-/// How many items a typed decoder finds, and what it makes of the request.
+/// Decodes a request with `prost`, and returns its item count and its re-encoded bytes.
 fn typed(kind: Kind, bytes: &[u8]) -> (usize, Vec<u8>) {
     match kind {
         Kind::Traces => {
@@ -144,7 +144,8 @@ fn ids(telemetry: &Telemetry) -> Vec<Vec<u8>> {
     found
 }
 
-/// What a rewrite leaves: a resource always has its `resource`, be it empty.
+/// Returns the normalized output of a rewrite, in which every resource has a `resource` field, even if it is
+/// empty.
 fn without_bare(kind: Kind, bytes: &Bytes, level: Level) -> Vec<u8> {
     let telemetry = Telemetry::received(kind, bytes.clone()).unwrap();
     all(&telemetry.rewrite(level, &mut |entry| {
@@ -153,7 +154,7 @@ fn without_bare(kind: Kind, bytes: &Bytes, level: Level) -> Vec<u8> {
     }))
 }
 
-/// Of one log record.
+/// Builds a request with one log record.
 fn logs(text: &[u8]) -> Bytes {
     let mut out = Vec::new();
     proto::write::message(1, &mut out, |out| {

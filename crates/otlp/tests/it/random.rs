@@ -1,4 +1,4 @@
-//! Random messages of a schema, as a typed encoder writes them.
+//! Generates random messages for a schema, encoded as a typed encoder would.
 
 use otlp::schema::{Field, Holds, Message};
 use proto::write;
@@ -19,7 +19,8 @@ impl Random {
         (0..=len).map(|_| ['a', 'b', 'ä', '.', '"', '\n', '🦀', '0'][self.below(8) as usize]).collect()
     }
 
-    /// Fields in the order of their numbers, none with its default, and of those that exclude each other one.
+    /// Generates a message with its fields in numeric order, no default values, and at most one member of
+    /// each `oneof`.
     pub fn message(&mut self, message: &'static Message, depth: u32) -> Vec<u8> {
         let mut out = Vec::new();
         let mut fields: Vec<&Field> = message.fields.iter().collect();
