@@ -1,8 +1,8 @@
-//! Parsing and identifying an unchanged body, next to a bare scan for newlines of the same body in the same
-//! run. The goal is at least a quarter of the scan's speed. Compare the `fastest` column: the machine may be
+//! Benchmarks parsing and identifying an unchanged body against a plain newline scan of the same body. The
+//! goal is at least a quarter of the scan's speed. Compare the `fastest` column, because the machine may be
 //! shared.
 
-#![allow(clippy::unwrap_used)] // a benchmark stops at the first surprise
+#![allow(clippy::unwrap_used)] // a panic fails the benchmark
 
 mod corpus;
 mod variants;
@@ -16,7 +16,7 @@ fn main() {
     divan::main();
 }
 
-/// What a scrape does to recognise its series: a hash of the text at the expected place.
+/// Recognizes series as a scrape does, by the hash of the text at the expected position.
 #[derive(Default)]
 struct Positional {
     texts: Vec<u64>,
@@ -84,7 +84,7 @@ fn newline_scan(bencher: Bencher) {
     });
 }
 
-/// Parses bodies of the same series again and again, after the first of them was learnt.
+/// Repeatedly parses a body whose series were learned from an earlier body.
 fn identify(bencher: Bencher, format: Format, body: impl Fn(u64) -> String) {
     let (first, body) = (body(7), body(8));
     let mut parser = Parser::default();
@@ -136,7 +136,7 @@ fn open_metrics_exemplar_in_ten(bencher: Bencher) {
     });
 }
 
-/// No `_created` lines, but looked for.
+/// Looks for `_created` lines in a body that has none.
 #[divan::bench]
 fn start_times_none(bencher: Bencher) {
     identify(bencher, START_TIMES, |seed| variants::open_metrics(&corpus::body(seed)));
@@ -149,7 +149,7 @@ fn start_times(bencher: Bencher) {
     });
 }
 
-/// The same body with the `_created` lines as samples.
+/// Parses the same body, treating the `_created` lines as samples.
 #[divan::bench]
 fn start_times_as_samples(bencher: Bencher) {
     identify(bencher, OPEN_METRICS, |seed| {

@@ -1,11 +1,13 @@
-//! Unchanged bodies in the protobuf format, parsed and identified: the series of the text benchmark, classic
-//! histograms, native ones. Beside them decoding with prost, which is what a parser over generated types
-//! would pay before it begins, and the conversion of classic histograms, in both formats. Compare the
-//! `fastest` column: the machine may be shared.
+//! Benchmarks parsing and identifying unchanged protobuf bodies: the series of the text benchmark, classic
+//! histograms and native histograms.
+//!
+//! The baseline is decoding with prost, which is the minimum cost of a parser built on generated types. The
+//! conversion of classic histograms is measured in both formats. Compare the `fastest` column, because the
+//! machine may be shared.
 
-#![allow(clippy::unwrap_used)] // a benchmark stops at the first surprise
+#![allow(clippy::unwrap_used)] // a panic fails the benchmark
 
-#[allow(dead_code)] // each bench uses some of its bodies
+#[allow(dead_code)] // each benchmark uses only part of the module
 mod corpus;
 
 use std::convert::Infallible;
@@ -24,7 +26,8 @@ fn main() {
     divan::main();
 }
 
-/// What a scrape does to recognise its series: a hash of the text at the expected place, else the next one.
+/// Recognizes series as a scrape does, by the hash of the text at the expected position, or else at the next
+/// one.
 #[derive(Default)]
 struct Positional {
     texts: Vec<u64>,
@@ -148,7 +151,7 @@ fn encode(families: &[MetricFamily]) -> Vec<u8> {
     families.iter().flat_map(MetricFamily::encode_length_delimited_to_vec).collect()
 }
 
-/// Ten families of ten histograms each, as web servers expose them.
+/// Ten families of ten histograms each, like those of a web server.
 fn histograms(fill: impl Fn(u64) -> Histogram) -> Vec<u8> {
     let family = |number: u64| MetricFamily {
         name: format!("http_server_request_duration_{number}_seconds"),

@@ -1,18 +1,18 @@
-//! A label set under construction: names and values in one reused text, so that learning a series costs few
+//! A reusable label buffer. Names and values share one string, so that learning a series needs few
 //! allocations.
 
 use std::ops::Range;
 
-/// A name that occurs more than once among labels with values.
+/// The error for a label name that occurs more than once with non-empty values.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("label {name:?} occurs twice")]
 pub struct DuplicateLabel {
-    /// The name.
+    /// The duplicate name.
     pub name: Box<str>,
 }
 
-/// Labels in one text. Values may be empty here: with `honor_labels` an empty exposed value keeps the
-/// target's label away.
+/// A list of labels stored in one string. Values may be empty, because with `honor_labels` an empty exposed
+/// value suppresses the target's label.
 #[derive(Debug, Default, Clone)]
 pub struct LabelBuffer {
     text: String,
@@ -20,31 +20,31 @@ pub struct LabelBuffer {
 }
 
 impl LabelBuffer {
-    /// Forgets all labels and keeps the memory.
+    /// Removes all labels and keeps the allocation.
     pub fn clear(&mut self) {
         self.text.clear();
         self.pairs.clear();
     }
 
-    /// Adds a label at the end, whatever is there already.
+    /// Appends a label without checking for duplicates.
     pub fn push(&mut self, name: &str, value: &str) {
         let name = self.append(name);
         let value = self.append(value);
         self.pairs.push((name, value));
     }
 
-    /// Adds a label whose texts are still escaped as in the exposition format.
+    /// Appends a label, resolving the exposition format's escapes in its name and value.
     pub(crate) fn push_escaped(&mut self, name: &str, value: &str) {
         let name = self.append_unescaped(name);
         let value = self.append_unescaped(value);
         self.pairs.push((name, value));
     }
 
-    /// Puts the labels into name order.
+    /// Sorts the labels by name.
     ///
     /// # Errors
-    /// [`DuplicateLabel`] if a name occurs twice. As in Prometheus, one empty value among them takes all
-    /// labels of that name away instead; they stay as one label with an empty value.
+    /// Returns [`DuplicateLabel`] if a name occurs twice. As in Prometheus, it is not an error if one of the
+    /// duplicates has an empty value; they then collapse into one label with an empty value.
     pub fn sort(&mut self) -> Result<(), DuplicateLabel> {
         let text = &self.text;
         let of = |range: &Range<u32>| &text[range.start as usize..range.end as usize];
@@ -61,24 +61,24 @@ impl LabelBuffer {
         Ok(())
     }
 
-    /// All labels as (name, value), in the order of the last [`LabelBuffer::sort`].
+    /// Iterates over the (name, value) pairs, which are sorted after [`LabelBuffer::sort`].
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> + Clone {
         self.pairs.iter().map(|(name, value)| (self.of(name), self.of(value)))
     }
 
-    /// The value of `name`, empty or not, if it is there. Looks at every label: sets are small.
+    /// Returns the value of `name`, which may be empty. The search is linear because label sets are small.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.iter().find(|(n, _)| *n == name).map(|(_, value)| value)
     }
 
-    /// How many labels there are.
+    /// Returns the number of labels.
     #[must_use]
     pub fn len(&self) -> usize {
         self.pairs.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no labels.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pairs.is_empty()

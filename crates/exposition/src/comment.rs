@@ -1,4 +1,4 @@
-//! Lines that begin with `#`: comments, and what they say about families. Only HELP and TYPE can be wrong.
+//! Parses lines that start with `#`: comments and family metadata. Only HELP and TYPE lines can be invalid.
 
 use model::MetricType;
 
@@ -8,15 +8,14 @@ use crate::series::{
 };
 use crate::visitor::Entry;
 
-/// What a line that begins with `#` turned out to be, with its length up to and without the newline that ends
-/// it.
+/// A parsed `#` line, with its length excluding the terminating newline.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Comment<'a> {
-    /// Nothing that anyone needs to know.
+    /// An ordinary comment.
     Plain(usize),
-    /// Something about a family. The entry is there if it was asked for and its texts are UTF-8.
+    /// Family metadata. `entry` is set if it was requested and its strings are valid UTF-8.
     About { kind: Option<MetricType>, entry: Option<Entry<'a>>, end: usize },
-    /// Prometheus takes a NUL in a comment without a space after `#` for the end of the body.
+    /// Prometheus treats a NUL in a comment that has no space after `#` as the end of the body.
     EndOfBody,
 }
 
@@ -27,8 +26,8 @@ enum Keyword {
     Unit,
 }
 
-/// Reads the comment whose `#` is at `hash`; the line's newline is at `newline`, but a quoted family name may
-/// reach over it.
+/// Parses the comment whose `#` is at `hash`. `newline` is the offset of the line's newline, but a quoted
+/// family name may extend past it.
 pub(crate) fn read(text: &[u8], hash: usize, newline: usize, want: bool) -> Result<Comment<'_>, Stop> {
     let word = skip_spaces(text, hash + 1);
     if word == hash + 1 {
@@ -53,7 +52,8 @@ pub(crate) fn read(text: &[u8], hash: usize, newline: usize, want: bool) -> Resu
     about(text, keyword, name, newline, want)
 }
 
-/// The keyword and its length where NULs stand between its letters: Prometheus skips them.
+/// Matches a keyword with NULs between its letters, which Prometheus skips. Returns the keyword and its
+/// length.
 fn keyword_with_nuls(line: &[u8]) -> Option<(Keyword, usize)> {
     let words: [(&[u8], _); 2] = [(b"HELP", Keyword::Help), (b"TYPE", Keyword::Type)];
     words.into_iter().find_map(|(word, keyword)| {
@@ -77,7 +77,7 @@ fn about(
         (&text[name + 1..end - 1], end)
     } else if starts_metric(first) {
         if keyword == Keyword::Help && !want {
-            // Where the name ends changes no verdict, as anything may follow it.
+            // The end of the name does not affect validity, because anything may follow it.
             return help_of(text, name, newline);
         }
         if let Some(kind) = plain_type(&text[name..newline]).filter(|_| !want) {
@@ -106,7 +106,7 @@ fn about(
     Ok(Comment::About { kind: Some(kind), entry: family.map(|family| Entry::Type { family, kind }), end })
 }
 
-/// A HELP line whose bare name nobody asks for.
+/// Validates a HELP line with an unquoted name when the entry is not needed.
 fn help_of(text: &[u8], name: usize, newline: usize) -> Result<Comment<'_>, Stop> {
     if is_plain(&text[name..newline]) {
         return Ok(Comment::About { kind: None, entry: None, end: newline });
@@ -119,7 +119,7 @@ fn help_of(text: &[u8], name: usize, newline: usize) -> Result<Comment<'_>, Stop
     Ok(Comment::About { kind: None, entry: None, end: newline })
 }
 
-/// The type in a line of a bare name, a space and a type.
+/// The fast path for a line that consists of an unquoted name, a space and a type.
 fn plain_type(line: &[u8]) -> Option<MetricType> {
     let space = memchr::memrchr(b' ', line)?;
     let kind = metric_type(&line[space + 1..])?;
@@ -128,20 +128,20 @@ fn plain_type(line: &[u8]) -> Option<MetricType> {
     (!blocks.iter().any(|block| other(block)) && !other(rest)).then_some(kind)
 }
 
-/// As [`continues_metric`], by comparisons: those compile to vector instructions, a table doesn't.
+/// Like [`continues_metric`], but uses comparisons, which vectorize, instead of a lookup table.
 fn is_metric_byte(byte: u8) -> bool {
     ((byte | 0x20).wrapping_sub(b'a') < 26) | (byte.wrapping_sub(b'0') < 11) | (byte == b'_')
 }
 
-/// Whether all bytes are ASCII and none is NUL. Without an early end within a block, so that it compiles to
-/// vector instructions.
+/// Returns whether all bytes are ASCII and none is NUL. There is no early exit within a block, so that the
+/// loop vectorizes.
 fn is_plain(text: &[u8]) -> bool {
     let odd = |bytes: &[u8]| bytes.iter().fold(false, |odd, byte| odd | (byte.wrapping_sub(1) >= 0x7f));
     let (blocks, rest) = text.as_chunks::<32>();
     !blocks.iter().any(|block| odd(block)) && !odd(rest)
 }
 
-/// The end of the line that `from` lies in, which is not the first one if a quoted name reached over it.
+/// Returns the end of the line that contains `from`. This is past `newline` if a quoted name spans lines.
 fn line_end(text: &[u8], from: usize, newline: usize) -> Result<usize, Stop> {
     if from <= newline {
         return Ok(newline);
@@ -149,7 +149,7 @@ fn line_end(text: &[u8], from: usize, newline: usize) -> Result<usize, Stop> {
     memchr::memchr(b'\n', &text[from..]).map(|at| from + at).ok_or(Stop::More)
 }
 
-/// What follows a family's name: without the one character that separates it, nothing if it is all space and
+/// Returns the text after a family name without its separator, or nothing if the text has only whitespace and
 /// NULs.
 fn rest_of(text: &[u8]) -> &[u8] {
     if text.iter().all(|&byte| is_space(byte) || byte == 0) {
@@ -181,7 +181,7 @@ mod tests {
     fn read_line(line: &[u8]) -> Result<Comment<'_>, Stop> {
         let newline = memchr::memchr(b'\n', line).unwrap();
         let wanted = read(line, 0, newline, true);
-        // Whether anyone wants the entry changes no verdict.
+        // Requesting the entry must not change the result.
         match (&wanted, read(line, 0, newline, false)) {
             (Ok(Comment::About { kind, end, .. }), Ok(other)) => {
                 assert_eq!(

@@ -1,36 +1,36 @@
-//! What can be wrong with a line, where it is, and how it begins.
+//! Parse errors, with their line number and an excerpt.
 
 use std::fmt::Write as _;
 
 use crate::number::NumberError;
 use crate::protobuf::ProtobufError;
 
-/// At most this many bytes of the offending line are shown.
+/// The maximum size of the excerpt of an invalid line.
 const MAX_EXCERPT: usize = 64;
 
-/// Why parsing stopped. Nothing after it has been looked at.
+/// The reason why parsing stopped. The remaining input has not been parsed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error<E> {
-    /// The text is not in the format.
+    /// The text is invalid.
     #[error(transparent)]
     Syntax(#[from] SyntaxError),
-    /// A message is not in the protobuf format.
+    /// A protobuf message is invalid.
     #[error(transparent)]
     Protobuf(#[from] ProtobufError),
-    /// The visitor refused a line.
+    /// The visitor returned an error.
     #[error("{0}")]
     Refused(E),
 }
 
-/// A line that is not in the format.
+/// An invalid line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {reason} in {excerpt}")]
 pub struct SyntaxError {
-    /// Number of the line in the body, from 1.
+    /// The 1-based line number.
     pub line: u64,
-    /// The line's first 64 bytes, quoted, with escapes for what can't be shown.
+    /// The line's first 64 bytes, quoted, with unprintable bytes escaped.
     pub excerpt: Box<str>,
-    /// What is wrong.
+    /// The cause of the error.
     pub reason: Reason,
 }
 
@@ -40,99 +40,99 @@ impl SyntaxError {
     }
 }
 
-/// What is wrong with a line.
+/// The cause of a syntax error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Reason {
-    /// Neither a comment nor a sample begins like this.
+    /// The line starts with neither a comment nor a sample.
     #[error("expected a metric name, `{{` or `#`")]
     Start,
-    /// `# HELP` or `# TYPE` without a metric's name.
+    /// `# HELP` or `# TYPE` has no metric name.
     #[error("expected a metric name after HELP or TYPE")]
     FamilyName,
-    /// `# TYPE` with something that is no type of this format.
+    /// `# TYPE` has a type that the Prometheus text format does not define.
     #[error("expected one of the types counter, gauge, histogram, summary, untyped")]
     Type,
-    /// `# TYPE` with something that is no type of OpenMetrics.
+    /// `# TYPE` has a type that OpenMetrics does not define.
     #[error(
         "expected one of the types counter, gauge, histogram, gaugehistogram, summary, info, stateset, unknown"
     )]
     OpenMetricsType,
-    /// `# UNIT` with a unit that the family's name doesn't end with.
+    /// The unit in `# UNIT` is not a suffix of the family name.
     #[error("expected a metric name that ends with `_` and the unit")]
     Unit,
-    /// A comment that OpenMetrics doesn't know.
+    /// The comment is not allowed in OpenMetrics.
     #[error("expected HELP, TYPE, UNIT or EOF after `# `")]
     Comment,
-    /// HELP, TYPE or UNIT of OpenMetrics whose family's name is not followed by a space.
+    /// The family name in an OpenMetrics HELP, TYPE or UNIT line is not followed by a space.
     #[error("expected a space and a text after the metric name")]
     FamilyText,
-    /// An OpenMetrics body that is over without `# EOF`.
+    /// An OpenMetrics body ends without `# EOF`.
     #[error("expected `# EOF` at the end of the body")]
     NoEof,
-    /// Something after `# EOF`.
+    /// Data follows `# EOF`.
     #[error("unexpected data after `# EOF`")]
     AfterEof,
-    /// Help text that is not UTF-8.
+    /// The help text is not valid UTF-8.
     #[error("help text is not UTF-8")]
     HelpUtf8,
-    /// A NUL where the format has no place for it.
+    /// A NUL occurs where the format does not allow one.
     #[error("unexpected NUL")]
     Nul,
-    /// Something else where a label's name belongs.
+    /// A label name is missing or invalid.
     #[error("expected a label name")]
     LabelName,
-    /// No `=` after a label's name.
+    /// A label name is not followed by `=`.
     #[error("expected `=` after a label name")]
     Equal,
-    /// Neither a comma nor the closing brace after a label, in OpenMetrics.
+    /// An OpenMetrics label is followed by neither a comma nor the closing brace.
     #[error("expected `,` or `}}` after a label value")]
     Comma,
-    /// No quoted text after `=`.
+    /// `=` is not followed by a quoted string.
     #[error("expected a quoted label value")]
     LabelValue,
-    /// A label's value that is not UTF-8.
+    /// A label value is not valid UTF-8.
     #[error("label value is not UTF-8")]
     ValueUtf8,
-    /// A metric's or label's quoted name that is not UTF-8.
+    /// A quoted metric or label name is not valid UTF-8.
     #[error("quoted name is not UTF-8")]
     NameUtf8,
-    /// A quoted text without its end.
+    /// A quoted string is unterminated.
     #[error("quoted text without an end")]
     Unterminated,
-    /// Two names for one metric.
+    /// The series has two metric names.
     #[error("a second metric name")]
     SecondName,
-    /// Braces without a quoted name, and none before them.
+    /// There is no metric name before or inside the braces.
     #[error("no metric name")]
     NoName,
-    /// A name that goes on with a character such as `.` or `-`.
+    /// An unquoted name contains a character such as `.` or `-`.
     #[error("a metric name without quotes may only have letters, digits, `_` and `:`")]
     NameCharacter,
-    /// No value after the series.
+    /// The series has no value.
     #[error("expected a value after the metric")]
     Value,
-    /// A value that is not a number as Prometheus reads them.
+    /// The value is not a number that Prometheus accepts.
     #[error("{0}")]
     Number(NumberError),
-    /// Something other than a timestamp in whole milliseconds after the value.
+    /// The value is followed by something other than an integer timestamp in milliseconds.
     #[error("expected a timestamp or the end of the line after the value")]
     Timestamp,
-    /// A timestamp of more than 64 bits.
+    /// The timestamp does not fit in 64 bits.
     #[error("timestamp out of range")]
     TimestampRange,
-    /// A timestamp of OpenMetrics that is no finite number.
+    /// An OpenMetrics timestamp is not a finite number.
     #[error("expected a timestamp in seconds, an exemplar or the end of the line after the value")]
     Seconds,
-    /// No value after an exemplar's labels.
+    /// An exemplar has no value.
     #[error("expected a value after the exemplar's labels")]
     ExemplarValue,
-    /// Something after the timestamp.
+    /// Data follows the timestamp.
     #[error("expected the end of the line after the timestamp")]
     End,
-    /// The line is longer than the parser's bound.
+    /// The line exceeds the parser's size limit.
     #[error("line is longer than {max} bytes")]
     TooLong {
-        /// The bound in bytes.
+        /// The limit in bytes.
         max: usize,
     },
 }
@@ -169,7 +169,7 @@ mod tests {
     fn an_excerpt_is_bounded_and_shows_bytes_that_are_no_text() {
         let mut long = vec![b'x'; 100];
         long[1] = 0xff;
-        long[63] = 0xe2; // the first byte of a longer character: cut in the middle
+        long[63] = 0xe2; // the excerpt ends inside a multi-byte character
         let shown = excerpt(&long);
         assert!(shown.starts_with("\"x\\xffx"), "{shown}");
         assert!(shown.ends_with("\\xe2\"…"), "{shown}");

@@ -1,34 +1,34 @@
-//! Which exemplars are handed on. Prometheus scrapes more than it stores; what it would not store
-//! (`tsdb/agent`: `validateExemplar`) is taken out here already.
+//! Validates exemplars. Prometheus scrapes exemplars that it then does not store (`tsdb/agent`:
+//! `validateExemplar`); this module drops those during parsing.
 
 use model::{Exemplar, Labels};
 
-/// How many characters the names and values of an exemplar's labels may have together (Prometheus:
+/// The maximum total number of characters in an exemplar's label names and values (Prometheus:
 /// `ExemplarMaxLabelSetLength`).
 pub const MAX_EXEMPLAR_CHARS: usize = 128;
 
-/// Why an exemplar is not handed on. That is no error of the body.
+/// The reason why an exemplar is dropped. This does not make the body invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RefusedExemplar {
-    /// Too long.
+    /// The labels are too long.
     #[error("exemplar labels have more than {MAX_EXEMPLAR_CHARS} characters")]
     TooLong,
-    /// A name more than once among labels with values.
+    /// A label name occurs more than once with non-empty values.
     #[error("exemplar label occurs twice")]
     DuplicateLabel,
-    /// A quoted name with nothing in it, for a value.
+    /// A label has a value but an empty name.
     #[error("exemplar label without a name")]
     NoName,
-    /// A quoted name that is not UTF-8.
+    /// A quoted label name is not valid UTF-8.
     #[error("exemplar label is not UTF-8")]
     NotUtf8,
 }
 
-/// The exemplar with these labels, in whatever order; those without a value are left out. `timestamp` is in
+/// Builds an exemplar from labels in any order, omitting those with an empty value. `timestamp` is in
 /// milliseconds since the epoch.
 ///
 /// # Errors
-/// [`RefusedExemplar`] if Prometheus would not store it.
+/// Returns [`RefusedExemplar`] if Prometheus would not store the exemplar.
 pub fn exemplar_of<'a>(
     labels: impl IntoIterator<Item = (&'a str, &'a str)>,
     value: f64,

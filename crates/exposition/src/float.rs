@@ -1,5 +1,5 @@
-//! How OpenMetrics writes floats in `le` and `quantile`. Prometheus 3 rewrites those label values to this
-//! form, so that a bucket has one name whatever its exporter writes (`model/labels`:
+//! The OpenMetrics format for floats in `le` and `quantile` labels. Prometheus 3 normalizes these label
+//! values, so that a bucket's identity does not depend on the exporter's formatting (`model/labels`:
 //! `FormatOpenMetricsFloat`).
 
 use std::fmt::Write as _;
@@ -7,15 +7,15 @@ use std::fmt::Write as _;
 /// Beyond these decimal exponents Go's shortest `%g` switches to scientific notation.
 const PLAIN_EXPONENTS: std::ops::Range<i32> = -4..6;
 
-/// Fewer characters than 16 digits and a point have can't be equally near: 15 digits tell any two floats
-/// apart.
+/// The shortest mantissa that can be a rounding tie: 16 digits and a decimal point. With 15 digits or fewer,
+/// only one decimal is closest to a float.
 const TIED: usize = 17;
 
-/// 2^53: up to here a float can be every whole number.
+/// 2^53, the limit up to which an `f64` represents every integer.
 const MAX_WHOLE: f64 = 9_007_199_254_740_992.0;
 
-/// `value` as OpenMetrics wants it in label values: always with a point or an exponent, the shortest digits
-/// that round-trip.
+/// Formats a float for an OpenMetrics label value: the shortest digits that round-trip, always with a decimal
+/// point or an exponent.
 #[must_use]
 pub fn open_metrics_float(value: f64) -> String {
     if value.is_nan() {
@@ -41,10 +41,10 @@ pub fn open_metrics_float(value: f64) -> String {
     text
 }
 
-/// The shortest digits that round-trip, with a point behind the first one, and the decimal exponent. Of two
-/// that are equally near Go takes the even one, the standard library the larger.
+/// Returns the shortest mantissa that round-trips, with a decimal point after its first digit, and the
+/// decimal exponent. On a tie, Go chooses the even digit, while the standard library rounds up.
 fn shortest(value: f64) -> (String, i32) {
-    // Counters. Floats lie no further apart than whole numbers there, so that each needs all of its digits.
+    // The fast path for counters. Floats in this range are at most 1 apart, so every digit is needed.
     if value.fract() == 0.0 && value.abs() < MAX_WHOLE {
         let mut digits = (value as i64).to_string();
         let first = 1 + usize::from(value < 0.0);
@@ -60,7 +60,7 @@ fn shortest(value: f64) -> (String, i32) {
     if mantissa.len() < TIED {
         return (mantissa.to_owned(), exponent.parse().unwrap_or(0));
     }
-    // 17 digits suffice for every float, so a tie between two of them shows in the 18th, and zeros follow.
+    // 17 digits identify every float, so a tie appears as a 5 in at most the 18th digit, followed by zeros.
     let exact = format!("{value:.30e}");
     let exact = exact.split('e').next().unwrap_or_default().trim_end_matches('0');
     let even = exact
@@ -70,7 +70,7 @@ fn shortest(value: f64) -> (String, i32) {
     (mantissa.to_owned(), exponent.parse().unwrap_or(0))
 }
 
-/// The number without an exponent, with at least one digit behind the point.
+/// Formats the number without an exponent and with at least one decimal place.
 fn plain(mantissa: &str, exponent: i32) -> String {
     let (sign, mantissa) = mantissa.strip_prefix('-').map_or(("", mantissa), |rest| ("-", rest));
     let mut digits = mantissa.replace('.', "");
@@ -113,7 +113,7 @@ mod tests {
             (2.5e300, "2.5e+300"),
             (-0.05, "-0.05"),
             (123_450.0, "123450.0"),
-            // 1.50000762939453125 and 1.00000762939453375: two are equally near.
+            // Ties: two shortest representations are equally close to the exact value, 1.50000762939453125.
             (1.5 + 2_f64.powi(-17), "1.5000076293945312"),
             (-1.5 - 2_f64.powi(-17), "-1.5000076293945312"),
             (f64::INFINITY, "+Inf"),

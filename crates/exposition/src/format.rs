@@ -1,12 +1,12 @@
-//! The text formats that the parser reads. Which one a body is in says its `Content-Type`; choosing by it is
-//! the caller's.
+//! The supported text formats. The caller selects one from the body's `Content-Type`.
 
 use std::borrow::Cow;
 
 use crate::buffer::unescape_into;
 use crate::visitor::unescape_help;
 
-/// A text format. Versions of a format differ only in what exporters write, not in what Prometheus reads.
+/// A text format. Versions of a format differ only in what exporters emit; Prometheus parses them
+/// identically.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Format {
     /// `text/plain`, versions 0.0.4 and 1.0.0.
@@ -14,15 +14,15 @@ pub enum Format {
     PrometheusText,
     /// `application/openmetrics-text`, versions 0.0.1 and 1.0.0.
     OpenMetrics {
-        /// Whether the `_created` lines of counters, histograms and summaries are told as
-        /// [`crate::Visitor::created`] of the series that they belong to, instead of as samples (Prometheus:
-        /// `OpenMetricsSkipSTSeries`, which its scrape loop sets for start timestamps).
+        /// Whether the `_created` lines of counters, histograms and summaries are reported through
+        /// [`crate::Visitor::created`] instead of as samples (Prometheus: `OpenMetricsSkipSTSeries`, which
+        /// its scrape loop sets for start timestamps).
         skip_created: bool,
     },
 }
 
 impl Format {
-    /// The text of [`crate::Entry::Help`] with its escapes resolved: `\\` and `\n`, and `\"` in OpenMetrics.
+    /// Unescapes the text of an [`crate::Entry::Help`]: `\\` and `\n`, and also `\"` in OpenMetrics.
     #[must_use]
     pub fn unescape_help(self, text: &str) -> Cow<'_, str> {
         if self == Self::PrometheusText || !text.contains('\\') {

@@ -1,14 +1,15 @@
-//! Prometheus' text exposition formats (0.0.4, and 1.0.0 with quoted UTF-8 names) and OpenMetrics (0.0.1 and
-//! 1.0.0) as a push parser: bytes go in as they inflate, one event comes out per line. Verdicts are those of
-//! Prometheus' own text parsers: what it scrapes is scraped here, what it rejects is rejected here. Pure: no
-//! I/O, no clock. Which series a line belongs to, limits, staleness and target labels belong to `scrape`.
+//! Push parsers for the Prometheus text format (0.0.4, and 1.0.0 with quoted UTF-8 names) and OpenMetrics
+//! (0.0.1 and 1.0.0).
 //!
-//! The parser asks its [`Visitor`] first whether it knows the series text at the place where it expects it;
-//! labels are parsed only for texts that nobody knows ([`Visitor::learn`]). A text that was learnt once
-//! always ends where it ended then, since lexing depends on nothing but the text: so recognising it by a hash
-//! replaces lexing it.
+//! The caller feeds bytes as they are decompressed, and the parser emits one event per line. It accepts and
+//! rejects the same input as the text parsers of Prometheus. The crate does no I/O and reads no clock. Series
+//! identity, limits, staleness and target labels are handled in `scrape`.
 //!
-//! The protobuf format has a parser of its own ([`ProtobufParser`]) that tells the same things.
+//! For each sample, the parser first checks with its [`Visitor`] whether the line starts with the series
+//! expected at that position. Labels are parsed only for unknown series ([`Visitor::learn`]). Lexing depends
+//! only on the text, so a known series always has the same length, and a hash comparison can replace lexing.
+//!
+//! [`ProtobufParser`] emits the same events for the protobuf format.
 
 mod buffer;
 mod comment;

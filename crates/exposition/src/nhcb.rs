@@ -1,17 +1,21 @@
-//! Classic histograms of the text formats become native ones with custom buckets on their way to the visitor,
-//! as Prometheus does it (`model/textparse`: `NHCBParser`). The protobuf parser converts by itself
-//! ([`crate::HistogramForms`]), since Prometheus has other rules there: whole metrics instead of lines, gauge
-//! histograms too, and an error for those that can't be converted.
+//! Converts classic histograms in the text formats to native histograms with custom buckets (NHCB), as
+//! Prometheus does (`model/textparse`: `NHCBParser`).
 //!
-//! What counts as a line of a histogram: it follows a `# TYPE` with the type histogram, has that family's
-//! name with `_bucket` (and a number in `le`), `_sum` or `_count`. Consecutive ones with the same labels but
-//! `le` are one histogram. It ends with a line of another series, with a comment, or with the body. One that
-//! can't be converted is not told, and counted; its lines are, if they are kept. An exemplar with a timestamp
-//! goes to the converted histogram; one without, which native histograms can't have, stays with its line.
+//! The protobuf parser does its own conversion ([`crate::HistogramForms`]), because Prometheus applies
+//! different rules there: it converts whole metrics instead of lines, includes gauge histograms, and fails on
+//! a histogram that cannot be converted.
 //!
-//! Two lapses of Prometheus are not copied: a histogram has the timestamp of its own lines instead of that of
-//! the line behind it, and one that turns out not to be valid (its total is lower than a bucket) doesn't
-//! swallow the lines of the next one.
+//! A line belongs to a histogram if it follows a `# TYPE` line of type histogram and has the family's name
+//! with the suffix `_bucket` (and a numeric `le`), `_sum` or `_count`. Consecutive lines whose labels differ
+//! only in `le` form one histogram, which ends at another series, a comment or the end of the body.
+//!
+//! A histogram that cannot be converted is counted and not emitted; its classic series are still emitted if
+//! they are kept. An exemplar with a timestamp moves to the converted histogram. An exemplar without one
+//! stays with its line, because exemplars of native histograms require a timestamp.
+//!
+//! Two bugs of Prometheus are not reproduced: a histogram gets the timestamp of its own lines instead of that
+//! of the following line, and an invalid histogram (whose count is lower than a bucket's) does not absorb the
+//! lines of the next one.
 
 mod convert;
 mod lines;
@@ -33,21 +37,23 @@ use crate::visitor::{Comments, Entry, Visitor, known};
 /// The label that holds a bucket's upper bound.
 const BUCKET_LABEL: &str = "le";
 
-/// The row of lines that the visitor is not told about.
+/// The placeholder row for lines that are not passed to the visitor.
 const HIDDEN: u32 = 0;
 
-/// What is remembered of a target's classic histograms from one scrape to the next, and of the one that is
-/// being collected. A line that was there before is recognised like any other series, without a look at its
-/// labels. 32 bytes per line, and the text of each histogram.
+/// The per-target state for converting classic histograms: a cache of lines that persists between scrapes,
+/// and the histogram being collected.
 ///
-/// A scrape is [`ClassicHistograms::begin`], then all feeding within [`ClassicHistograms::around`], then
-/// [`ClassicHistograms::finish`].
+/// A cached line is recognized like any other series, without parsing its labels. The cache takes 32 bytes
+/// per line, plus the series text of each histogram.
+///
+/// For each scrape, call [`ClassicHistograms::begin`], feed the parser inside [`ClassicHistograms::around`],
+/// and then call [`ClassicHistograms::finish`].
 #[derive(Debug, Default)]
 pub struct ClassicHistograms {
     lines: Lines,
-    /// The family of the last TYPE line, without escapes; empty unless that said histogram.
+    /// The unescaped family name of the last TYPE line, or empty if its type was not histogram.
     family: String,
-    /// A hash of it.
+    /// The hash of `family`.
     section: u64,
     /// The line that was recognised last.
     current: Option<usize>,
@@ -62,7 +68,7 @@ pub struct ClassicHistograms {
 }
 
 impl ClassicHistograms {
-    /// Makes it ready for a body. What a scrape that was not finished brought is forgotten.
+    /// Prepares for a new body, discarding the state of an unfinished scrape.
     pub fn begin(&mut self) {
         self.lines.begin();
         self.family.clear();
@@ -71,11 +77,11 @@ impl ClassicHistograms {
         self.forget_parts();
     }
 
-    /// Has `parse` tell everything to a visitor in front of `visitor`. `keep` says whether the classic series
-    /// are told too.
+    /// Calls `parse` with a visitor that converts histograms and forwards events to `visitor`. `keep` selects
+    /// whether the classic series are also forwarded.
     ///
     /// # Errors
-    /// Those of `parse`, and what `visitor` refuses of the converted histograms.
+    /// Returns the error of `parse`, or that of `visitor` if it rejects a converted histogram.
     pub fn around<V: Visitor>(
         &mut self,
         keep: bool,
@@ -90,24 +96,24 @@ impl ClassicHistograms {
         }
     }
 
-    /// Tells the last histogram of a body that was parsed to its end, and forgets lines that it didn't have.
-    /// Returns how many histograms could not be converted.
+    /// Emits the last histogram of a fully parsed body and evicts the lines that the body did not contain.
+    /// Returns the number of histograms that could not be converted.
     ///
     /// # Errors
-    /// What the visitor refuses.
+    /// Returns the visitor's error.
     pub fn finish<V: Visitor>(&mut self, visitor: &mut V) -> Result<u64, V::Error> {
         self.tell(visitor)?;
         self.lines.finish();
         Ok(self.failed)
     }
 
-    /// Bytes of heap that are held.
+    /// Returns the heap usage in bytes.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         self.lines.heap_bytes()
     }
 
-    /// Tells the histogram that was collected, if there is one.
+    /// Emits the collected histogram, if there is one.
     fn tell<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), V::Error> {
         let Some(group) = self.collecting.take() else { return Ok(()) };
         let Some(histogram) = self.parts.convert().ok().filter(|histogram| histogram.validate().is_ok())
@@ -136,7 +142,7 @@ impl ClassicHistograms {
         self.exemplars.clear();
     }
 
-    /// Begins the lines behind a TYPE line.
+    /// Starts the section that follows a TYPE line.
     fn set_section(&mut self, kind: MetricType, family: Option<&str>) {
         self.family.clear();
         if let Some(family) = family.filter(|_| kind == MetricType::Histogram) {
@@ -151,8 +157,8 @@ impl ClassicHistograms {
         !self.family.is_empty()
     }
 
-    /// What the line of a series that is not known is to its histogram, and the hash of that histogram's
-    /// labels; `None` if it has to do with none. Leaves the labels in `labels`.
+    /// Classifies a new series. Returns its part and the hash of its histogram's labels, or `None` if it
+    /// belongs to no histogram. The parsed labels remain in `labels`.
     fn part_of(&mut self, series: &Series<'_>) -> Option<(Part, u64)> {
         series.labels(&mut self.labels).ok()?;
         let part = match self.labels.get(METRIC_NAME)?.strip_prefix(&*self.family)? {
@@ -166,12 +172,12 @@ impl ClassicHistograms {
         Some((part, hash_pairs(name.chain(base_labels(&self.labels)))))
     }
 
-    /// The upper bound that the labels tell, if there is one.
+    /// Returns the bucket's upper bound if the `le` label is a valid number.
     fn bound(&self) -> Option<f64> {
         parse_value(self.labels.get(BUCKET_LABEL)?.as_bytes()).ok().filter(|le| !le.is_nan())
     }
 
-    /// Takes the value of a line of a histogram.
+    /// Adds a line's value to the current histogram.
     fn collect(&mut self, part: Part, value: f64, timestamp: Option<i64>) {
         match part {
             Part::Bucket(le) => self.parts.bucket(le, value),
@@ -183,27 +189,27 @@ impl ClassicHistograms {
     }
 }
 
-/// The labels that all lines of a histogram share, but for its name.
+/// Returns the labels that all lines of a histogram share, excluding the metric name.
 fn base_labels(labels: &LabelBuffer) -> impl Iterator<Item = (&str, &str)> + Clone {
     labels.iter().filter(|(name, value)| *name != METRIC_NAME && *name != BUCKET_LABEL && !value.is_empty())
 }
 
-/// Has the visitor take in the series with the text that was rendered for it.
+/// Passes a series with rendered text to the visitor's `learn`.
 #[cold]
 fn learn<V: Visitor>(visitor: &mut V, text: &[u8]) -> Result<u32, V::Error> {
     let mut spans = Spans::default();
-    // Rendered texts are series.
+    // Rendered text is always a valid series.
     let _ = spans.lex(text);
     visitor.learn(Series::new(text, &spans, MetricType::Histogram))
 }
 
-/// Stands between a parser and a visitor: see [`ClassicHistograms::around`].
+/// A visitor adapter that converts histograms. See [`ClassicHistograms::around`].
 #[derive(Debug)]
 pub struct Converting<'a, V: Visitor> {
     state: &'a mut ClassicHistograms,
     keep: bool,
     inner: &'a mut V,
-    /// What the visitor refused where it could not be returned at once.
+    /// A visitor error that could not be returned immediately.
     refused: Option<V::Error>,
 }
 
@@ -215,7 +221,8 @@ impl<V: Visitor> Converting<'_, V> {
         }
     }
 
-    /// Goes to a known line of a section, and asks the visitor for its row if it is to be told.
+    /// Makes a cached line the current one and returns its row. The visitor is consulted only if the line is
+    /// forwarded.
     fn enter(&mut self, at: usize, text: &[u8]) -> Option<u32> {
         let line = self.state.lines.get(at);
         if self.state.collecting.is_some_and(|group| group != line.group) {
@@ -229,7 +236,7 @@ impl<V: Visitor> Converting<'_, V> {
         !self.keep && part != Part::Other
     }
 
-    /// The part of a histogram that the last line is.
+    /// Returns the histogram part of the current line.
     fn current(&self) -> Part {
         self.state.current.map_or(Part::Other, |at| self.state.lines.get(at).part)
     }
@@ -356,7 +363,7 @@ impl<V: Visitor> Visitor for Converting<'_, V> {
     }
 }
 
-/// The family in the last TYPE line of comments that were read before, as it is written.
+/// Returns the family name, as written, of the last TYPE line in a run of known comments.
 fn last_family(comments: &[u8]) -> Option<&str> {
     let family = |line: &'_ [u8]| -> Option<(usize, usize)> {
         let word = skip_spaces(line, 1);

@@ -1,15 +1,15 @@
-//! Sample values and timestamps as Prometheus reads them: Go's `strconv.ParseFloat` without hexadecimal
-//! floats and underscores (`model/textparse`: `parseFloat`), and whole milliseconds.
+//! Parses sample values and timestamps as Prometheus does. Values follow Go's `strconv.ParseFloat` without
+//! hexadecimal floats and underscores (`model/textparse`: `parseFloat`). Timestamps are integer milliseconds.
 
 use model::stale::NORMAL_NAN_BITS;
 
-/// Why a value is no number.
+/// The reason why a value is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NumberError {
-    /// Not a number at all.
+    /// The value is not a number.
     #[error("value is not a number")]
     Syntax,
-    /// A finite number in the text that no 64-bit float can hold.
+    /// The value is finite but out of range for an `f64`.
     #[error("value out of range")]
     Range,
     /// Hexadecimal exponent or digit separator.
@@ -23,16 +23,16 @@ const POWERS: [f64; 23] = [
     1e0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18,
     1e19, 1e20, 1e21, 1e22,
 ];
-/// Mantissas up to here are exact as 64-bit floats.
+/// The largest mantissa that is exact as an `f64`.
 const MAX_EXACT: u64 = 1 << 53;
 /// This many decimal digits always fit into 64 bits.
 const MAX_DIGITS: usize = 19;
 
-/// Parses a whole value. NaN comes out with the bits that Prometheus gives to every scraped NaN.
+/// Parses a complete value. NaN gets the bit pattern that Prometheus assigns to every scraped NaN.
 ///
 /// # Errors
-/// [`NumberError`] if Prometheus would not take it: other words than `Inf`, `Infinity` and `NaN` (in any
-/// case, NaN without a sign), hexadecimal, underscores, numbers beyond the range of 64-bit floats.
+/// Returns [`NumberError`] for input that Prometheus rejects: words other than `Inf`, `Infinity` and unsigned
+/// `NaN` (case-insensitive), hexadecimal numbers, underscores, and numbers outside the range of an `f64`.
 pub fn parse_value(token: &[u8]) -> Result<f64, NumberError> {
     match scan_value(token) {
         Some((value, used)) if used == token.len() => Ok(value),
@@ -40,9 +40,9 @@ pub fn parse_value(token: &[u8]) -> Result<f64, NumberError> {
     }
 }
 
-/// Reads the value at the beginning of `bytes`: the value and how many bytes it took. `None` if it is no
-/// number, or `bytes` end with it.
-#[inline(always)] // a tenth of an unchanged body's cost otherwise
+/// Parses the value at the start of `bytes` and returns it with its length. Returns `None` if it is invalid
+/// or no delimiter follows it.
+#[inline(always)] // saves a tenth of the cost of an unchanged body
 pub(crate) fn read_value(bytes: &[u8]) -> Option<(f64, usize)> {
     if let Some((value, used)) = scan_value(bytes)
         && matches!(bytes.get(used), Some(b'\n' | b' '))
@@ -53,8 +53,8 @@ pub(crate) fn read_value(bytes: &[u8]) -> Option<(f64, usize)> {
     Some((parse_any(&bytes[..end]).ok()?, end))
 }
 
-/// `value`, or the NaN that all scraped NaNs become: one with other bits could be taken for a staleness
-/// marker.
+/// Normalizes NaN to the bit pattern of scraped NaNs, because other patterns could be mistaken for a
+/// staleness marker.
 #[inline]
 pub(crate) fn normal(value: f64) -> f64 {
     if value.is_nan() { f64::from_bits(NORMAL_NAN_BITS) } else { value }
@@ -86,10 +86,10 @@ fn word(text: &[u8], negative: bool, signed: bool) -> Option<f64> {
     (text.eq_ignore_ascii_case(b"nan") && !signed).then_some(f64::from_bits(NORMAL_NAN_BITS))
 }
 
-/// Reads a plain decimal at the beginning of `bytes`: the value and how many bytes it took. `None` if there
-/// is none or it needs more than one correctly rounded operation; what follows the number is the caller's to
-/// check.
-#[inline(always)] // as read_value, which else calls it where there are several visitors
+/// The fast path for a plain decimal at the start of `bytes`. Returns the value and its length, or `None` if
+/// there is no decimal or it needs more than one correctly rounded operation. The caller checks what follows
+/// the number.
+#[inline(always)] // otherwise not inlined into `read_value` when there are several visitors
 pub(crate) fn scan_value(bytes: &[u8]) -> Option<(f64, usize)> {
     let negative = bytes.first() == Some(&b'-');
     let start = usize::from(negative);
@@ -120,8 +120,8 @@ pub(crate) fn scan_value(bytes: &[u8]) -> Option<(f64, usize)> {
     Some((if negative { -value } else { value }, at))
 }
 
-/// Adds the digits from `at` on to `mantissa` and returns where they end. May wrap around: callers count the
-/// digits.
+/// Accumulates the digits from `at` into `mantissa` and returns their end. The mantissa may wrap, so callers
+/// check the number of digits.
 #[inline]
 fn digits(bytes: &[u8], mut at: usize, mantissa: &mut u64) -> usize {
     while let Some(block) = bytes.get(at..).and_then(|rest| rest.first_chunk::<8>()) {
@@ -141,19 +141,19 @@ fn digits(bytes: &[u8], mut at: usize, mantissa: &mut u64) -> usize {
 
 const POWERS_U64: [u64; 9] = [1, 10, 100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 100_000_000];
 
-/// The number that the leading digits of eight bytes make (the first one lowest), and how many there are: all
-/// eight in one word, without a branch per digit (Lemire 2018, "Quickly parsing eight digits").
+/// Parses the leading digits of eight little-endian bytes, and returns their value and count. It processes
+/// the whole word without a branch per digit (Lemire 2018, "Quickly parsing eight digits").
 #[inline]
 fn digit_block(block: u64) -> (u64, usize) {
     const EACH: u64 = 0x0101_0101_0101_0101;
     let values = block ^ (EACH * u64::from(b'0'));
-    // The high bit of each byte that is no digit: above 9, or a byte above 127 before.
+    // Sets the high bit of each non-digit byte, which is either above 9 or already had its high bit set.
     let others = (values.wrapping_add(EACH * 0x76) | values) & (EACH * 0x80);
     let count = (others.trailing_zeros() / 8) as usize;
     if count == 0 {
         return (0, 0);
     }
-    // Digits to the high end, so that what is missing in front counts as zeros.
+    // Shift the digits to the high end, so that missing digits become leading zeros.
     let values = values << (8 * (8 - count));
     let pairs = values.wrapping_mul(10).wrapping_add(values >> 8);
     let low = (pairs & 0x0000_00ff_0000_00ff).wrapping_mul(0x000f_4240_0000_0064);
@@ -169,7 +169,7 @@ fn scan_exponent(bytes: &[u8], mut at: usize) -> Option<(i32, usize)> {
     }
     let mut value = 0;
     let end = digits(bytes, at, &mut value);
-    // Four digits are more than any float needs; longer ones go the slow way.
+    // No float needs more than four exponent digits. Longer exponents take the slow path.
     if end == at || end - at > 4 {
         return None;
     }
@@ -177,8 +177,8 @@ fn scan_exponent(bytes: &[u8], mut at: usize) -> Option<(i32, usize)> {
     Some((if negative { -value } else { value }, end))
 }
 
-/// Reads the digits of a timestamp at the beginning of `bytes`: milliseconds and how many bytes they took.
-/// `None` if there are none or more than always fit into an `i64`.
+/// Parses a millisecond timestamp at the start of `bytes` and returns it with its length. Returns `None` if
+/// there are no digits, or so many that they might overflow an `i64`.
 #[inline]
 pub(crate) fn scan_timestamp(bytes: &[u8]) -> Option<(i64, usize)> {
     let mut value = 0;
@@ -187,8 +187,8 @@ pub(crate) fn scan_timestamp(bytes: &[u8]) -> Option<(i64, usize)> {
     (1..MAX_DIGITS).contains(&end).then_some((value as i64, end))
 }
 
-/// Reads a timestamp in seconds at the beginning of `bytes`, with a space or newline behind it: milliseconds
-/// and how many bytes it took. `None` if it is not a plain decimal.
+/// Parses a timestamp in seconds that is followed by a space or newline, and returns it in milliseconds with
+/// its length. Returns `None` if it is not a plain decimal.
 #[inline]
 pub(crate) fn scan_seconds(bytes: &[u8]) -> Option<(i64, usize)> {
     let mut mantissa = 0;
@@ -203,12 +203,12 @@ pub(crate) fn scan_seconds(bytes: &[u8]) -> Option<(i64, usize)> {
     {
         return None;
     }
-    // By way of the seconds, as in Prometheus: rounding may take a millisecond away.
+    // Convert via floating-point seconds as Prometheus does, although rounding can lose a millisecond.
     let seconds = mantissa as f64 / POWERS[decimals];
     Some(((seconds * 1000.0) as i64, end))
 }
 
-/// Parses digits into milliseconds; `None` beyond 64 bits.
+/// Parses digits as milliseconds. Returns `None` on overflow.
 pub(crate) fn parse_timestamp(digits: &[u8]) -> Option<i64> {
     digits
         .iter()

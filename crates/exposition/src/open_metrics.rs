@@ -1,10 +1,12 @@
-//! OpenMetrics' text format as Prometheus' lexer reads it (`model/textparse/openmetricslex.l`,
-//! `openmetricsparse.go`): the parts of a line. Leading the visitor through the lines belongs to `parser`.
+//! Lexes OpenMetrics lines as Prometheus does (`model/textparse/openmetricslex.l`, `openmetricsparse.go`).
+//! The `parser` module drives the visitor.
 //!
-//! Unlike in the older format exactly one space stands between the parts of a line and none within braces,
-//! there are no blank lines and no free comments, and the body ends with `# EOF`. Raw newlines are allowed in
-//! quoted names and nowhere else. That lexer skips NULs inside of HELP, TYPE and UNIT lines and label values,
-//! those right behind the closing quote included; anywhere else they are wrong.
+//! Unlike in the Prometheus text format, exactly one space separates the parts of a line, braces contain no
+//! spaces, blank lines and free-form comments are not allowed, and the body ends with `# EOF`. Raw newlines
+//! are allowed only in quoted names.
+//!
+//! The Prometheus lexer skips NULs inside HELP, TYPE and UNIT lines and label values, and directly after a
+//! value's closing quote. NULs are invalid everywhere else.
 
 pub(crate) mod comment;
 pub(crate) mod series;

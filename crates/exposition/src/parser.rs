@@ -1,5 +1,5 @@
-//! The push parser: splits what it is fed into lines, keeps the incomplete end, and leads a visitor through
-//! them; how lines are read belongs to a module for each format.
+//! The push parser. It splits its input into lines, buffers an incomplete last line, and drives a visitor.
+//! Each format has its own module for parsing a line.
 
 mod lines;
 mod open_metrics;
@@ -17,10 +17,10 @@ use crate::open_metrics::starts::Starts;
 use crate::series::{Spans, Stop};
 use crate::visitor::Visitor;
 
-/// The default bound of a line: two thousand times the usual one, and still little next to a body.
+/// The default line size limit. It is two thousand times a typical line, but still small relative to a body.
 pub const DEFAULT_MAX_LINE: usize = 1 << 20;
 
-/// Lines of usual bodies are far shorter, so more memory than this is not kept for the next body.
+/// The maximum capacity of the carry buffer that is retained between bodies. Typical lines are far shorter.
 const MAX_KEPT_CARRY: usize = 16 << 10;
 
 /// A push parser for one body at a time.
@@ -46,26 +46,26 @@ const MAX_KEPT_CARRY: usize = 16 << 10;
 /// ```
 #[derive(Debug)]
 pub struct Parser {
-    /// The incomplete end of what was fed.
+    /// The incomplete last line of the input so far.
     carry: Vec<u8>,
-    /// The length of `carry` from which on it is looked at again. Beyond 0 only while a quoted text reaches
-    /// over a newline: lexing it anew with every line would cost the square of its length.
+    /// The length of `carry` at which it is parsed again. This is nonzero only while a quoted string spans
+    /// lines, because lexing it again for every line would take quadratic time.
     retry_at: usize,
-    /// Lines behind the parser.
+    /// The number of lines parsed so far.
     line: u64,
-    /// What the last TYPE line said.
+    /// The type from the last TYPE line.
     kind: MetricType,
-    /// A TYPE line has been seen since this was reset.
+    /// Whether a TYPE line has occurred since this flag was reset.
     typed: bool,
-    /// The last line was a comment: what follows is not the beginning of a run of them.
+    /// Whether the last line was a comment, in which case the next line does not start a run of comments.
     in_comments: bool,
     spans: Spans,
     max_line: usize,
-    /// The body said that it is over; what follows is ignored, or an error in OpenMetrics.
+    /// Whether the body's end marker has been seen. Further input is ignored, or is an error in OpenMetrics.
     ended: bool,
     format: Format,
-    /// Of OpenMetrics only, as all that follows: the number of lines up to a HELP line, behind which NULs are
-    /// skipped.
+    /// The number of the last line if it was a HELP line, after which NULs are skipped. This and the
+    /// following fields apply only to OpenMetrics.
     help_line: Option<u64>,
     skip_created: bool,
     starts: Starts,
@@ -80,7 +80,7 @@ impl Default for Parser {
 }
 
 impl Parser {
-    /// A parser that refuses lines of more than `max_line` bytes.
+    /// Creates a parser that rejects lines longer than `max_line` bytes.
     #[must_use]
     pub fn new(max_line: usize) -> Self {
         Self {
@@ -102,13 +102,13 @@ impl Parser {
         }
     }
 
-    /// Makes the parser ready for another body in [`Format::PrometheusText`].
+    /// Resets the parser for a new body in [`Format::PrometheusText`].
     pub fn reset(&mut self) {
         self.reset_for(Format::PrometheusText);
     }
 
-    /// Makes the parser ready for another body, in `format`. Keeps its memory, unless that was for an
-    /// unusually long line.
+    /// Resets the parser for a new body in `format`. The buffer is kept unless an unusually long line
+    /// enlarged it.
     pub fn reset_for(&mut self, format: Format) {
         self.carry.clear();
         if self.carry.capacity() > MAX_KEPT_CARRY {
@@ -126,8 +126,8 @@ impl Parser {
         self.refused_exemplars = 0;
     }
 
-    /// How many exemplars of the body were not told because Prometheus would not store them, see
-    /// [`crate::RefusedExemplar`].
+    /// Returns the number of exemplars in the body that were dropped because Prometheus would not store them.
+    /// See [`crate::RefusedExemplar`].
     #[must_use]
     pub fn refused_exemplars(&self) -> u64 {
         self.refused_exemplars
@@ -136,8 +136,8 @@ impl Parser {
     /// Parses the lines that `bytes` complete.
     ///
     /// # Errors
-    /// [`Error`] at the first line that is wrong or refused. The parser is of no use then until
-    /// [`Parser::reset`].
+    /// Returns [`Error`] for the first line that is invalid or that the visitor rejects. The parser is then
+    /// unusable until [`Parser::reset`].
     pub fn feed<V: Visitor>(&mut self, mut bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         while !self.carry.is_empty() && !self.ended {
             let Some(newline) = memchr(b'\n', bytes) else { return self.keep(bytes, visitor) };
@@ -158,16 +158,16 @@ impl Parser {
         Ok(())
     }
 
-    /// Parses what is left, as if a newline followed it. OpenMetrics has to have told its end, unless the
-    /// body is empty: as in Prometheus an empty body is a good one.
+    /// Parses the remaining input as if it ended with a newline. An OpenMetrics body must end with `# EOF`,
+    /// except that an empty body is valid, as in Prometheus.
     ///
     /// # Errors
-    /// As [`Parser::feed`].
+    /// See [`Parser::feed`].
     pub fn finish<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), Error<V::Error>> {
         if self.ended || (self.carry.is_empty() && self.line == 0) {
             return Ok(());
         }
-        // It ends with a newline if that was taken for a part of a quoted text.
+        // The buffer already ends with a newline if that was treated as part of a quoted string.
         if self.carry.last().is_some_and(|last| *last != b'\n') {
             self.carry.push(b'\n');
         }
@@ -182,22 +182,22 @@ impl Parser {
         }
     }
 
-    /// What comes behind the end that the body told.
+    /// Checks input that follows the end marker.
     fn after_end<E>(&self, bytes: &[u8]) -> Result<(), Error<E>> {
         if self.format == Format::PrometheusText {
             return Ok(());
         }
-        // Prometheus skips NULs behind `# EOF`. How much of what follows is here depends on how the body
-        // arrives: one byte is shown.
+        // Prometheus skips NULs after `# EOF`. The amount of trailing input depends on how the body is
+        // chunked, so the error quotes only one byte.
         let Some(at) = bytes.iter().position(|byte| *byte != 0) else { return Ok(()) };
         Err(self.error(&bytes[at..=at], Reason::AfterEof))
     }
 
     /// Appends to the incomplete line.
     fn keep<V: Visitor>(&mut self, bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
-        // A newline at its end is not part of a line's length.
+        // A trailing newline does not count toward the line's length.
         let len = |carry: &Vec<u8>| carry.len() - usize::from(carry.last() == Some(&b'\n'));
-        // Bounded before it is copied: what is over the bound says as much as its first byte.
+        // Limit the copy: one byte over the limit is enough to detect a line that is too long.
         let room = (self.max_line + 2).saturating_sub(self.carry.len());
         self.carry.extend_from_slice(&bytes[..bytes.len().min(room)]);
         if len(&self.carry) > self.max_line && self.retry_at > 0 && memchr(b'\n', &self.carry).is_some() {
@@ -212,7 +212,7 @@ impl Parser {
         Ok(())
     }
 
-    /// Parses the lines of the carry.
+    /// Parses the lines in the carry buffer.
     fn retry<V: Visitor>(&mut self, visitor: &mut V) -> Result<(), Error<V::Error>> {
         let carry = std::mem::take(&mut self.carry);
         let used = self.lines(&carry, visitor);
@@ -222,13 +222,13 @@ impl Parser {
         Ok(())
     }
 
-    /// Sets when the incomplete line is worth another look.
+    /// Sets the length at which the incomplete line is parsed again.
     fn expect_more(&mut self) {
         let spans_lines = memchr(b'\n', &self.carry).is_some();
         self.retry_at = if spans_lines { self.carry.len() + self.carry.len() / 2 } else { 0 };
     }
 
-    /// As [`Parser::complete`], for a line that most likely ends at the first newline.
+    /// Like [`Parser::complete`], with a fast path for a line that ends at the first newline.
     fn complete_at<E>(&mut self, rest: &[u8], newline: usize, end: usize) -> Result<Option<usize>, Error<E>> {
         if end != newline {
             return self.complete(rest, Ok(end));
@@ -237,7 +237,7 @@ impl Parser {
         Ok(Some(newline + 1))
     }
 
-    /// Turns where a line ended into how much it took, and counts it.
+    /// Converts a line's end offset to the number of bytes consumed, and updates the line count.
     fn complete<E>(&mut self, rest: &[u8], end: Result<usize, Stop>) -> Result<Option<usize>, Error<E>> {
         match end {
             Ok(end) if end > self.max_line => Err(self.error(rest, Reason::TooLong { max: self.max_line })),
@@ -253,7 +253,7 @@ impl Parser {
         }
     }
 
-    /// No more than a line can need, so that a long text costs no more than the bound.
+    /// Truncates the input to the line limit, which bounds the cost of lexing.
     fn view<'a>(&self, rest: &'a [u8]) -> &'a [u8] {
         &rest[..rest.len().min(self.max_line + 1)]
     }

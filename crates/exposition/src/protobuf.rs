@@ -1,17 +1,20 @@
-//! The protobuf exposition format (`application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily;
-//! encoding=delimited`) as a push parser: bytes go in as they inflate, each message is gone through as soon
-//! as it is whole. Series, values, order and verdicts are those of Prometheus' own parser (`model/textparse`:
-//! `ProtobufParser`). Reading is by hand, over the bytes: an unchanged body costs no allocation, but for
-//! native histograms and exemplars, which are handed on.
+//! A push parser for the protobuf exposition format (`application/vnd.google.protobuf;
+//! proto=io.prometheus.client.MetricFamily; encoding=delimited`).
 //!
-//! The labels of a metric are decoded only for series that the visitor doesn't know. It recognises series by
-//! 16 bytes: a hash of the family's name and of the labels as they lie in the message, and which of the
-//! metric's series it is.
+//! The caller feeds bytes as they are decompressed, and each message is processed once it is complete.
+//! Series, values, order and validation match the parser of Prometheus (`model/textparse`: `ProtobufParser`).
+//! Messages are decoded in place without generated code, so an unchanged body needs no allocation except for
+//! the native histograms and exemplars that are emitted.
 //!
-//! Where Prometheus has lapses, this parser has none: an untyped metric without a value is 0, not what the
-//! one before was; each native histogram of a family has its exemplars, not only the first; whether a
-//! histogram is native is told of each one, not of a family; spans that don't fit their buckets are refused
-//! in every metric, not only in the first of a family.
+//! A metric's labels are decoded only for series that are new to the visitor. A series is identified by 16
+//! bytes: a hash of the family name and the encoded labels, and the series' role within the metric.
+//!
+//! The parser does not reproduce these bugs of Prometheus:
+//!
+//! - An untyped metric without a value is 0, not the previous metric's value.
+//! - Every native histogram of a family keeps its exemplars, not only the first.
+//! - Whether a histogram is native is decided per metric, not per family.
+//! - Spans that do not match their buckets are rejected in every metric, not only in the first of a family.
 
 mod error;
 mod histogram;
@@ -33,41 +36,42 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::error::Error;
 use crate::visitor::{Entry, Visitor};
 
-/// The default bound of a message: the default bound of a whole body, as a target may have one family that
-/// makes up most of it.
+/// The default message size limit. It equals the default body size limit, because one family may make up most
+/// of a body.
 pub const DEFAULT_MAX_MESSAGE: usize = 256 << 20;
 
-/// More memory than this is not kept for the next body.
+/// The maximum buffer capacity that is retained between bodies.
 const MAX_KEPT_CARRY: usize = 64 << 10;
 
-/// A length may have this many bytes (Go: `binary.MaxVarintLen32`).
+/// The maximum size of a length prefix (Go: `binary.MaxVarintLen32`).
 const MAX_LENGTH_BYTES: usize = 5;
 
-/// Which forms of a histogram are told. The default is that of Alloy: classic ones, whatever a target has
-/// beside them.
+/// Selects which forms of a histogram are emitted. As in Alloy, the default is only the classic form,
+/// whatever else the target exposes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HistogramForms {
-    /// `scrape_native_histograms`: native histograms are told, and their classic series are not, unless asked
-    /// for. Otherwise all histograms are classic ones.
+    /// `scrape_native_histograms`: emits native histograms, and omits their classic series unless
+    /// `keep_classic` is set. If false, all histograms are treated as classic.
     pub native: bool,
-    /// `scrape_classic_histograms`: classic series are told beside native histograms and converted ones.
+    /// `scrape_classic_histograms`: also emits the classic series of native and converted histograms.
     pub keep_classic: bool,
-    /// `convert_classic_histograms_to_nhcb`: classic histograms become native ones with custom buckets.
+    /// `convert_classic_histograms_to_nhcb`: converts classic histograms to native histograms with custom
+    /// buckets.
     pub convert_classic: bool,
 }
 
 /// A push parser for one body at a time.
 ///
-/// Of a metric it tells the same series every time, in the order `_count`, `_sum`, `_bucket`s or quantiles; a
-/// native histogram comes before its classic series, a converted one after. Visitors recognise series by what
-/// [`crate::Series::text`] says, which is no text.
+/// The series of a metric are always emitted in the order `_count`, `_sum`, then `_bucket`s or quantiles. A
+/// native histogram precedes its classic series, and a converted one follows them. Visitors identify series
+/// by [`crate::Series::text`], which is an opaque ID in this format.
 #[derive(Debug)]
 pub struct ProtobufParser {
-    /// The incomplete message at the end of what was fed, with its length.
+    /// The incomplete last message of the input so far, including its length prefix.
     carry: Vec<u8>,
     max_message: usize,
     forms: HistogramForms,
-    /// Messages behind the parser.
+    /// The number of messages parsed so far.
     messages: u64,
     scratch: Scratch,
 }
@@ -79,13 +83,13 @@ impl Default for ProtobufParser {
 }
 
 impl ProtobufParser {
-    /// A parser that refuses messages of more than `max_message_bytes`. It holds at most one message that is
-    /// not complete.
+    /// Creates a parser that rejects messages larger than `max_message_bytes`. It buffers at most one
+    /// incomplete message.
     #[must_use]
     pub fn new(max_message_bytes: usize) -> Self {
         Self {
             carry: Vec::new(),
-            // Escaped texts of a message have to fit into 32 bits.
+            // Offsets into the escaped strings of a message must fit in 32 bits.
             max_message: max_message_bytes.min(u32::MAX as usize / 4),
             forms: HistogramForms::default(),
             messages: 0,
@@ -93,13 +97,12 @@ impl ProtobufParser {
         }
     }
 
-    /// Sets which forms of histograms are told from now on.
+    /// Sets which forms of histograms are emitted from now on.
     pub fn set_histograms(&mut self, forms: HistogramForms) {
         self.forms = forms;
     }
 
-    /// Makes the parser ready for another body. Keeps its memory, unless that was for an unusually long
-    /// message.
+    /// Resets the parser for a new body. Buffers are kept unless an unusually long message enlarged them.
     pub fn reset(&mut self) {
         self.carry.clear();
         self.carry.shrink_to(MAX_KEPT_CARRY);
@@ -107,14 +110,14 @@ impl ProtobufParser {
         self.messages = 0;
     }
 
-    /// Goes through the messages that `bytes` complete.
+    /// Parses the messages that `bytes` complete.
     ///
     /// # Errors
-    /// [`Error`] at the first message that is wrong or refused. The parser is of no use then until
-    /// [`ProtobufParser::reset`].
+    /// Returns [`Error`] for the first message that is invalid or that the visitor rejects. The parser is
+    /// then unusable until [`ProtobufParser::reset`].
     pub fn feed<V: Visitor>(&mut self, mut bytes: &[u8], visitor: &mut V) -> Result<(), Error<V::Error>> {
         while !self.carry.is_empty() {
-            // Either the rest of the length, byte by byte, or the rest of the message.
+            // Complete either the length prefix, one byte at a time, or the message.
             let (start, end) = match self.frame(&self.carry)? {
                 Some((start, end)) => (start, end),
                 None => (0, self.carry.len() + 1),
@@ -143,13 +146,13 @@ impl ProtobufParser {
     /// Ends the body.
     ///
     /// # Errors
-    /// [`Error`] if the last message is not complete.
+    /// Returns [`Error`] if the last message is incomplete.
     pub fn finish<V: Visitor>(&mut self, _visitor: &mut V) -> Result<(), Error<V::Error>> {
         if self.carry.is_empty() { Ok(()) } else { Err(self.error(b"", Malformed::Truncated.into())) }
     }
 
-    /// Where the message at the beginning of `bytes` begins and ends; `None` if even its length isn't
-    /// complete.
+    /// Returns the start and end of the first message in `bytes`, or `None` if its length prefix is
+    /// incomplete.
     fn frame<E>(&self, bytes: &[u8]) -> Result<Option<(usize, usize)>, Error<E>> {
         let mut length = 0;
         for (at, byte) in bytes.iter().take(MAX_LENGTH_BYTES).enumerate() {
@@ -176,7 +179,7 @@ impl ProtobufParser {
     }
 
     fn family<V: Visitor>(&mut self, family: &Family<'_>, visitor: &mut V) -> Result<(), Halt<V::Error>> {
-        // As in Prometheus, nothing about a family without metrics is looked at.
+        // As in Prometheus, a family without metrics is not validated.
         let Some(metrics) = family.metrics else { return Ok(()) };
         if family.name.is_empty() || !is_text(family.name) {
             return Err(ProtobufReason::MetricName.into());
@@ -201,13 +204,13 @@ impl ProtobufParser {
     }
 }
 
-/// ASCII is told faster than UTF-8.
+/// Validates UTF-8, with a fast path for ASCII.
 fn is_text(bytes: &[u8]) -> bool {
     bytes.is_ascii() || text(bytes).is_some()
 }
 
-/// Tells what a family says about itself, in Prometheus' order. A unit that is not UTF-8 is passed over:
-/// Prometheus doesn't look at it.
+/// Emits a family's metadata in the same order as Prometheus. A unit that is not valid UTF-8 is skipped,
+/// because Prometheus does not validate it.
 fn tell_metadata<V: Visitor>(family: &Family<'_>, kind: MetricType, visitor: &mut V) {
     let name = text(family.name).unwrap_or_default();
     visitor.metadata(Entry::Help { family: name, text: &escape_help(text(family.help).unwrap_or_default()) });
@@ -229,7 +232,7 @@ fn metric_type(number: i32) -> Option<MetricType> {
     })
 }
 
-/// Help text as the text format writes it, which is how visitors take it.
+/// Escapes help text as in the text format, which is the form that visitors expect.
 fn escape_help(text: &str) -> Cow<'_, str> {
     if memchr::memchr2(b'\\', b'\n', text.as_bytes()).is_none() {
         return Cow::Borrowed(text);

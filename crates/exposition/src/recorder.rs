@@ -1,5 +1,4 @@
-//! A visitor for tests that writes down what it is told, a line each, and knows series from one body to the
-//! next.
+//! A test visitor that records one line per event and caches series between bodies.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -10,39 +9,39 @@ use crate::buffer::LabelBuffer;
 use crate::series::Series;
 use crate::visitor::{Comments, Entry, Visitor};
 
-/// What was told.
+/// The recorded events and the series cache.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     /// `name{label=value,…}` of each row.
     rows: Vec<String>,
     known: HashMap<Vec<u8>, u32>,
-    /// By row, what is expected there.
+    /// The series text of each row.
     texts: Vec<Vec<u8>>,
     next: usize,
-    /// How often a series was recognised at the place where it was expected.
+    /// The number of series that were recognized at their expected position.
     pub(crate) expected: usize,
     pub(crate) learnt: usize,
     pub(crate) lines: Vec<String>,
-    /// Comments that were learnt, to be recognised if that is wanted.
+    /// The learned runs of comments, which are recognized if `skips_comments` is set.
     runs: Vec<(Vec<u8>, Comments)>,
     pub(crate) skips_comments: bool,
-    /// Refuse the sample or histogram with this number, counted from 0.
+    /// The 0-based index of the sample or histogram to reject.
     pub(crate) refuse_at: Option<usize>,
     samples: usize,
 }
 
-/// Why the recorder refuses.
+/// The recorder's error.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Refused;
 
 impl Recorder {
-    /// Makes it ready for the next body.
+    /// Resets the recorder for the next body.
     pub(crate) fn again(&mut self) {
         (self.next, self.expected, self.learnt, self.samples) = (0, 0, 0, 0);
         self.lines.clear();
     }
 
-    /// What was told about samples and histograms, without metadata.
+    /// Returns the recorded events without metadata.
     pub(crate) fn samples(&self) -> Vec<&str> {
         self.lines.iter().map(String::as_str).filter(|line| !line.starts_with('#')).collect()
     }

@@ -1,11 +1,11 @@
-//! Series written as text, for those that come from no text: what their labels are read from, and what
-//! messages show.
+//! Renders the text of series that have none, such as protobuf series and converted histograms. Their labels
+//! are parsed from this text, and error messages quote it.
 
 use model::MetricType;
 
 use crate::series::{Series, Span, Spans, continues_metric, starts_metric};
 
-/// The text of one series at a time, in reused memory.
+/// A reusable buffer for the text of one series.
 #[derive(Debug, Default)]
 pub(crate) struct SeriesText {
     bytes: Vec<u8>,
@@ -14,11 +14,11 @@ pub(crate) struct SeriesText {
 }
 
 impl SeriesText {
-    /// Begins the series whose name is `name` and `suffix` together.
+    /// Starts a series whose name is `name` followed by `suffix`.
     pub(crate) fn begin(&mut self, name: &str, suffix: &str) {
         self.bytes.clear();
         self.spans.labels.clear();
-        // A suffix changes nothing about whether a name needs quotes.
+        // The suffix does not affect whether the name needs quotes.
         self.braced = !is_plain(name, |byte| byte == b':');
         if self.braced {
             self.bytes.extend_from_slice(b"{\"");
@@ -32,7 +32,7 @@ impl SeriesText {
         }
     }
 
-    /// Adds a label, whatever is there already.
+    /// Appends a label without checking for duplicates.
     pub(crate) fn label(&mut self, name: &str, value: &str) {
         self.bytes.push(if self.braced { b',' } else { b'{' });
         self.braced = true;
@@ -57,17 +57,17 @@ impl SeriesText {
         }
     }
 
-    /// The text; whole after [`SeriesText::end`].
+    /// Returns the text, which is complete after [`SeriesText::end`].
     pub(crate) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
 
-    /// The series, recognised by `id`.
+    /// Returns the series, identified by `id`.
     pub(crate) fn series<'a>(&'a self, id: &'a [u8], kind: MetricType) -> Series<'a> {
         Series::rendered(id, &self.bytes, &self.spans, kind)
     }
 
-    /// Gives memory back that was for an unusually long series.
+    /// Frees the buffer if an unusually long series enlarged it.
     pub(crate) fn shrink(&mut self, max: usize) {
         if self.bytes.capacity() > max {
             *self = Self::default();
@@ -88,7 +88,7 @@ impl SeriesText {
     }
 
     fn span(&self, start: usize) -> Span {
-        start as u32..self.bytes.len() as u32 // messages and lines are bounded to a quarter of 4 GiB, escapes at most double them
+        start as u32..self.bytes.len() as u32 // input is at most 1 GiB, and escaping at most doubles it
     }
 }
 

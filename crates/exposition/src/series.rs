@@ -1,10 +1,11 @@
-//! The slow path: a series' text taken apart exactly as Prometheus' lexer does it, into spans first and
-//! labels when asked for.
+//! The slow path, which lexes a series exactly as Prometheus does. It produces spans, and labels on demand.
 //!
-//! Peculiarities of that lexer which decide verdicts, and are kept: a quoted text may hold raw newlines (so a
-//! sample may span lines); NUL is allowed inside label values and behind them, and nowhere else; spaces and
-//! tabs may stand between all parts, and before the name they become part of it; one trailing comma is
-//! allowed, and the comma between labels may be missing.
+//! These quirks of the Prometheus lexer affect validity and are reproduced:
+//!
+//! - A quoted string may contain raw newlines, so a sample may span lines.
+//! - NUL is allowed inside and directly after label values, and nowhere else.
+//! - Spaces and tabs may separate all tokens. Those before the name become part of it.
+//! - One trailing comma is allowed, and the comma between labels is optional.
 
 use std::ops::Range;
 
@@ -18,9 +19,9 @@ use crate::number::parse_value;
 /// Why lexing stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// The text ends before the token does.
+    /// The input ends within a token.
     More,
-    /// No text that follows can make it right.
+    /// The input is invalid regardless of what follows.
     Bad(Reason),
 }
 
@@ -30,26 +31,26 @@ impl From<Reason> for Stop {
     }
 }
 
-/// A place in a text.
+/// A byte range in a text.
 pub(crate) type Span = Range<u32>;
 
-/// Where the parts of a series are in its text; quotes are not part of the spans.
+/// The spans of a series' name and labels, excluding quotes.
 #[derive(Debug, Default)]
 pub(crate) struct Spans {
     pub(crate) metric: Option<Span>,
     pub(crate) labels: Vec<(Span, Span)>,
 }
 
-/// A series as it was written, with the places of its labels.
+/// A series as written, with the spans of its labels.
 #[derive(Debug, Clone, Copy)]
 pub struct Series<'a> {
-    /// What identifies it.
+    /// The bytes that identify the series.
     text: &'a [u8],
-    /// What the spans are places in.
+    /// The text that the spans refer to.
     written: &'a [u8],
     spans: &'a Spans,
     kind: MetricType,
-    /// Floats in label values have their final form.
+    /// Whether `le` and `quantile` values are already normalized.
     exact: bool,
 }
 
@@ -58,38 +59,38 @@ impl<'a> Series<'a> {
         Self { text, written: text, spans, kind, exact: false }
     }
 
-    /// A series of a format that is no text: `written` is what it would be as text, `text` is what it is
-    /// recognised by.
+    /// Creates a series for a binary format. `written` is its rendered text, and `text` is its ID.
     pub(crate) fn rendered(text: &'a [u8], written: &'a [u8], spans: &'a Spans, kind: MetricType) -> Self {
         Self { text, written, spans, kind, exact: true }
     }
 
-    /// What identifies the series: what [`crate::Visitor::find`] and [`crate::Visitor::expected`] are asked
-    /// with. In text formats that is the text from the beginning of the line up to the end of the name or the
-    /// closing brace; elsewhere it can't be read.
+    /// Returns the bytes that identify the series, as passed to [`crate::Visitor::find`] and
+    /// [`crate::Visitor::expected`]. In the text formats, this is the line up to the end of the name or the
+    /// closing brace. In other formats, it is opaque.
     #[must_use]
     pub fn text(&self) -> &'a [u8] {
         self.text
     }
 
-    /// The series as a person would write it, for messages.
+    /// Returns the series in readable form, for error messages.
     #[must_use]
     pub fn shown(&self) -> &'a [u8] {
         self.written
     }
 
-    /// The type in the last `# TYPE` line before the series, whatever family it was for: that is the one that
-    /// Prometheus goes by.
+    /// Returns the type from the last `# TYPE` line before the series. As in Prometheus, that line may belong
+    /// to any family.
     #[must_use]
     pub fn kind(&self) -> MetricType {
         self.kind
     }
 
-    /// Fills `into` with the labels in name order, `__name__` among them, escapes resolved, empty values
-    /// included, and `le` of histograms and `quantile` of summaries in the form of OpenMetrics.
+    /// Fills `into` with the labels in name order, including `__name__` and empty values. Escapes are
+    /// resolved, and the `le` of histograms and the `quantile` of summaries are normalized to the OpenMetrics
+    /// form.
     ///
     /// # Errors
-    /// [`DuplicateLabel`] if a name occurs twice.
+    /// Returns [`DuplicateLabel`] if a name occurs twice.
     pub fn labels(&self, into: &mut LabelBuffer) -> Result<(), DuplicateLabel> {
         into.clear();
         if let Some(metric) = &self.spans.metric {
@@ -117,10 +118,10 @@ impl<'a> Series<'a> {
     }
 }
 
-/// Parses the text of one series on its own, as [`Series::labels`] does within a body.
+/// Parses a standalone series, as [`Series::labels`] does within a body.
 ///
 /// # Errors
-/// [`SyntaxError`] if the text is no series or goes on after one; a duplicate label is left to the caller in
+/// Returns [`SyntaxError`] if the text is not exactly one series. A duplicate label is returned as
 /// `Ok(Err(_))`.
 pub fn parse_series(
     text: &[u8],
@@ -147,8 +148,8 @@ enum Token {
 }
 
 impl Spans {
-    /// Takes apart the series at the beginning of `text` and returns where it ends. `text` may go on after
-    /// it; only if it ends inside the series, or right behind a bare name, more of it is needed for certain.
+    /// Lexes the series at the start of `text` and returns its end. `text` may continue after the series.
+    /// More input is needed only if it ends inside the series or directly after an unquoted name.
     pub(crate) fn lex(&mut self, text: &[u8]) -> Result<usize, Stop> {
         self.metric = None;
         self.labels.clear();
@@ -156,7 +157,8 @@ impl Spans {
         let mut at = start;
         if text.get(start).copied().is_some_and(starts_metric) {
             at = skip_while(text, start, continues_metric);
-            // From the line's beginning, not from `start`: Prometheus takes leading spaces into the name.
+            // The span starts at 0 instead of `start`, because Prometheus includes leading spaces in the
+            // name.
             self.metric = Some(span(0, at));
             let brace = skip_spaces(text, at);
             if text.get(brace) != Some(&b'{') {
@@ -233,7 +235,7 @@ fn next_token(text: &[u8], at: &mut usize) -> Result<Token, Stop> {
 }
 
 fn label_value(text: &[u8], at: &mut usize) -> Result<Span, Stop> {
-    // Where they may stand in a value, Prometheus skips NULs behind spaces, too.
+    // Prometheus also skips NULs that follow whitespace before a value.
     let spaces = text.get(*at).is_some_and(|byte| is_space(*byte));
     let start = skip_while(text, *at, |byte| spaces && (is_space(byte) || byte == 0));
     match text.get(start) {
@@ -247,9 +249,9 @@ fn label_value(text: &[u8], at: &mut usize) -> Result<Span, Stop> {
     Ok(span(start + 1, end - 1))
 }
 
-/// Where the label value whose quote is at `start` ends: behind its closing quote and the NULs after that.
-/// Prometheus' lexers skip NULs there, and take the last byte for the quote: so what is within the text goes
-/// on up to the last byte but one.
+/// Returns the end of the label value whose opening quote is at `start`, after the closing quote and any
+/// following NULs. The Prometheus lexers skip those NULs and treat the last byte as the quote, so the value
+/// extends to the second-to-last byte.
 pub(crate) fn value_end<const MAY_SPAN_LINES: bool>(text: &[u8], start: usize) -> Result<usize, Stop> {
     let mut at = start + 1;
     loop {
@@ -263,7 +265,7 @@ pub(crate) fn value_end<const MAY_SPAN_LINES: bool>(text: &[u8], start: usize) -
             b'"' => return Ok(skip_nul(text, at + 1)),
             b'\\' => {
                 at = skip_nul(text, at + 1);
-                // A backslash needs a character of the same line after it.
+                // A backslash must be followed by a character on the same line.
                 if *text.get(at).ok_or(Stop::More)? == b'\n' {
                     return Err(Reason::Unterminated.into());
                 }
@@ -274,7 +276,8 @@ pub(crate) fn value_end<const MAY_SPAN_LINES: bool>(text: &[u8], start: usize) -
     }
 }
 
-/// Where the quoted name that begins at `start` ends, behind its closing quote. There is no NUL in it.
+/// Returns the offset after the closing quote of the name that starts at `start`. The name must not contain
+/// NUL.
 pub(crate) fn quoted_end(text: &[u8], start: usize) -> Result<usize, Stop> {
     let mut at = start + 1;
     loop {
@@ -284,7 +287,7 @@ pub(crate) fn quoted_end(text: &[u8], start: usize) -> Result<usize, Stop> {
             (b'"', _) => return Ok(at + 1),
             (0, _) | (_, Some(0)) => return Err(Reason::Nul.into()),
             (_, None) => return Err(Stop::More),
-            // A backslash needs a character of the same line after it.
+            // A backslash must be followed by a character on the same line.
             (_, Some(b'\n')) => return Err(Reason::Unterminated.into()),
             (_, Some(_)) => at += 2,
         }
@@ -322,7 +325,7 @@ pub(crate) fn continues_metric(byte: u8) -> bool {
     METRIC_BYTES[usize::from(byte)]
 }
 
-/// Looked up instead of compared: names make up much of a body's HELP and TYPE lines.
+/// A lookup table, because names make up much of a body's HELP and TYPE lines.
 const METRIC_BYTES: [bool; 256] = {
     let mut table = [false; 256];
     let mut byte = 0;

@@ -1,4 +1,4 @@
-//! What the parser tells, and what it asks, while it goes through a body.
+//! The visitor interface, through which parsers look up series and emit events.
 
 use std::borrow::Cow;
 
@@ -6,14 +6,14 @@ use model::{Exemplar, Histogram, MetricType};
 
 use crate::series::Series;
 
-/// What a target says about a metric family.
+/// Metadata of a metric family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry<'a> {
-    /// `# HELP`; the text as it was written, see [`crate::Format::unescape_help`].
+    /// `# HELP`. The text is still escaped; see [`crate::Format::unescape_help`].
     Help {
         /// The family's name, without quotes.
         family: &'a str,
-        /// The text, escapes and all.
+        /// The escaped help text.
         text: &'a str,
     },
     /// `# TYPE`.
@@ -23,7 +23,7 @@ pub enum Entry<'a> {
         /// The type; `untyped` is [`MetricType::Unknown`].
         kind: MetricType,
     },
-    /// `# UNIT`, which belongs to OpenMetrics: a comment to Prometheus' text parser, so it is never an error
+    /// `# UNIT`, from OpenMetrics. The Prometheus text format treats it as a comment, so it is never an error
     /// there.
     Unit {
         /// The family's name, without quotes.
@@ -33,7 +33,7 @@ pub enum Entry<'a> {
     },
 }
 
-/// Help text of the text format with `\\` and `\n` resolved.
+/// Resolves `\\` and `\n` in help text of the Prometheus text format.
 #[must_use]
 pub fn unescape_help(text: &str) -> Cow<'_, str> {
     let mut rest = text;
@@ -58,66 +58,70 @@ pub fn unescape_help(text: &str) -> Cow<'_, str> {
 /// A run of comments, HELP, TYPE and blank lines between two samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Comments {
-    /// Bytes, the last newline included.
+    /// The length in bytes, including the last newline.
     pub len: usize,
-    /// Lines.
+    /// The number of lines.
     pub lines: u64,
-    /// What the last `# TYPE` among them says, if there is one.
+    /// The type from the last `# TYPE` line in the run, if any.
     pub kind: Option<MetricType>,
 }
 
-/// Receives the lines of a body. Rows are the visitor's own numbers for series: the parser only passes them
-/// on.
+/// Receives the events of a body. A row is the visitor's own index for a series; the parser only passes it
+/// through.
 ///
-/// For each sample the parser asks in this order: [`Visitor::expected`] with as many bytes as
-/// [`Visitor::expected_len`] says; [`Visitor::find`] with the text of the series; [`Visitor::learn`]. The
-/// first answer goes to [`Visitor::sample`].
+/// To resolve a sample's row, the parser tries these methods in order, and passes the first result to
+/// [`Visitor::sample`]:
+///
+/// 1. [`Visitor::expected`], with the number of bytes that [`Visitor::expected_len`] returns.
+/// 2. [`Visitor::find`], with the text of the series.
+/// 3. [`Visitor::learn`].
 pub trait Visitor {
-    /// Why the visitor refuses to go on.
+    /// The error with which the visitor aborts parsing.
     type Error;
 
-    /// Whether [`Visitor::metadata`] is to be called; its names are not even looked for if not. The same
-    /// answer for a whole body.
+    /// Returns whether to call [`Visitor::metadata`]. If false, the parser does not extract family names. The
+    /// result must not change within a body.
     #[inline]
     fn wants_metadata(&self) -> bool {
         true
     }
 
-    /// How long the text of the next series will be if it is the one that is expected; 0 if none is, or if
-    /// its text holds a newline (as each expected series is counted as one line).
+    /// Returns the text length of the expected next series. Returns 0 if no series is expected or its text
+    /// contains a newline, because an expected series is counted as one line.
     #[inline]
     fn expected_len(&self) -> usize {
         0
     }
 
-    /// The row of the expected series if `text` is its text. Must not say so of a text that was never learnt.
+    /// Returns the row of the expected series if `text` matches it. Must return `None` for a text that was
+    /// never learned.
     #[inline]
     fn expected(&mut self, _text: &[u8]) -> Option<u32> {
         None
     }
 
-    /// The row of the series with this text if it was learnt before.
+    /// Returns the row of a previously learned series.
     fn find(&mut self, _text: &[u8]) -> Option<u32> {
         None
     }
 
-    /// Takes in a series that it doesn't know yet and gives it a row.
+    /// Registers a new series and returns its row.
     ///
     /// # Errors
-    /// The visitor's own; parsing ends there.
+    /// An error aborts parsing.
     fn learn(&mut self, series: Series<'_>) -> Result<u32, Self::Error>;
 
-    /// Takes a sample of a row. `timestamp` is in milliseconds since the epoch, if the line has one. NaN
-    /// always has the bits [`model::stale::NORMAL_NAN_BITS`].
+    /// Receives a sample. `timestamp` is in milliseconds since the epoch, if the line has one. NaN always has
+    /// the bits [`model::stale::NORMAL_NAN_BITS`].
     ///
     /// # Errors
-    /// The visitor's own; parsing ends there.
+    /// An error aborts parsing.
     fn sample(&mut self, row: u32, value: f64, timestamp: Option<i64>) -> Result<(), Self::Error>;
 
-    /// Takes a native histogram of a row, in place of a sample. `timestamp` as for samples.
+    /// Receives a native histogram instead of a sample. `timestamp` is the same as for samples.
     ///
     /// # Errors
-    /// The visitor's own; parsing ends there.
+    /// An error aborts parsing.
     fn histogram(
         &mut self,
         _row: u32,
@@ -127,33 +131,33 @@ pub trait Visitor {
         Ok(())
     }
 
-    /// Takes an exemplar of the row whose sample or histogram was told last. It is one that Prometheus would
-    /// store, see [`crate::exemplar_of`]; if it has no timestamp it has that of the sample.
+    /// Receives an exemplar for the most recent sample or histogram. It is one that Prometheus would store;
+    /// see [`crate::exemplar_of`]. If it has no timestamp, that of the sample applies.
     fn exemplar(&mut self, _row: u32, _exemplar: Exemplar) {}
 
-    /// Takes the time at which the counting of a row began, in milliseconds since the epoch, never 0. The
-    /// row's sample or histogram was told before, but not always just before: in OpenMetrics the time stands
-    /// in a line of its own behind all samples of a metric, and is then told for each of them. Comes once for
-    /// each sample that has it, so more than once for a row with more samples than one.
+    /// Receives a row's start timestamp in milliseconds since the epoch, which is never 0.
+    ///
+    /// The call follows the row's sample or histogram, but not always directly: in OpenMetrics, the timestamp
+    /// is on its own line after all samples of a metric. There is one call per sample, so a row with several
+    /// samples gets several calls.
     fn created(&mut self, _row: u32, _created: i64) {}
 
-    /// Takes a line about a family.
+    /// Receives family metadata.
     fn metadata(&mut self, _entry: Entry<'_>) {}
 
-    /// Whether `rest` begins with comments that were learnt before, and need no second look: what they say is
-    /// not told again then. Asked at each `#` that begins a line.
+    /// Returns the run of previously learned comments that `rest` starts with, if any. The parser skips that
+    /// run without emitting its metadata again. Called for each `#` at the start of a line.
     #[inline]
     fn expected_comments(&mut self, _rest: &[u8]) -> Option<Comments> {
         None
     }
 
-    /// Takes in a run of comments up to the next sample, if it wants to recognise it the next time. Not all
-    /// runs are told.
+    /// Offers a run of comments, up to the next sample, for the visitor to cache. Not every run is offered.
     #[inline]
     fn learn_comments(&mut self, _text: &[u8], _comments: Comments) {}
 }
 
-/// The row of a series that the visitor knows, asked in the order that is promised to it.
+/// Looks up the row of a known series, calling the visitor's methods in the documented order.
 #[inline]
 pub(crate) fn known<V: Visitor>(visitor: &mut V, text: &[u8]) -> Option<u32> {
     if visitor.expected_len() == text.len()

@@ -1,9 +1,10 @@
-//! A body like that of one host's node_exporter ("ne1k"): about 1 000 samples of 82 bytes each, HELP and TYPE
-//! lines among them.
+//! Generates a body like that of one node_exporter ("ne1k"): about 1,000 samples of 82 bytes each, including
+//! HELP and TYPE lines.
 
 use std::fmt::Write as _;
 
-/// Deterministic and without a crate: one generator per body, so that bodies with the same seed are equal.
+/// A deterministic generator without dependencies. Each body has its own, so that equal seeds give equal
+/// bodies.
 struct Random(u64);
 
 impl Random {
@@ -14,7 +15,8 @@ impl Random {
         self.0
     }
 
-    /// A value as exporters write them: Go's shortest `%g`, many zeros, many large counters.
+    /// Generates a typical exporter value: Go's shortest `%g` format, with many zeros and many large
+    /// counters.
     fn value(&mut self) -> String {
         let random = self.next();
         match random % 8 {
@@ -47,7 +49,7 @@ const SUBSYSTEMS: [&str; 14] = [
 ];
 const MODES: [&str; 8] = ["idle", "iowait", "irq", "nice", "softirq", "steal", "system", "user"];
 
-/// A body with the values that belong to `seed`; the series are the same for every seed.
+/// Generates a body. `seed` determines the values; the series are the same for every seed.
 pub fn body(seed: u64) -> String {
     let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let mut out = String::new();

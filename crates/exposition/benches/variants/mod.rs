@@ -1,6 +1,6 @@
-//! Other ways to write a body of the text format: in OpenMetrics, and with what only some exporters write.
+//! Variants of a text-format body: OpenMetrics, and features that only some exporters use.
 
-/// The same body in OpenMetrics: counters are families without `_total`.
+/// Converts a body to OpenMetrics, in which counter family names have no `_total` suffix.
 pub fn open_metrics(body: &str) -> String {
     let family = |line: &str| line.replacen("_total ", " ", 1).replace(" untyped", " unknown") + "\n";
     body.lines()
@@ -9,7 +9,7 @@ pub fn open_metrics(body: &str) -> String {
         + "# EOF\n"
 }
 
-/// The body with something behind the value of each `nth` sample.
+/// Appends `end` after the value of every `nth` sample.
 pub fn with_ends(body: &str, nth: usize, end: &str) -> String {
     let mut samples = 0;
     let line = |line: &str| {
@@ -20,7 +20,7 @@ pub fn with_ends(body: &str, nth: usize, end: &str) -> String {
     body.lines().map(line).collect()
 }
 
-/// The body in OpenMetrics with a `_created` line behind each counter.
+/// Adds a `_created` line after each counter of an OpenMetrics body.
 pub fn with_created(body: &str) -> String {
     let line = |line: &str| {
         let series = line.rsplit_once(' ').map_or("", |(series, _)| series);

@@ -1,44 +1,44 @@
-//! One classic histogram collected line by line, and the native histogram with custom buckets that it becomes
+//! Collects a classic histogram line by line and converts it to a native histogram with custom buckets
 //! (Prometheus `util/convertnhcb`).
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Counts, Histogram, ResetHint, Span};
 
 use crate::float::open_metrics_float;
 
-/// Buckets beyond which a histogram is not converted: classic ones have tens.
+/// The maximum number of buckets to convert. Classic histograms typically have tens.
 const MAX_BUCKETS: usize = 1 << 16;
 
-/// More memory than this is not kept from one histogram to the next.
+/// The maximum bucket capacity that is retained between histograms.
 const MAX_KEPT: usize = 1 << 10;
 
-/// In integer histograms, runs of at most this many empty buckets are listed rather than left out.
+/// In integer histograms, runs of up to this many empty buckets are kept instead of starting a new span.
 const MAX_EMPTY: u32 = 2;
 
-/// Why a classic histogram can't be converted.
+/// The reason why a classic histogram cannot be converted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConvertError {
-    /// A bucket without a bound.
+    /// A bucket's bound is NaN.
     #[error("bucket boundary must not be NaN")]
     NanBound,
-    /// A bucket with a count below zero.
+    /// A bucket's count is negative.
     #[error("bucket count must be non-negative (le {le:?})")]
     NegativeBucket {
         /// The bucket's bound.
         le: Box<str>,
     },
-    /// A total count below zero.
+    /// The total count is negative.
     #[error("count must be non-negative")]
     NegativeCount,
-    /// A bucket with a lower count than one below it.
+    /// A bucket's count is lower than that of the previous bucket.
     #[error("count is not cumulative (le {le:?})")]
     NotCumulative {
         /// The bucket's bound.
         le: Box<str>,
     },
-    /// A total count that is not that of the infinite bucket.
+    /// The total count differs from that of the `+Inf` bucket.
     #[error("count mismatch: the infinite bucket and the total count differ")]
     CountMismatch,
-    /// More buckets than are converted.
+    /// The histogram has too many buckets to convert.
     #[error("more than {} buckets", MAX_BUCKETS)]
     TooManyBuckets,
 }
@@ -46,11 +46,11 @@ pub enum ConvertError {
 #[derive(Debug, Clone, Copy)]
 struct Bucket {
     le: f64,
-    /// Observations up to `le`.
+    /// The cumulative count up to `le`.
     count: f64,
 }
 
-/// The parts of a classic histogram. What is wrong with them is told at the end, once.
+/// The parts of a classic histogram. The first error is deferred until conversion.
 #[derive(Debug, Default)]
 pub(crate) struct ClassicHistogram {
     buckets: Vec<Bucket>,
@@ -61,7 +61,7 @@ pub(crate) struct ClassicHistogram {
 }
 
 impl ClassicHistogram {
-    /// Forgets all parts and keeps the memory, unless that is unusually much.
+    /// Resets the histogram, keeping the allocation unless it is unusually large.
     pub(crate) fn clear(&mut self) {
         let mut buckets = std::mem::take(&mut self.buckets);
         buckets.clear();
@@ -69,7 +69,7 @@ impl ClassicHistogram {
         *self = Self { buckets, ..Self::default() };
     }
 
-    /// Takes a bucket. Of several with one bound the first counts.
+    /// Adds a bucket. If a bound is repeated, the first bucket wins.
     pub(crate) fn bucket(&mut self, le: f64, count: f64) {
         if self.wrong.is_some() {
             return;
@@ -87,7 +87,7 @@ impl ClassicHistogram {
         self.wrong = Some(wrong);
     }
 
-    /// Takes the total count.
+    /// Sets the total count.
     pub(crate) fn count(&mut self, count: f64) {
         if count < 0.0 {
             self.wrong.get_or_insert(ConvertError::NegativeCount);
@@ -95,13 +95,13 @@ impl ClassicHistogram {
         self.count = Some(count);
     }
 
-    /// Takes the sum of observations.
+    /// Sets the sum of observations.
     pub(crate) fn sum(&mut self, sum: f64) {
         self.sum = sum;
     }
 
-    /// The histogram: of integers if all counts are, else of floats. A missing total is that of the highest
-    /// bucket, a missing infinite bucket has the total.
+    /// Builds an integer histogram if all counts are integers, otherwise a float histogram. A missing count
+    /// defaults to that of the highest bucket, and a missing `+Inf` bucket defaults to the count.
     pub(crate) fn convert(&mut self) -> Result<Histogram, ConvertError> {
         if let Some(wrong) = self.wrong.take() {
             return Err(wrong);
@@ -136,7 +136,7 @@ impl ClassicHistogram {
 
     fn sort(&mut self) {
         if self.unsorted {
-            // Stable, so that the first of equal bounds comes first.
+            // The sort is stable, so the first of equal bounds is kept.
             self.buckets.sort_by(|a, b| a.le.total_cmp(&b.le));
             self.buckets.dedup_by(|later, first| later.le == first.le);
             self.unsorted = false;

@@ -1,5 +1,5 @@
-//! The lines that follow TYPE lines of histograms: what each is part of, found by its text, first at the
-//! place where it is expected.
+//! A cache of the lines in histogram sections. It maps a line's text to its part of a histogram, and checks
+//! the expected position first.
 
 use std::collections::HashMap;
 
@@ -7,52 +7,52 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::render::SeriesText;
 
-/// What a line is to its histogram.
+/// The role of a line in its histogram.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Part {
     /// A bucket with its upper bound.
     Bucket(f64),
     Sum,
     Count,
-    /// Of no use to a histogram, though it stands among its lines.
+    /// A line in a histogram section that does not contribute to the histogram.
     Other,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Line {
-    /// Of its text and its section.
+    /// The hash of the line's text and section.
     key: u64,
-    /// Bytes of the text; 0 if it goes over several lines.
+    /// The length of the text, or 0 if it spans several lines.
     len: u32,
-    /// The histogram; [`NO_GROUP`] if it has to do with none.
+    /// The index of the histogram, or [`NO_GROUP`] if the line belongs to none.
     pub(super) group: u32,
     pub(super) part: Part,
 }
 
 const NO_GROUP: u32 = u32::MAX;
 
-/// A histogram.
+/// The identity and series text of one histogram.
 #[derive(Debug)]
 struct Group {
     hash: u64,
     text: Box<[u8]>,
 }
 
-/// All lines of a target's histogram sections, in the order in which the last scrape had them.
+/// The lines of a target's histogram sections, in the order of the last scrape.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
     lines: Vec<Line>,
     groups: Vec<Group>,
     group_index: HashMap<u64, u32>,
-    /// Made when a line is not where it is expected.
+    /// A lookup table by key, built when a line is not at its expected position.
     index: Option<HashMap<u64, u32>>,
     /// The line that is expected next.
     next: usize,
-    /// How many lines of this scrape came in the known order, counted from the first.
+    /// The number of leading lines of this scrape that were in the cached order.
     in_order: usize,
-    /// The lines that came after those.
+    /// The indexes of the lines that followed them.
     order: Vec<u32>,
-    /// Lines and groups that earlier scrapes had.
+    /// The number of lines and groups from completed scrapes.
     kept: (usize, usize),
     text: SeriesText,
 }
@@ -97,8 +97,7 @@ impl Lines {
         index.get(&key).map(|at| *at as usize)
     }
 
-    /// Adds a line that was not found. `render` writes the text of its histogram's series, if that is not
-    /// known.
+    /// Adds a new line. `render` writes the series text of its histogram if the histogram is also new.
     pub(super) fn push(
         &mut self,
         text: &[u8],
@@ -127,7 +126,7 @@ impl Lines {
         })
     }
 
-    /// Goes past a line.
+    /// Records that a line occurred, and advances the expected position.
     #[inline]
     pub(super) fn pass(&mut self, at: usize) -> Line {
         if at == self.in_order && self.order.is_empty() {
@@ -139,7 +138,7 @@ impl Lines {
         self.lines[at]
     }
 
-    /// Keeps what the scrape had, in its order.
+    /// Retains only the lines of this scrape, in their order.
     pub(super) fn finish(&mut self) {
         if self.in_order < self.lines.len() || !self.order.is_empty() {
             self.rebuild();
@@ -185,7 +184,7 @@ impl Lines {
         self.lines.len()
     }
 
-    /// Whether all lines were where they were expected.
+    /// Returns whether all lines were at their expected positions.
     #[cfg(test)]
     pub(super) fn is_unindexed(&self) -> bool {
         self.index.is_none()
@@ -202,8 +201,8 @@ impl Lines {
     }
 }
 
-/// The same text in another section is another line. A text that is the section's name must not cancel it
-/// out.
+/// Hashes a line together with its section. The rotation prevents a text that equals the section name from
+/// cancelling out its hash.
 fn key(text: &[u8], section: u64) -> u64 {
     xxh3_64(text) ^ section.rotate_left(32)
 }

@@ -1,4 +1,4 @@
-//! Bodies of text, with the verdicts of Prometheus 3, and what is remembered from one to the next.
+//! Tests conversion of text bodies against the behavior of Prometheus 3, and caching between scrapes.
 
 use super::*;
 use crate::Parser;
@@ -15,7 +15,7 @@ lat_count{a=\"b\"} 4
 ";
 const CONVERTED: &str = "lat{a=b} schema -53 sum 2.5 count 4 zero 0 [0:3] [1, 1, -1] [] [] bounds [0.5, 1.0]";
 
-/// A target that is scraped.
+/// A mock scrape target.
 #[derive(Default)]
 struct Target {
     state: ClassicHistograms,

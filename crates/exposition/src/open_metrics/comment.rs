@@ -1,4 +1,4 @@
-//! Lines of OpenMetrics that begin with `#`: HELP, TYPE, UNIT and EOF, and no others.
+//! Parses OpenMetrics lines that start with `#`. Only HELP, TYPE, UNIT and EOF are valid.
 
 use model::MetricType;
 
@@ -6,25 +6,25 @@ use crate::error::Reason;
 use crate::series::{Stop, continues_metric, quoted_end, skip_nul, skip_while, starts_metric};
 use crate::visitor::Entry;
 
-/// What a line that begins with `#` turned out to be.
+/// A parsed `#` line.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Comment<'a> {
-    /// Something about a family.
+    /// Family metadata.
     About(About<'a>),
     /// The end of the body; the newline is at `end`.
     Eof { end: usize },
 }
 
-/// What is said about a family.
+/// A HELP, TYPE or UNIT line.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct About<'a> {
     pub(crate) kind: Option<MetricType>,
-    /// There if it was asked for and its texts are UTF-8.
+    /// Set if the entry was requested and its strings are valid UTF-8.
     pub(crate) entry: Option<Entry<'a>>,
-    /// The length of the family's name as it is written.
+    /// The length of the family name as written.
     pub(crate) family_len: usize,
     pub(crate) is_help: bool,
-    /// Where the newline is.
+    /// The offset of the newline.
     pub(crate) end: usize,
 }
 
@@ -35,8 +35,8 @@ enum Keyword {
     Unit,
 }
 
-/// Reads the comment at the beginning of `text`. Its line's newline is at `newline`, but a quoted family name
-/// may reach over it.
+/// Parses the comment at the start of `text`. `newline` is the offset of the line's newline, but a quoted
+/// family name may extend past it.
 pub(crate) fn read(text: &[u8], newline: usize, want: bool) -> Result<Comment<'_>, Stop> {
     if !text.starts_with(b"# ") {
         return Err(Reason::Comment.into());
@@ -55,7 +55,8 @@ pub(crate) fn read(text: &[u8], newline: usize, want: bool) -> Result<Comment<'_
     about(text, keyword, skip_nul(text, name), want).map(Comment::About)
 }
 
-/// The keyword, `None` for EOF, and its length, where NULs stand between its letters or behind it.
+/// Matches a keyword with NULs between or after its letters. Returns the keyword (`None` for EOF) and its
+/// length.
 fn keyword(line: &[u8]) -> Option<(Option<Keyword>, usize)> {
     let words: [(&[u8], _); 4] = [
         (b"EOF", None),

@@ -1,4 +1,4 @@
-//! The slow path of OpenMetrics: a series' text, or an exemplar's labels, taken apart into spans.
+//! The OpenMetrics slow path, which lexes a series or an exemplar's labels into spans.
 
 use crate::error::Reason;
 use crate::series::{
@@ -6,11 +6,11 @@ use crate::series::{
 };
 use crate::series::{starts_label, starts_metric};
 
-/// The places of a label's name and value, without quotes.
+/// The spans of label names and values, without quotes.
 pub(crate) type LabelSpans = Vec<(Span, Span)>;
 
 impl Spans {
-    /// As [`Spans::lex`], for OpenMetrics.
+    /// Like [`Spans::lex`], for OpenMetrics.
     pub(crate) fn lex_open_metrics(&mut self, text: &[u8]) -> Result<usize, Stop> {
         self.metric = None;
         self.labels.clear();
@@ -34,17 +34,17 @@ impl Spans {
     }
 }
 
-/// Takes apart the labels of an exemplar, behind the opening brace at `at - 1`, and returns where they end.
+/// Lexes an exemplar's labels, whose opening brace is at `at - 1`, and returns their end.
 pub(crate) fn exemplar_labels(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<usize, Stop> {
     labels.clear();
     List { text, labels, metric: None }.lex(at)
 }
 
-/// What stands between braces.
+/// A lexer for a label list in braces.
 struct List<'a> {
     text: &'a [u8],
     labels: &'a mut LabelSpans,
-    /// Where a quoted name without a value goes; exemplars have none.
+    /// The destination for a quoted metric name. `None` for exemplars, which have no name.
     metric: Option<&'a mut Option<Span>>,
 }
 
@@ -86,7 +86,7 @@ impl List<'_> {
                 if self.metric.is_none() {
                     one_line(&self.text[at..end])?;
                 } else {
-                    // Prometheus refuses these names too, though not in its parser.
+                    // Prometheus also rejects these names, although not in its parser.
                     check_utf8(&self.text[at..end], Reason::NameUtf8)?;
                 }
                 Ok((span(at + 1, end - 1), end))
@@ -100,7 +100,7 @@ impl List<'_> {
         }
     }
 
-    /// Where the value that begins at `at` ends.
+    /// Returns the end of the label value that starts at `at`.
     fn value(&self, at: usize) -> Result<usize, Stop> {
         if self.byte(at)? != b'"' {
             return Err(Reason::LabelValue.into());

@@ -1,12 +1,13 @@
-//! Which series a `_created` line tells the start of. It stands behind the samples of its metric, so what
-//! came before it is remembered until it comes.
+//! Matches `_created` lines to their series. A `_created` line follows the samples of its metric, so samples
+//! are kept pending until it arrives.
 //!
-//! Prometheus looks ahead from each sample (`OpenMetricsParser.StartTimestamp`): the first `_created` line of
-//! the family behind it is the right one, or none is. Right is one whose name without its suffix is the first
-//! part of the sample's name, as long as the family's name, and whose labels are written alike, in the same
-//! order, but for the `le` of histograms and the `quantile` of summaries. Seen from the `_created` line: it
-//! speaks for those samples since the last one, or since the last line about a family, that it fits. What is
-//! compared are texts that were read before, so nothing is checked here.
+//! Prometheus looks ahead from each sample (`OpenMetricsParser.StartTimestamp`) and considers only the
+//! family's next `_created` line. That line matches if its name without the suffix has the length of the
+//! family name and is a prefix of the sample's name, and if its labels are written identically and in the
+//! same order, ignoring `le` for histograms and `quantile` for summaries.
+//!
+//! Equivalently, a `_created` line applies to the matching samples since the previous `_created` or metadata
+//! line. The compared texts have already been lexed, so this module does not validate them.
 
 use std::ops::Range;
 
@@ -15,21 +16,20 @@ use model::MetricType;
 use super::tail::milliseconds;
 use crate::series::{quoted_end, skip_while, value_end};
 
-/// So many samples may stand between a series and its `_created` line; a histogram of the usual size has
-/// twenty.
+/// The maximum number of samples between a series and its `_created` line. A typical histogram has twenty.
 const MAX_PENDING: usize = 4096;
 
-/// So many bytes may the texts of these series have.
+/// The maximum total size of the pending series texts.
 const MAX_PENDING_BYTES: usize = 1 << 20;
 
 const SUFFIX: &[u8] = b"_created";
 
-/// Whether the samples of a type have a time at which counting began.
+/// Returns whether metrics of this type have a start timestamp.
 pub(crate) fn counts(kind: MetricType) -> bool {
     matches!(kind, MetricType::Counter | MetricType::Histogram | MetricType::Summary)
 }
 
-/// Whether a line with this series is a `_created` line, if its type counts. The text may be anything.
+/// Returns whether the series name ends with `_created`. The text need not be a valid series.
 pub(crate) fn is_created(series: &[u8]) -> bool {
     name(series).ends_with(SUFFIX)
 }
@@ -37,16 +37,16 @@ pub(crate) fn is_created(series: &[u8]) -> bool {
 /// The samples that wait for their `_created` line.
 #[derive(Debug, Default)]
 pub(crate) struct Starts {
-    /// The length of the name of the family that was told last.
+    /// The length of the most recent family name.
     family_len: usize,
-    /// Rows and the places of their texts: the first `kept` ones in `texts`, the others in what is parsed
-    /// just now.
+    /// The rows and the ranges of their texts. The first `kept` ranges refer to `texts`, the others to the
+    /// current input.
     pending: Vec<(u32, Range<usize>)>,
     kept: usize,
     texts: Vec<u8>,
     bytes: usize,
-    /// The type and time of the `_created` line that spoke for the sample before: it does so for those that
-    /// follow, if it fits.
+    /// The type and time of the `_created` line that matched the previous sample. It also applies to
+    /// following samples that match.
     last: Option<(MetricType, i64)>,
     last_text: Vec<u8>,
 }
@@ -58,20 +58,20 @@ impl Starts {
         self.family_len = 0;
     }
 
-    /// A line about a family whose name is so long.
+    /// Handles a metadata line whose family name has length `len`.
     pub(crate) fn family(&mut self, len: usize) {
         self.forget();
         self.family_len = len;
     }
 
-    /// A sample of a type that doesn't count.
+    /// Handles a sample of a type without a start timestamp.
     #[inline]
     pub(crate) fn skip(&mut self) {
         self.last = None;
     }
 
-    /// A sample whose series stands at `series` in `text`, the part of the body that is parsed just now.
-    /// Returns when its counting began if that was told before.
+    /// Handles a sample whose series is at `series` in the current input `text`. Returns its start timestamp
+    /// if an earlier `_created` line applies to it.
     pub(crate) fn sample(
         &mut self,
         row: u32,
@@ -94,8 +94,8 @@ impl Starts {
         None
     }
 
-    /// Where the series of a `_created` line ends, if it is written like the sample before it: so it needs no
-    /// lexing.
+    /// Returns the end of a `_created` line's series if it is written like the previous sample, which avoids
+    /// lexing it.
     pub(crate) fn known_end(&self, text: &[u8], line: &[u8]) -> Option<usize> {
         let (_, place) = self.pending.last()?;
         let before = self.text(self.pending.len() - 1, place, text);
@@ -106,7 +106,7 @@ impl Starts {
         (rest.first() == Some(&b' ')).then(|| line.len() - rest.len())
     }
 
-    /// A `_created` line with this series and value: tells the rows that it speaks for.
+    /// Handles a `_created` line, and calls `tell` for each pending row that it matches.
     pub(crate) fn created(
         &mut self,
         text: &[u8],
@@ -133,7 +133,7 @@ impl Starts {
         self.forget();
     }
 
-    /// Copies what is needed of `text`, which is parsed now and gone later.
+    /// Copies the pending series out of `text` before that input is released.
     pub(crate) fn keep(&mut self, text: &[u8]) {
         for (_, place) in &mut self.pending[self.kept..] {
             let start = self.texts.len();
@@ -157,10 +157,10 @@ impl Starts {
 /// A `_created` line's series.
 #[derive(Clone, Copy)]
 struct Created<'a> {
-    /// Its name without the suffix.
+    /// The name without the suffix.
     family: &'a [u8],
     labels: Labels<'a>,
-    /// Whether the name stands before the braces.
+    /// Whether the name precedes the braces.
     bare: bool,
     kind: MetricType,
 }
@@ -175,7 +175,7 @@ impl<'a> Created<'a> {
         })
     }
 
-    /// Whether it speaks for this series, which belongs to a family whose name is so long.
+    /// Returns whether this line applies to `series`, whose family name has length `family_len`.
     fn fits(self, series: &[u8], kind: MetricType, family_len: usize) -> bool {
         if family_len != self.family.len() || !name(series).starts_with(self.family) {
             return false;
@@ -194,24 +194,24 @@ fn is_bare(series: &[u8]) -> bool {
     series.first() != Some(&b'{')
 }
 
-/// Whether labels differ that are written like this, without taking them apart: the usual case is that of one
-/// value after another.
+/// Returns true if two label lists certainly differ, without lexing them. This covers the common case of
+/// consecutive series with different label values.
 fn surely_differ(own: &[u8], its: &[u8], part: Option<&[u8]>) -> bool {
     let Some(at) = own.iter().zip(its).position(|(own, its)| own != its) else { return false };
-    // Up to here they are the same, so both are within a name or both within a value; what tells ways of
-    // writing apart is none of these.
+    // The prefixes are equal, so both offsets are in a name or both are in a value. Differences in notation
+    // alone do not involve alphanumeric characters.
     if !own[at].is_ascii_alphanumeric() || !its[at].is_ascii_alphanumeric() {
         return false;
     }
     let Some(part) = part else { return true };
-    // Within a value, unless that is the closing quote of one that ends with `=`.
+    // The offset is in a value, unless this quote closes a value that ends with `=`.
     let Some(quote) = memchr::memrchr(b'"', &own[..at]) else { return false };
     let label = own[..quote].strip_suffix(b"=").filter(|_| !matches!(own[quote + 1], b',' | b'}'));
-    // A quoted name is left to be taken apart.
+    // A quoted name requires lexing.
     label.is_some_and(|label| !label.ends_with(part) && !label.ends_with(b"\""))
 }
 
-/// The label that tells the parts of a metric of this type apart.
+/// Returns the label that distinguishes the series of one metric of this type.
 fn part(kind: MetricType) -> Option<&'static [u8]> {
     match kind {
         MetricType::Histogram => Some(b"le"),
@@ -220,7 +220,7 @@ fn part(kind: MetricType) -> Option<&'static [u8]> {
     }
 }
 
-/// A series' name as it is written, without quotes.
+/// Returns the metric name as written, without quotes.
 fn name(series: &[u8]) -> &[u8] {
     if is_bare(series) {
         return &series[..memchr::memchr(b'{', series).unwrap_or(series.len())];
@@ -229,8 +229,8 @@ fn name(series: &[u8]) -> &[u8] {
     labels.find(|(_, value)| value.is_none()).map_or(&[], |(name, _)| name)
 }
 
-/// Goes through the braces of a series that was lexed before: names with values; the metric's name, if it
-/// stands here, without one.
+/// Iterates over the braces of an already lexed series. It yields label names with their values, and a quoted
+/// metric name without a value.
 #[derive(Clone, Copy)]
 struct Labels<'a> {
     rest: &'a [u8],
@@ -241,7 +241,7 @@ impl<'a> Labels<'a> {
         Self { rest: &series[memchr::memchr(b'{', series).map_or(series.len(), |brace| brace + 1)..] }
     }
 
-    /// The labels alone, without those that tell the parts of a metric of this type apart.
+    /// Yields only the labels, without the `le` or `quantile` label of this metric type.
     fn without(self, kind: MetricType) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> {
         let part = part(kind);
         self.filter(move |(name, value)| value.is_some() && Some(*name) != part)
@@ -271,7 +271,7 @@ impl<'a> Iterator for Labels<'a> {
         match self.rest.split_first() {
             Some((b',', rest)) => self.rest = rest,
             Some((b'}', _)) => {}
-            _ => return None, // no series
+            _ => return None, // not a valid series
         }
         Some((name, value))
     }
@@ -377,7 +377,7 @@ mod tests {
             |own: &str, its: &str| surely_differ(own.as_bytes(), its.as_bytes(), part(MetricType::Histogram));
         assert!(differ("a=\"1\",le=\"2\"}", "a=\"2\"}"));
         assert!(differ("a=\"b=1\"}", "a=\"b=2\"}"));
-        // Here the names differ, and only because of `le`.
+        // The first difference is in a name, and is caused only by `le`.
         assert!(!differ("a=\"b=\",le=\"1\",m=\"2\"}", "a=\"b=\",m=\"2\"}"));
         assert!(!differ("\"le\"=\"1\"}", "\"le\"=\"2\"}"));
         assert!(!differ("le=\"1\"}", "le=\"2\"}"));

@@ -1,5 +1,5 @@
-//! What follows a series in a line of OpenMetrics: its value, perhaps a timestamp, perhaps an exemplar.
-//! Prometheus allows exemplars behind samples of any type.
+//! Parses the rest of an OpenMetrics sample line: the value, an optional timestamp and an optional exemplar.
+//! Prometheus allows exemplars on samples of any type.
 
 use model::Exemplar;
 
@@ -9,10 +9,10 @@ use crate::exemplar::{RefusedExemplar, exemplar_of};
 use crate::number::parse_value;
 use crate::series::{Stop, skip_while};
 
-/// What stands before an exemplar's labels.
+/// The prefix of an exemplar's labels.
 const EXEMPLAR: &[u8] = b" # {";
 
-/// What follows a series, and where the newline is.
+/// The fields after a series, and the offset of the newline.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Tail {
     pub(crate) value: f64,
@@ -21,7 +21,7 @@ pub(crate) struct Tail {
     pub(crate) end: usize,
 }
 
-/// An exemplar without its labels, and where the newline behind it is.
+/// An exemplar without its labels, and the offset of the newline.
 #[derive(Debug, PartialEq)]
 pub(crate) struct ExemplarTail {
     value: f64,
@@ -29,7 +29,8 @@ pub(crate) struct ExemplarTail {
     pub(crate) end: usize,
 }
 
-/// Reads what follows the series that ends at `at`; the places of an exemplar's labels go to `labels`.
+/// Parses the fields after the series that ends at `at`. The spans of an exemplar's labels are stored in
+/// `labels`.
 pub(crate) fn read(text: &[u8], at: usize, labels: &mut LabelSpans) -> Result<Tail, Stop> {
     let (value, mut end) = word(text, at, Reason::Value)?;
     let value = parse_value(value).map_err(Reason::Number)?;
@@ -72,8 +73,7 @@ pub(crate) fn read_exemplar(text: &[u8], at: usize, labels: &mut LabelSpans) -> 
 }
 
 impl ExemplarTail {
-    /// The exemplar whose labels have these places in `text`. As in Prometheus their escapes are not
-    /// resolved.
+    /// Builds the exemplar from the label spans in `text`. As in Prometheus, escapes are not resolved.
     pub(crate) fn build(&self, text: &[u8], labels: &LabelSpans) -> Result<Exemplar, RefusedExemplar> {
         let at =
             |span: &std::ops::Range<u32>| std::str::from_utf8(&text[span.start as usize..span.end as usize]);
@@ -87,7 +87,7 @@ impl ExemplarTail {
     }
 }
 
-/// The word behind the space at `at`, and where it ends.
+/// Returns the token after the space at `at`, and its end.
 fn word(text: &[u8], at: usize, missing: Reason) -> Result<(&[u8], usize), Stop> {
     if byte(text, at)? != b' ' {
         return Err(missing.into());
@@ -103,8 +103,8 @@ fn seconds(text: &[u8], at: usize) -> Result<(Option<i64>, usize), Stop> {
     Ok((Some(milliseconds(seconds).ok_or(Reason::Seconds)?), end))
 }
 
-/// A timestamp in whole milliseconds, cut off as in Prometheus; `None` if it is not finite. Beyond 64 bits it
-/// is the nearest that fits: Go leaves that to the processor.
+/// Converts seconds to milliseconds, truncating as Prometheus does. Returns `None` if the value is not
+/// finite. Out-of-range values saturate, whereas Go's result depends on the CPU.
 #[inline]
 pub(crate) fn milliseconds(seconds: f64) -> Option<i64> {
     seconds.is_finite().then_some((seconds * 1000.0) as i64)

@@ -1,6 +1,6 @@
-//! Leading the visitor through the lines of a part of the body, whatever its format: lines that it expects go
-//! a fast way, the others the way of their format. The loop is compiled once per format: asking for it in
-//! each line costs a twentieth of an unchanged body.
+//! The line loop for both text formats. Expected lines take a fast path, and other lines go to the format's
+//! own parser. The loop is monomorphized per format, because checking the format on each line adds 5% to the
+//! cost of an unchanged body.
 
 use memchr::memchr;
 
@@ -11,7 +11,7 @@ use crate::format::Format;
 use crate::number::{read_value, scan_seconds, scan_timestamp};
 use crate::visitor::{Comments, Visitor};
 
-/// What is parsed just now, from some line on.
+/// The current input and the offset of a line in it.
 #[derive(Clone, Copy)]
 pub(super) struct Line<'a> {
     pub(super) text: &'a [u8],
@@ -24,7 +24,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// The series at the beginning of a line: its row, and the length of its text.
+/// The series at the start of a line: its row and the length of its text.
 #[derive(Clone, Copy)]
 pub(super) struct Known {
     pub(super) row: u32,
@@ -32,7 +32,7 @@ pub(super) struct Known {
 }
 
 impl Parser {
-    /// Parses all complete lines of `text` and returns how many bytes they took.
+    /// Parses all complete lines of `text` and returns the number of bytes consumed.
     pub(super) fn lines<V: Visitor>(
         &mut self,
         text: &[u8],
@@ -76,7 +76,7 @@ impl Parser {
         Ok(at)
     }
 
-    /// A run of lines that begin with `#`, as far as they are complete: how many bytes they took.
+    /// Parses a run of complete `#` lines and returns the number of bytes consumed.
     fn comments<V: Visitor>(&mut self, text: &[u8], visitor: &mut V) -> Result<usize, Error<V::Error>> {
         let known = visitor.expected_comments(text).filter(|known| self.may_skip(text, known.len));
         if let Some(known) = known {
@@ -107,15 +107,14 @@ impl Parser {
         Ok(len)
     }
 
-    /// Whether known comments of this length are all that there is. In OpenMetrics a NUL behind them is a
-    /// part of the last one, so what follows has to be there.
+    /// Returns whether known comments of this length can be skipped. In OpenMetrics, a following NUL belongs
+    /// to the last comment, so the next byte must be available.
     fn may_skip(&self, text: &[u8], len: usize) -> bool {
         !self.is_open_metrics() || text.get(len).is_some_and(|next| *next != 0)
     }
 
-    /// The fast way: the visitor's expected series, a plain number, perhaps a plain timestamp, and the
-    /// newline.
-    #[inline(always)] // into each of the two loops
+    /// The fast path: the expected series, a plain number, an optional plain timestamp and a newline.
+    #[inline(always)] // into both monomorphized loops
     fn expected_line<V: Visitor, const OPEN_METRICS: bool>(
         &mut self,
         line: Line<'_>,
@@ -164,7 +163,7 @@ impl Parser {
         }
     }
 
-    /// Where the first newline is, if it is there and within the bound.
+    /// Finds the first newline, and fails if it is beyond the line limit.
     pub(super) fn newline<E>(&self, rest: &[u8]) -> Result<Option<usize>, Error<E>> {
         match memchr(b'\n', rest) {
             Some(newline) if newline > self.max_line => {

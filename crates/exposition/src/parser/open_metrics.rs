@@ -1,4 +1,4 @@
-//! Any line of OpenMetrics.
+//! The general path for OpenMetrics lines.
 
 use memchr::{memchr, memchr2, memrchr};
 
@@ -12,7 +12,8 @@ use crate::series::Series;
 use crate::visitor::Visitor;
 
 impl Parser {
-    /// A line about a family, or the end of the body: how many bytes it took, or `None` if it isn't complete.
+    /// Parses a metadata line or `# EOF`. Returns the number of bytes consumed, or `None` if the line is
+    /// incomplete.
     pub(super) fn family<V: Visitor>(
         &mut self,
         rest: &[u8],
@@ -38,7 +39,7 @@ impl Parser {
         Ok(used)
     }
 
-    /// What follows the expected series with this value and timestamp, up to the end of the line.
+    /// Parses the rest of the line after the expected series and its value and timestamp.
     pub(super) fn expected_tail<V: Visitor>(
         &mut self,
         line: Line<'_>,
@@ -64,7 +65,7 @@ impl Parser {
         Ok(Some(end + 1))
     }
 
-    /// Any sample: how many bytes its line took, or `None` if it isn't complete.
+    /// Parses any sample line. Returns the number of bytes consumed, or `None` if the line is incomplete.
     pub(super) fn any_sample<V: Visitor>(
         &mut self,
         line: Line<'_>,
@@ -104,7 +105,7 @@ impl Parser {
         self.complete_at(rest, newline, tail.end)
     }
 
-    /// Tells a sample, and what came with it.
+    /// Emits a sample with its exemplar and start timestamp.
     fn tell<V: Visitor>(
         &mut self,
         line: Line<'_>,
@@ -132,8 +133,7 @@ impl Parser {
     }
 }
 
-/// Where the series in a line ends, most likely: before the first space, or behind the last brace that is not
-/// an exemplar's.
+/// Guesses the end of the series: at the first space, or after the last closing brace before an exemplar.
 fn guess_end(line: &[u8]) -> Option<usize> {
     let end = memchr2(b'{', b' ', line)?;
     if line[end] == b' ' {
@@ -145,7 +145,7 @@ fn guess_end(line: &[u8]) -> Option<usize> {
     memrchr(b'}', &line[..exemplar.unwrap_or(line.len())]).map(|brace| brace + 1)
 }
 
-/// The length of the family's name in the last line of a run that was read before.
+/// Returns the length of the family name in the last line of a known run of comments.
 pub(super) fn last_family_len(mut run: &[u8]) -> usize {
     if memchr2(b'"', 0, run).is_none() {
         let line = memrchr(b'\n', &run[..run.len().saturating_sub(1)]).map_or(0, |newline| newline + 1);

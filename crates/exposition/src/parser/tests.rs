@@ -1,4 +1,4 @@
-//! The parser as a whole: verdicts, splitting, chunking, memory.
+//! Tests of the whole parser: validation, line splitting, chunking and memory use.
 
 mod open_metrics;
 mod record;
@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use self::record::Record;
 use super::*;
 
-/// What a body came to: the samples, entries and learnt labels, and how it ended.
+/// The outcome of parsing a body: the samples, metadata entries, learned labels and final result.
 type Outcome = (Vec<(String, u64, Option<i64>)>, Vec<String>, Vec<String>, Result<(), Error<String>>);
 
 fn run<'a>(pieces: impl IntoIterator<Item = &'a [u8]>, max_line: usize) -> Outcome {
@@ -169,7 +169,7 @@ fn lines_are_bounded_however_they_arrive() {
 
 #[test]
 fn a_quoted_text_over_very_many_lines_costs_no_square() {
-    // A million newlines one by one: quadratic work would take minutes.
+    // Feeds a million newlines one at a time. Quadratic work would take minutes.
     let mut parser = Parser::new(2 << 20);
     let mut record = Record::default();
     parser.feed(b"m{a=\"", &mut record).unwrap();
@@ -257,14 +257,14 @@ fn a_known_series_with_a_wrong_value_is_still_an_error() {
         let result = parser.feed(body.as_bytes(), &mut record);
         assert!(matches!(result, Err(Error::Syntax(_))), "{body:?}: {result:?}");
     }
-    // A longer name that begins like the expected one is another series.
+    // A longer name that starts with the expected name is a different series.
     parser.reset();
     record.next = 0;
     parser.feed(b"ab 1\n", &mut record).unwrap();
     assert_eq!(record.learnt.last().unwrap(), "__name__=\"ab\" ");
 }
 
-/// Pieces of bodies, good and bad, that meet each other in every order.
+/// Generates valid and invalid body fragments to combine in any order.
 fn piece() -> impl Strategy<Value = String> {
     prop_oneof![
         8 => prop::sample::select(BODY.split_inclusive('\n').map(str::to_owned).collect::<Vec<_>>()),

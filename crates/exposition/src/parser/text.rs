@@ -1,4 +1,4 @@
-//! Any line of Prometheus' own text format.
+//! The general path for lines of the Prometheus text format.
 
 use memchr::{memchr2, memrchr};
 
@@ -10,7 +10,7 @@ use crate::series::{Series, Stop, is_space, skip_spaces, skip_while};
 use crate::visitor::Visitor;
 
 impl Parser {
-    /// Any line: how many bytes it took, or `None` if it isn't complete.
+    /// Parses any line. Returns the number of bytes consumed, or `None` if the line is incomplete.
     pub(super) fn text_line<V: Visitor>(
         &mut self,
         rest: &[u8],
@@ -22,7 +22,7 @@ impl Parser {
             b'\n' => Ok(newline),
             b'#' => self.comment(rest, start, newline, visitor),
             0 => {
-                // As in Prometheus: a NUL where a line could begin is the end of the body.
+                // As in Prometheus, a NUL at the start of a line ends the body.
                 self.ended = true;
                 Ok(newline)
             }
@@ -63,8 +63,8 @@ impl Parser {
         }
     }
 
-    /// A series that the visitor knows, though it didn't expect it here: its end is guessed, and the guess is
-    /// right if it is known.
+    /// Handles a known series at an unexpected position. The end of the series is guessed; a successful
+    /// lookup confirms the guess.
     fn known_series<V: Visitor>(
         &mut self,
         rest: &[u8],
@@ -83,7 +83,8 @@ impl Parser {
         }
     }
 
-    /// A series that has to be lexed: it is new, or spans lines, or its end was guessed wrongly.
+    /// Handles a series that must be lexed because it is new, spans lines, or its end was guessed
+    /// incorrectly.
     fn new_series<V: Visitor>(
         &mut self,
         rest: &[u8],
@@ -110,7 +111,7 @@ impl Parser {
     }
 }
 
-/// What follows a series: its value, perhaps a timestamp, and where the newline is.
+/// The fields after a series: the value, an optional timestamp, and the offset of the newline.
 struct Suffix {
     value: f64,
     timestamp: Option<i64>,
@@ -144,7 +145,8 @@ fn suffix(text: &[u8], at: usize) -> Result<Suffix, Stop> {
     }
 }
 
-/// The name in `http.server 1` ends at the dot, and the rest of it is no number: the name is what is wrong.
+/// Improves the error for input such as `http.server 1`. The name ends at the dot and the rest is not a
+/// number, but the real cause is the name.
 fn blame_name(text: &[u8], end: usize, stop: Stop) -> Stop {
     let has_braces = text[..end].ends_with(b"}");
     let goes_on = text.get(end).is_some_and(|byte| byte.is_ascii_punctuation() || !byte.is_ascii());
@@ -154,7 +156,7 @@ fn blame_name(text: &[u8], end: usize, stop: Stop) -> Stop {
     }
 }
 
-/// Where the series in a line ends, most likely: behind the last closing brace, else before the first space.
+/// Guesses the end of the series: after the last closing brace, or else at the first space.
 fn guess_end(line: &[u8]) -> Option<usize> {
     let mut value = line.len();
     while value > 0 && !is_space(line[value - 1]) {

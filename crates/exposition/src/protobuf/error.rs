@@ -1,19 +1,19 @@
-//! What can be wrong with a message, and which one it is.
+//! Protobuf parse errors, with the number and family of the message.
 
 use crate::nhcb::ConvertError;
 
-/// At most this many characters of a family's name are shown.
+/// The maximum number of characters of a family name in an error.
 const MAX_SHOWN: usize = 64;
 
-/// A message that is not in the format.
+/// An invalid message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("message {message}{}: {reason}", of_family(family))]
 pub struct ProtobufError {
-    /// Number of the message in the body, from 1.
+    /// The 1-based number of the message in the body.
     pub message: u64,
-    /// How the family's name begins; empty if it isn't known.
+    /// The start of the family name, or empty if it is unknown.
     pub family: Box<str>,
-    /// What is wrong.
+    /// The cause of the error.
     pub reason: ProtobufReason,
 }
 
@@ -27,20 +27,19 @@ fn of_family(family: &str) -> String {
     if family.is_empty() { String::new() } else { format!(" (family {family:?})") }
 }
 
-/// How bytes fail to be a message. Small, as every number that is read may turn out so.
+/// A wire-format error. The type is small because every read can return it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// A message, or the number that says how long it is, goes on behind the end of the body or of what it is
-    /// part of.
+    /// A message or its length prefix extends past the end of the body or the enclosing message.
     #[error("unexpected end")]
     Truncated,
-    /// A number of more than ten bytes.
+    /// A varint is longer than ten bytes.
     #[error("a number has more than ten bytes")]
     Varint,
-    /// A field number or wire type that can't be.
+    /// A field number or wire type is invalid.
     #[error("illegal tag")]
     Tag,
-    /// A field of another type than the format gives it.
+    /// A field has the wrong wire type.
     #[error("field {field} has a wrong wire type")]
     WireType {
         /// The field's number in its message.
@@ -48,55 +47,55 @@ pub enum Malformed {
     },
 }
 
-/// What is wrong with a message.
+/// The reason why a message is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProtobufReason {
-    /// The bytes are no message of the format.
+    /// The bytes are not a valid protobuf message.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// The length of a message has more than five bytes.
+    /// The length prefix is longer than five bytes.
     #[error("invalid length")]
     Length,
-    /// The message is longer than the parser's bound.
+    /// The message exceeds the parser's size limit.
     #[error("message has {length} bytes, more than {max}")]
     TooLong {
-        /// Bytes of the message.
+        /// The size of the message in bytes.
         length: u64,
-        /// The bound in bytes.
+        /// The limit in bytes.
         max: usize,
     },
-    /// A name that is empty or not UTF-8.
+    /// The metric name is empty or not valid UTF-8.
     #[error("invalid metric name")]
     MetricName,
-    /// Help text that is not UTF-8.
+    /// The help text is not valid UTF-8.
     #[error("help text is not UTF-8")]
     HelpUtf8,
-    /// A type that is none of the format.
+    /// The metric type is unknown.
     #[error("unknown metric type {0}")]
     MetricType(i32),
-    /// A label's name that is empty or not UTF-8.
+    /// A label name is empty or not valid UTF-8.
     #[error("invalid label name")]
     LabelName,
-    /// A label's value that is not UTF-8.
+    /// A label value is not valid UTF-8.
     #[error("label value is not UTF-8")]
     ValueUtf8,
-    /// A native histogram with more or fewer buckets than its spans name.
+    /// A native histogram's bucket count does not match its spans.
     #[error("{side} side: spans require {needed} buckets, have {buckets}")]
     Buckets {
         /// `positive` or `negative`.
         side: &'static str,
-        /// Buckets that the spans name.
+        /// The number of buckets that the spans cover.
         needed: u64,
-        /// Buckets that are there.
+        /// The actual number of buckets.
         buckets: usize,
     },
-    /// A native histogram with more buckets or spans than any can use.
+    /// A native histogram has more buckets or spans than any valid one can use.
     #[error("native histogram with more than {max} buckets or spans")]
     TooManyBuckets {
-        /// The bound.
+        /// The limit.
         max: usize,
     },
-    /// A classic histogram that can't be converted.
+    /// A classic histogram cannot be converted.
     #[error("can't convert a classic histogram to a native one: {0}")]
     Convert(#[from] ConvertError),
 }

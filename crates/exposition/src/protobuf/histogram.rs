@@ -1,4 +1,4 @@
-//! Histogram messages: what they say in total, their classic buckets, and the native histogram in them.
+//! Decodes histogram messages: their totals, their classic buckets and their native form.
 
 use model::{Counts, Histogram, ResetHint, Span};
 
@@ -7,15 +7,16 @@ use super::metric::{Exemplar, Time, field, merge_time};
 use super::wire::{BYTES, Cursor, FIXED64, Tag, VARINT, find, zigzag};
 use crate::number::normal;
 
-/// Buckets or spans of one sign beyond which a message is refused. The finest schema has 256 buckets per
-/// power of two and 64-bit floats have 2098 powers of two: no histogram can use more than half of this. What
-/// bytes of a message become is so bounded before it is made.
+/// The maximum number of buckets or spans per sign, which is checked before allocating. The highest schema
+/// has 256 buckets per power of two and an `f64` spans 2098 powers of two, so a histogram can use only about
+/// half of this.
 pub(super) const MAX_BUCKETS: usize = 1 << 20;
 
-/// Buckets beyond which classic histograms are read twice instead of being listed: they have tens.
+/// The maximum number of classic buckets to cache. Larger histograms are decoded twice; typical ones have
+/// tens of buckets.
 const MAX_LISTED: usize = 1 << 10;
 
-/// What a histogram message says, and how many buckets it has.
+/// The scalar fields and bucket counts of a histogram message.
 #[derive(Debug, Default)]
 pub(super) struct HistogramFields {
     count: u64,
@@ -27,32 +28,32 @@ pub(super) struct HistogramFields {
     zero_count_float: f64,
     pub(super) created: Option<Time>,
     pub(super) has_exemplars: bool,
-    /// The first buckets: their bounds and counts.
+    /// The bounds and counts of the first classic buckets.
     pub(super) buckets: Vec<(f64, f64)>,
-    /// There are more buckets than are listed, or some with exemplars.
+    /// Whether there are more buckets than `buckets` holds, or any bucket has an exemplar.
     pub(super) is_intricate: bool,
     positive: Side,
     negative: Side,
 }
 
-/// How much there is on one side of zero.
+/// The number of spans and buckets of one sign.
 #[derive(Debug, Default)]
 struct Side {
     spans: usize,
-    /// Buckets that the spans name.
+    /// The number of buckets that the spans cover.
     needed: u64,
     deltas: usize,
     counts: usize,
 }
 
-/// Which side of zero.
+/// The sign of a bucket range.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Sign {
     Positive,
     Negative,
 }
 
-/// What stands in a histogram message.
+/// A decoded field of a histogram message.
 #[derive(Debug)]
 pub(super) enum Item<'a> {
     Count(u64),
@@ -70,14 +71,15 @@ pub(super) enum Item<'a> {
     Exemplar(&'a [u8]),
 }
 
-/// Goes through all histogram messages of a metric, which together are one. Whoever reads again reads with
-/// this too: as in Prometheus' decoder the last one of packed numbers may reach over the end of its field,
-/// and what follows depends on that.
+/// Iterates over the fields of all histogram messages of a metric, which protobuf merges into one.
+///
+/// Every pass must use this iterator. As in the decoder of Prometheus, the last value of a packed field may
+/// extend past the field's end, which affects how the following bytes are decoded.
 #[derive(Debug)]
 pub(super) struct Items<'a> {
     metric: Cursor<'a>,
     histogram: Cursor<'a>,
-    /// The field of the packed numbers that go on up to a place.
+    /// The number of the packed field being read, which ends at `packed_end`.
     packed: u32,
     packed_end: usize,
 }
@@ -115,7 +117,7 @@ impl<'a> Items<'a> {
         }
     }
 
-    /// The bucket that is next, unless it has to be looked for.
+    /// The fast path: returns the next field if it is a bucket.
     #[inline(always)]
     fn bucket(&mut self) -> Option<&'a [u8]> {
         let within = self.histogram.at() < self.packed_end;
@@ -152,7 +154,7 @@ impl<'a> Items<'a> {
         }))
     }
 
-    /// One of the numbers of `field`.
+    /// Reads one value of the repeated field `field`.
     #[inline(always)]
     fn number(&mut self, field: u32) -> Result<Item<'a>, Malformed> {
         let sign = if field > 12 { Sign::Positive } else { Sign::Negative };
@@ -192,7 +194,7 @@ impl HistogramFields {
         }
     }
 
-    /// Forgets everything and keeps the memory for buckets.
+    /// Resets all fields and keeps the bucket allocation.
     pub(super) fn clear(&mut self) {
         let mut buckets = std::mem::take(&mut self.buckets);
         buckets.clear();
@@ -217,14 +219,14 @@ impl HistogramFields {
         }
     }
 
-    /// Observations in total.
+    /// Returns the total number of observations.
     pub(super) fn count(&self) -> f64 {
         if self.count_float == 0.0 { self.count as f64 } else { self.count_float }
     }
 
-    /// Prometheus' rule (`isNativeHistogram`): there is a span, a zero threshold or a zero bucket. A native
-    /// histogram without any observation and without a zero bucket has to have an empty span to be told from
-    /// a classic one.
+    /// Applies the rule of Prometheus (`isNativeHistogram`): a histogram is native if it has a span, a zero
+    /// threshold or a zero count. A native histogram without observations and without a zero bucket needs an
+    /// empty span to be distinguishable from a classic one.
     pub(super) fn is_native(&self) -> bool {
         self.positive.spans > 0 || self.negative.spans > 0 || self.zero_threshold > 0.0 || self.zero_count > 0
     }
@@ -233,7 +235,8 @@ impl HistogramFields {
         self.count_float > 0.0 || self.zero_count_float > 0.0
     }
 
-    /// The native histogram in `metric`, the message that this was read from, without empty buckets.
+    /// Builds the native histogram without empty buckets. `metric` is the message that these fields were read
+    /// from.
     pub(super) fn native(&self, metric: &[u8], reset_hint: ResetHint) -> Result<Histogram, ProtobufReason> {
         self.positive.check("positive", self.is_float())?;
         self.negative.check("negative", self.is_float())?;
@@ -272,7 +275,7 @@ impl HistogramFields {
     }
 }
 
-/// One side of a native histogram while it is put together.
+/// The buckets of one sign while a native histogram is built.
 struct Parts {
     spans: Vec<Span>,
     deltas: Vec<i64>,
@@ -280,7 +283,7 @@ struct Parts {
 }
 
 impl Parts {
-    /// With as much room as is needed; the numbers were checked.
+    /// Allocates the exact capacity. The counts in `side` have been validated.
     fn new(side: &Side, float: bool) -> Self {
         let (deltas, counts) = if float { (0, side.counts) } else { (side.deltas, 0) };
         Self {
@@ -332,7 +335,7 @@ impl Bucket {
         }
     }
 
-    /// A bucket that is written as most are: a count of few bytes and a bound.
+    /// The fast path for the typical encoding: a short count followed by a bound.
     #[inline(always)]
     fn plain(message: &[u8]) -> Option<Self> {
         let (rest, bound) = message.split_last_chunk::<8>()?;
@@ -363,7 +366,7 @@ impl Bucket {
         Ok(bucket)
     }
 
-    /// Observations up to the bound.
+    /// Returns the cumulative count.
     pub(super) fn count(&self) -> f64 {
         if self.cumulative_float == 0.0 { self.cumulative as f64 } else { self.cumulative_float }
     }

@@ -1,12 +1,11 @@
-//! The messages of the format, read field by field: everything is checked, and of what repeats only the
-//! number is kept, so that reading takes no memory. What repeats is read again by whoever wants it
-//! ([`Nested`]).
+//! Decodes the messages of the format field by field, without allocating. All fields are validated, but
+//! repeated fields are only counted; callers that need them decode them again ([`Nested`]).
 
 use super::error::{Malformed, ProtobufReason};
 use super::histogram::HistogramFields;
 use super::wire::{BYTES, Cursor, FIXED64, Nested, find};
 
-/// The fields of a [`Metric`] and of the messages in it that are read again.
+/// The field numbers of a [`Metric`] and its nested messages that are decoded again.
 pub(super) mod field {
     pub(in super::super) const LABEL: u32 = 1;
     pub(in super::super) const GAUGE: u32 = 2;
@@ -20,7 +19,7 @@ pub(super) mod field {
     pub(in super::super) const BUCKET_EXEMPLAR: u32 = 3;
 }
 
-/// The tag of a message's first field if that is a float.
+/// The tag of field 1 with type double.
 const DOUBLE: u8 = 1 << 3 | FIXED64;
 
 /// A metric family without its metrics.
@@ -37,7 +36,7 @@ pub(super) struct Family<'a> {
 impl<'a> Family<'a> {
     pub(super) const METRIC: u32 = 4;
 
-    /// Reads `message` into `self`, so that what was read before an error is there for the message about it.
+    /// Decodes `message` into `self`, so that the fields before an error are available for the error message.
     pub(super) fn read(&mut self, message: &'a [u8]) -> Result<(), Malformed> {
         let mut cursor = Cursor::new(message);
         loop {
@@ -59,7 +58,7 @@ impl<'a> Family<'a> {
     }
 }
 
-/// A time as the format writes it.
+/// A protobuf `Timestamp`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Time {
     seconds: i64,
@@ -80,13 +79,13 @@ impl Time {
         Ok(())
     }
 
-    /// Milliseconds since the epoch; wraps around as in Go if they are more than 64 bits.
+    /// Returns milliseconds since the epoch, wrapping on overflow as Go does.
     pub(super) fn millis(self) -> i64 {
         self.seconds.wrapping_mul(1000).wrapping_add(i64::from(self.nanos / 1_000_000))
     }
 }
 
-/// One metric. Only the field that belongs to the family's type counts, but all are checked.
+/// One metric. Only the field for the family's type is used, but all fields are validated.
 #[derive(Debug, Default)]
 pub(super) struct Metric {
     pub(super) labels: Labels,
@@ -96,16 +95,16 @@ pub(super) struct Metric {
     pub(super) counter: Counter,
     pub(super) summary: Summary,
     pub(super) histogram: HistogramFields,
-    /// There are a summary or a histogram, which take a while to be forgotten.
+    /// Whether a summary or a histogram was decoded. Resetting those is relatively expensive.
     is_large: bool,
 }
 
-/// Where the labels of a metric lie in its message, tags and all.
+/// The byte range of a metric's labels in its message, including their tags.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Labels {
     pub(super) start: usize,
     pub(super) end: usize,
-    /// Something else lies between them.
+    /// Whether other fields occur between the labels.
     pub(super) scattered: bool,
 }
 
@@ -123,8 +122,8 @@ pub(super) struct Summary {
     pub(super) created: Option<Time>,
 }
 
-/// The labels and the value of a metric that is written as most are: labels, then the message of `field` with
-/// nothing but a float.
+/// The fast path for the typical encoding: labels, then a message in `field` that contains only a double.
+/// Returns the encoded labels and the value.
 #[inline]
 pub(super) fn plain(message: &[u8], field: u32) -> Option<(&[u8], f64)> {
     let mut cursor = Cursor::new(message);
@@ -139,7 +138,7 @@ pub(super) fn plain(message: &[u8], field: u32) -> Option<(&[u8], f64)> {
 }
 
 impl Metric {
-    /// Forgets everything and reads `message`.
+    /// Resets all fields and decodes `message`.
     pub(super) fn read(&mut self, message: &[u8]) -> Result<(), Malformed> {
         self.clear();
         let mut cursor = Cursor::new(message);
@@ -194,7 +193,7 @@ impl Labels {
     }
 }
 
-/// A gauge or an untyped metric.
+/// Decodes a gauge or an untyped value.
 fn read_value(into: &mut f64, message: &[u8]) -> Result<(), Malformed> {
     if let [DOUBLE, bits @ ..] = message
         && let Ok(bits) = bits.try_into()
@@ -273,11 +272,10 @@ impl Quantile {
     }
 }
 
-/// A label, checked by whoever needs it: Prometheus checks those of metrics and takes those of exemplars as
-/// they are.
+/// An unvalidated label. Prometheus validates the labels of metrics but not those of exemplars.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) struct LabelPair<'a> {
-    /// `None` if the field is not there: that is checked by nobody.
+    /// `None` if the field is absent, which is not validated.
     pub(super) name: Option<&'a [u8]>,
     pub(super) value: &'a [u8],
 }
@@ -296,7 +294,7 @@ impl<'a> LabelPair<'a> {
         Ok(pair)
     }
 
-    /// The texts of a metric's label.
+    /// Decodes and validates a metric's label.
     pub(super) fn checked(message: &'a [u8]) -> Result<(&'a str, &'a str), ProtobufReason> {
         let mut pair = ("", "");
         let mut cursor = Cursor::new(message);
@@ -319,7 +317,7 @@ pub(super) fn text(bytes: &[u8]) -> Option<&str> {
     simdutf8::basic::from_utf8(bytes).ok()
 }
 
-/// An exemplar; its labels go to whoever reads it.
+/// An exemplar without its labels, which are passed to a callback.
 #[derive(Debug, Default)]
 pub(super) struct Exemplar {
     value: f64,
@@ -344,8 +342,8 @@ impl Exemplar {
         Ok(())
     }
 
-    /// The exemplar of which `pieces` holds the parts. `None` if there are none, or if labels are not UTF-8:
-    /// an exemplar is not worth a scrape.
+    /// Decodes the exemplar in `pieces`. Returns `None` if there is none or a label is not valid UTF-8,
+    /// because a bad exemplar should not fail the scrape.
     pub(super) fn read(pieces: &mut Pieces<'_>) -> Result<Option<model::Exemplar>, Malformed> {
         let mut exemplar = Self::default();
         let mut labels = Vec::new();
@@ -366,14 +364,14 @@ impl Exemplar {
     }
 }
 
-/// Where the pieces of one exemplar lie: a message that occurs more than once where one belongs is all of
-/// them together.
+/// The location of an exemplar's encoded parts. Protobuf merges repeated occurrences of a singular message
+/// field.
 pub(super) enum Pieces<'a> {
-    /// In these bytes and nowhere else.
+    /// A single occurrence.
     One(Option<&'a [u8]>),
-    /// In a message's field.
+    /// All occurrences of a field in one message.
     Field(Cursor<'a>, u32),
-    /// In a field of messages.
+    /// All occurrences of a field in a nested message.
     Nested(Nested<'a>),
 }
 

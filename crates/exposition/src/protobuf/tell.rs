@@ -1,4 +1,4 @@
-//! From a metric to its series: which there are, what identifies them, and what is told about them.
+//! Expands a metric into its series, derives their IDs and emits them to the visitor.
 
 use model::{MetricType, ResetHint};
 use xxhash_rust::xxh3::xxh3_64;
@@ -14,7 +14,7 @@ use crate::number::normal;
 use crate::render::SeriesText;
 use crate::visitor::{Visitor, known};
 
-/// Why a message is not gone through to its end.
+/// The reason why processing of a message stopped.
 pub(super) enum Halt<E> {
     Bad(ProtobufReason),
     Refused(E),
@@ -26,7 +26,7 @@ impl<E, R: Into<ProtobufReason>> From<R> for Halt<E> {
     }
 }
 
-/// Memory that is used again for each metric.
+/// Buffers that are reused for each metric.
 #[derive(Debug, Default)]
 pub(super) struct Scratch {
     metric: Metric,
@@ -41,7 +41,7 @@ struct Others {
 }
 
 impl Scratch {
-    /// Gives memory back beyond `max` bytes per piece.
+    /// Shrinks each buffer to at most `max` bytes.
     pub(super) fn shrink(&mut self, max: usize) {
         self.others.text.shrink(max);
         self.others.labels.clear();
@@ -49,26 +49,26 @@ impl Scratch {
     }
 }
 
-/// What the series of a family have in common.
+/// The properties that all series of a family share.
 pub(super) struct FamilySeries<'a> {
-    /// UTF-8.
+    /// The family name, which is valid UTF-8.
     pub(super) name: &'a [u8],
-    /// Of the name.
+    /// The hash of the name.
     pub(super) hash: u64,
     pub(super) kind: MetricType,
     pub(super) forms: HistogramForms,
 }
 
-/// One of the series of a metric.
+/// The role of a series within its metric.
 #[derive(Debug, Clone, Copy)]
 enum Role {
-    /// The only one, or the native histogram.
+    /// The metric's only series, or its native histogram.
     Plain,
     Count,
     Sum,
-    /// With its upper bound.
+    /// A bucket with its upper bound.
     Bucket(f64),
-    /// With its quantile.
+    /// A quantile of a summary.
     Quantile(f64),
 }
 
@@ -82,7 +82,7 @@ impl Role {
         }
     }
 
-    /// The label that only this series has.
+    /// Returns the series' `le` or `quantile` label.
     fn label(self) -> Option<(&'static str, f64)> {
         match self {
             Self::Bucket(bound) => Some(("le", bound)),
@@ -91,7 +91,7 @@ impl Role {
         }
     }
 
-    /// A number for the role and one for its label.
+    /// Encodes the role and its label value for the series ID.
     #[inline]
     fn code(self) -> (u64, u64) {
         match self {
@@ -105,7 +105,7 @@ impl Role {
 }
 
 impl FamilySeries<'_> {
-    /// Tells the series of the metric in `message`.
+    /// Emits the series of the metric in `message`.
     pub(super) fn tell<V: Visitor>(
         &self,
         message: &[u8],
@@ -162,14 +162,14 @@ impl FamilySeries<'_> {
         }
     }
 
-    /// What identifies a metric of the family. Not symmetric, as names may be labels elsewhere; its lowest
-    /// bits tell roles apart.
+    /// Combines the hashes of the family name and the labels. The combination is asymmetric, because a name
+    /// may equal the label bytes of another metric. The role is later mixed into the lowest bits.
     fn series(&self, labels: u64) -> u64 {
         self.hash.rotate_left(32) ^ labels
     }
 }
 
-/// A hash of the labels as they lie in the message.
+/// Hashes the labels as they are encoded in the message.
 fn labels_hash(message: &[u8], labels: Labels, buffer: &mut Vec<u8>) -> Result<u64, Malformed> {
     if !labels.scattered {
         return Ok(xxh3_64(&message[labels.start..labels.end]));
@@ -183,11 +183,11 @@ fn labels_hash(message: &[u8], labels: Labels, buffer: &mut Vec<u8>) -> Result<u
     Ok(xxh3_64(buffer))
 }
 
-/// One metric, on the way to the visitor.
+/// The state for emitting one metric.
 struct Telling<'a, V> {
     family: &'a FamilySeries<'a>,
     message: &'a [u8],
-    /// Hash of the family's name and the labels.
+    /// The hash of the family name and the labels.
     series: u64,
     timestamp: Option<i64>,
     created: Option<i64>,
@@ -245,8 +245,9 @@ impl<V: Visitor> Telling<'_, V> {
         if self.family.kind == MetricType::GaugeHistogram { ResetHint::Gauge } else { ResetHint::Unknown }
     }
 
-    /// A native histogram, and its exemplars that have timestamps: others can't be told from those of the
-    /// scrape before. Without ones of its own it has those of the classic buckets.
+    /// Emits a native histogram and those of its exemplars that have timestamps; the others cannot be
+    /// distinguished from those of the previous scrape. If the histogram has no exemplars of its own, those
+    /// of its classic buckets are used.
     fn native(&mut self, metric: &Metric, histogram: model::Histogram) -> Result<(), Halt<V::Error>> {
         let row = self.row(Role::Plain)?;
         self.visitor.histogram(row, histogram, self.timestamp).map_err(Halt::Refused)?;
@@ -267,8 +268,8 @@ impl<V: Visitor> Telling<'_, V> {
         Ok(())
     }
 
-    /// The series of a classic histogram. Buckets behind the infinite one are not told, and if there is none,
-    /// the total stands in.
+    /// Emits the series of a classic histogram. Buckets after `+Inf` are skipped, and a missing `+Inf` bucket
+    /// gets the total count.
     fn classic(&mut self, metric: &Metric) -> Result<(), Halt<V::Error>> {
         self.sample(Role::Count, metric.histogram.count())?;
         self.sample(Role::Sum, metric.histogram.sum)?;
@@ -284,7 +285,7 @@ impl<V: Visitor> Telling<'_, V> {
         self.sample(Role::Bucket(f64::INFINITY), metric.histogram.count()).map(drop)
     }
 
-    /// The buckets of a histogram that has exemplars, or more buckets than were listed.
+    /// Emits the buckets of a histogram that has exemplars, or more buckets than were cached.
     fn intricate_buckets(&mut self, metric: &Metric) -> Result<(), Halt<V::Error>> {
         let mut items = Items::of_metric(self.message);
         while let Some(item) = items.next()? {
@@ -337,7 +338,7 @@ impl<V: Visitor> Telling<'_, V> {
         self.exemplar(row, Pieces::Field(Cursor::new(bucket), field::BUCKET_EXEMPLAR), timed)
     }
 
-    /// Tells the exemplar that is in `pieces`, unless it has no timestamp and needs one (`timed`).
+    /// Emits the exemplar in `pieces`. If `timed` is set, an exemplar without a timestamp is skipped.
     fn exemplar(&mut self, row: u32, mut pieces: Pieces<'_>, timed: bool) -> Result<(), Malformed> {
         if let Some(exemplar) =
             Exemplar::read(&mut pieces)?.filter(|exemplar| !timed || exemplar.timestamp.is_some())

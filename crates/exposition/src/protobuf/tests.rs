@@ -1,4 +1,4 @@
-//! Bodies as exporters write them, and bodies that are wrong, with the verdicts of Prometheus 3.
+//! Tests typical and invalid bodies against the behavior of Prometheus 3.
 
 mod native;
 mod wrong;
@@ -66,7 +66,7 @@ fn told(forms: HistogramForms, families: &[MetricFamily]) -> Vec<String> {
     recorder.lines
 }
 
-/// Without metadata.
+/// Returns the events without metadata.
 fn samples(forms: HistogramForms, family: MetricFamily) -> Vec<String> {
     told(forms, &[family]).into_iter().filter(|line| !line.starts_with('#')).collect()
 }
@@ -80,7 +80,7 @@ fn reason(forms: HistogramForms, body: &[u8]) -> ProtobufReason {
     }
 }
 
-/// A family message around raw metric bytes.
+/// Wraps raw metric bytes in a family message.
 fn raw(kind: Kind, metric: &[u8]) -> Vec<u8> {
     let mut message = family("m", kind, vec![]).encode_to_vec();
     message.extend([0x22, metric.len() as u8]);

@@ -1,7 +1,8 @@
-//! The wire format below the messages: tags, numbers, and fields that nobody asks for. Accepts and refuses
-//! exactly what the decoder does that Prometheus is generated with (gogo/protobuf), its leniency included:
-//! numbers of more than 64 bits lose the upper ones, unknown fields and groups are passed over, and end marks
-//! of groups are not compared.
+//! The protobuf wire format: tags, numbers and unknown fields.
+//!
+//! The decoder accepts and rejects exactly the same input as the one that Prometheus uses (gogo/protobuf),
+//! including its leniency: varints are truncated to 64 bits, unknown fields and groups are skipped, and the
+//! field numbers of end-group tags are not checked.
 
 use super::error::Malformed;
 
@@ -9,18 +10,18 @@ pub(super) const VARINT: u8 = 0;
 pub(super) const FIXED64: u8 = 1;
 pub(super) const BYTES: u8 = 2;
 
-/// How a field is introduced.
+/// A field number and wire type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Tag {
     pub(super) field: u32,
     pub(super) wire: u8,
 }
 
-/// A place in a message.
+/// A read position in a message.
 #[derive(Debug, Clone)]
 pub(super) struct Cursor<'a> {
     rest: &'a [u8],
-    /// Bytes of the message.
+    /// The length of the whole message.
     len: usize,
 }
 
@@ -29,7 +30,7 @@ impl<'a> Cursor<'a> {
         Self { rest: bytes, len: bytes.len() }
     }
 
-    /// Bytes behind the cursor.
+    /// Returns the number of bytes consumed.
     pub(super) fn at(&self) -> usize {
         self.len - self.rest.len()
     }
@@ -48,8 +49,9 @@ impl<'a> Cursor<'a> {
         Ok(Some(Tag { field: field as u32, wire }))
     }
 
-    /// Steps over the next field if its tag is the byte `tag`, which has to be one of bytes, and its length
-    /// has at most two bytes: the fast way through what repeats. `None` decides nothing.
+    /// The fast path for repeated fields. Consumes the next field if its tag is the byte `tag`, which must be
+    /// length-delimited, and its length prefix has at most two bytes. `None` means that the caller must use
+    /// the general path.
     #[inline(always)]
     pub(super) fn piece(&mut self, tag: u8) -> Option<&'a [u8]> {
         let (length, start) = match *self.rest {
@@ -99,28 +101,28 @@ impl<'a> Cursor<'a> {
         Ok(u64::from_le_bytes(*bytes))
     }
 
-    /// The number of a field that has to be one.
+    /// Reads a varint field, checking its wire type.
     #[inline(always)]
     pub(super) fn number(&mut self, tag: Tag) -> Result<u64, Malformed> {
         tag.expect(VARINT)?;
         self.varint()
     }
 
-    /// The float of a field that has to be one.
+    /// Reads a double field, checking its wire type.
     #[inline(always)]
     pub(super) fn double(&mut self, tag: Tag) -> Result<f64, Malformed> {
         tag.expect(FIXED64)?;
         self.fixed64().map(f64::from_bits)
     }
 
-    /// The bytes of a field that has to be a text or a message.
+    /// Reads a length-delimited field, checking its wire type.
     #[inline(always)]
     pub(super) fn bytes(&mut self, tag: Tag) -> Result<&'a [u8], Malformed> {
         tag.expect(BYTES)?;
         self.sized()
     }
 
-    /// Reads a length and what has it.
+    /// Reads a length prefix and its payload.
     #[inline(always)]
     fn sized(&mut self) -> Result<&'a [u8], Malformed> {
         let length = self.length()?;
@@ -129,14 +131,14 @@ impl<'a> Cursor<'a> {
         Ok(bytes)
     }
 
-    /// Reads the length of what follows.
+    /// Reads a length prefix.
     #[inline(always)]
     pub(super) fn length(&mut self) -> Result<usize, Malformed> {
         let length = self.varint()?;
         if length > self.rest.len() as u64 { Err(Malformed::Truncated) } else { Ok(length as usize) }
     }
 
-    /// Passes over a field whose tag was read.
+    /// Skips a field whose tag has been read.
     #[inline(always)]
     pub(super) fn skip(&mut self, tag: Tag) -> Result<(), Malformed> {
         if tag.wire == BYTES {
@@ -172,14 +174,14 @@ impl Tag {
     }
 }
 
-/// A signed number that was written zigzag.
+/// Decodes a zigzag-encoded integer.
 #[inline(always)]
 pub(super) fn zigzag(value: u64) -> i64 {
     (value >> 1) as i64 ^ -((value & 1) as i64)
 }
 
-/// The occurrences of a repeated field in a message that may itself occur several times, which is then one
-/// message: all pieces of `field` within all pieces of `outer`.
+/// Iterates over all occurrences of `field` within all occurrences of `outer`, which protobuf merges into one
+/// message.
 #[derive(Debug, Clone)]
 pub(super) struct Nested<'a> {
     outside: Cursor<'a>,
@@ -207,10 +209,10 @@ impl<'a> Nested<'a> {
     }
 }
 
-/// The next occurrence of a field of bytes.
+/// Returns the next occurrence of a length-delimited field.
 #[inline(always)]
 pub(super) fn find<'a>(cursor: &mut Cursor<'a>, field: u32) -> Result<Option<&'a [u8]>, Malformed> {
-    // Tags of higher fields have two bytes.
+    // Higher field numbers have two-byte tags.
     if field < 16
         && let Some(piece) = cursor.piece((field << 3) as u8 | BYTES)
     {
@@ -260,7 +262,7 @@ mod tests {
             0x78, 0x96, 0x01,                                  // 15: number
             0x79, 1, 2, 3, 4, 5, 6, 7, 8,                      // 15: eight bytes
             0x7a, 2, 0xff, 0xff,                               // 15: bytes
-            0x7b, 0x08, 5, 0x0b, 0x0a, 1, 9, 0x14, 0x7c,       // 15: a group with a group whose end has another number
+            0x7b, 0x08, 5, 0x0b, 0x0a, 1, 9, 0x14, 0x7c,       // 15: nested groups with a mismatched end tag
             0x7d, 1, 2, 3, 4,                                  // 15: four bytes
             0x0a, 1, b'x',
         ];

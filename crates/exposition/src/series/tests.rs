@@ -1,4 +1,4 @@
-//! Series of the text format: every way to write one, and what is none.
+//! Tests of valid and invalid series in the text format.
 
 use super::*;
 
@@ -98,7 +98,7 @@ fn what_is_no_series_is_refused_with_its_reason() {
     ];
     for (text, reason) in cases {
         let got = reason_of(text);
-        // `a:b` and the like stop where the next token should be: both reasons name the same place.
+        // Input such as `a:b` fails at the next token, so both reasons describe the same position.
         let near =
             matches!((reason, got), (Reason::LabelName, Reason::Equal) | (Reason::Equal, Reason::LabelName));
         assert!(got == reason || near, "{:?}: {got:?}", String::from_utf8_lossy(text));

@@ -1,6 +1,6 @@
-//! A cross-check against the crate `prometheus-parse`, within the part of the grammar that it reads: bare
-//! names, labels without escapes, every sample of a type of its own. Beyond that it loses samples, so it
-//! can't be the judge.
+//! Cross-checks against the `prometheus-parse` crate on the subset of the grammar that it supports: unquoted
+//! names, labels without escapes, and a separate type for every sample. It loses samples on other input, so
+//! it cannot serve as a general oracle.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ fn ours(body: &str) -> Samples {
 }
 
 fn theirs(body: &str) -> Samples {
-    // Without a timestamp it takes the time given here.
+    // `prometheus-parse` assigns this time to samples without a timestamp.
     let unset = 12_345;
     let now = std::time::UNIX_EPOCH + std::time::Duration::from_millis(unset);
     let scrape =

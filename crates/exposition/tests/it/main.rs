@@ -1,6 +1,6 @@
-//! Both parsers against recorded verdicts and another parser.
+//! Tests both parsers against recorded results and another parser.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod against_prometheus_parse;
 mod open_metrics;

@@ -1,6 +1,6 @@
-//! Whole bodies of OpenMetrics with Prometheus' verdict on them: what comes out of the good ones, and that
-//! the bad ones fail. All verdicts were compared with `model/textparse` of Prometheus 3.13 and its scrape
-//! loop's checks of labels and exemplars.
+//! Tests whole OpenMetrics bodies: the events of valid ones and the errors of invalid ones. All expectations
+//! were compared with `model/textparse` of Prometheus 3.13 and with its scrape loop's checks of labels and
+//! exemplars.
 
 mod bad;
 mod good;
@@ -8,7 +8,7 @@ mod good;
 use exposition::{Entry, Error, Format, LabelBuffer, Parser, Series, Visitor};
 use model::Exemplar;
 
-/// Writes down what comes out, a line for each event.
+/// Records one line per event.
 #[derive(Default)]
 struct Events {
     format: Format,
@@ -108,7 +108,7 @@ fn bad_bodies_are_refused_with_a_line_and_a_reason() {
 fn a_body_that_is_cut_anywhere_is_refused() {
     for (body, _) in good::BODIES.iter().chain(good::CREATED) {
         let end = body.rfind("# EOF").unwrap();
-        // Without anything a body is a good one: the target has no series.
+        // An empty body is valid and means that the target has no series.
         for cut in (1..end + 5).filter(|cut| body.is_char_boundary(*cut)) {
             assert!(read(&body.as_bytes()[..cut], false).1.is_err(), "{}", &body[..cut]);
         }

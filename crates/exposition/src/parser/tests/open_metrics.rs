@@ -1,4 +1,4 @@
-//! OpenMetrics: splitting, memory, bounds. Verdicts on whole bodies are in `tests/open_metrics.rs`.
+//! Tests of OpenMetrics splitting, memory use and limits. Whole bodies are tested in `tests/open_metrics.rs`.
 
 use proptest::prelude::*;
 
@@ -14,7 +14,7 @@ const BODY: &str = "# HELP c Counts \\\"things\\\".\n# TYPE c counter\nc_total{a
      h_s_sum{b=\"#}\"} -1e3\n# TYPE \"q\nn\" counter\n{\"q\nn\",l=\"x\\\"y\"} NaN\n{\"q\nn_created\",l=\"x\\\"y\"} 9\n# HELP g x\n\
      # TYPE g gauge\ng 33 1e9\ng_created 5\n# TYPE s summary\ns{quantile=\"0\",} +Inf\ns_sum 1 # {id=\"1\",id=\"2\"} 1\ns_created 3\n# EOF\n";
 
-/// What a body came to: the events, how many exemplars were refused, and how it ended.
+/// The outcome of parsing a body: the events, the number of dropped exemplars and the final result.
 type Outcome = (Vec<String>, u64, Result<(), Error<String>>);
 
 fn feed<'a>(
@@ -225,7 +225,7 @@ fn lines_are_bounded_however_they_arrive() {
     }
 }
 
-/// Pieces of bodies, good and bad, that meet each other in every order.
+/// Generates valid and invalid body fragments to combine in any order.
 fn piece() -> impl Strategy<Value = String> {
     prop_oneof![
         12 => prop::sample::select(BODY.split_inclusive('\n').map(str::to_owned).collect::<Vec<_>>()),
@@ -254,7 +254,7 @@ proptest! {
         let pieces = || cuts.windows(2).map(|pair| &body[pair[0]..pair[1]]);
         prop_assert_eq!(&run(format, pieces(), 120), &whole);
         prop_assert_eq!(&run(format, body.chunks(1), 120), &whole);
-        // And so it is for a visitor that recognises what it heard before.
+        // The result is the same with a visitor that caches series.
         let mut parser = Parser::new(120);
         let mut record = Record { memory: true, ..Record::default() };
         prop_assert_eq!(&feed(&mut parser, &mut record, format, [&body[..]]), &whole);

@@ -1,4 +1,4 @@
-//! A visitor that remembers what it is told.
+//! A visitor that records its events.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use crate::buffer::LabelBuffer;
 use crate::series::Series;
 use crate::visitor::{Comments, Entry, Visitor};
 
-/// Writes down everything that it is told. `memory` makes it recognise series, as a scrape does.
+/// Records all events. If `memory` is set, it caches series as a scrape does.
 #[derive(Default)]
 pub(super) struct Record {
     pub(super) memory: bool,
@@ -20,7 +20,7 @@ pub(super) struct Record {
     pub(super) entries: Vec<String>,
     pub(super) comments: HashMap<Vec<u8>, Comments>,
     pub(super) skipped: u64,
-    /// All but comments and learning, a line for each.
+    /// One line per event, except for comments and learned series.
     pub(super) log: Vec<String>,
 }
 

@@ -1,4 +1,4 @@
-//! Native histograms, and classic ones beside them or turned into them.
+//! Tests of native histograms, and of classic histograms that accompany them or are converted.
 
 use super::*;
 

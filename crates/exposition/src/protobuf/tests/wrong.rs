@@ -1,4 +1,4 @@
-//! Bodies that are wrong, too large, refused, or cut anywhere.
+//! Tests of bodies that are invalid, too large, rejected by the visitor or split at any offset.
 
 use proptest::prelude::*;
 
@@ -20,7 +20,7 @@ fn what_is_not_in_the_format_is_refused_with_its_reason() {
         (of(&[("aa", "b")], b"\x02aa\x12\x01b", b"\x00\x12\x03bbb"), ProtobufReason::LabelName),
         (of(&[("a", "bb")], b"bb", b"b\xff"), ProtobufReason::ValueUtf8),
         (raw(Kind::Gauge, &[0x12, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()),
-        (raw(Kind::Gauge, &[0x1a, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()), // a counter, which nobody asks for
+        (raw(Kind::Gauge, &[0x1a, 2, 0x08, 1]), Malformed::WireType { field: 1 }.into()), // an unused counter
         (raw(Kind::Gauge, &[0x12, 9, 0x09, 1]), Malformed::Truncated.into()),
         (raw(Kind::Gauge, &[0x12]), Malformed::Truncated.into()),
         (vec![5, 0x0a, 1, b'm'], Malformed::Truncated.into()),
@@ -31,7 +31,7 @@ fn what_is_not_in_the_format_is_refused_with_its_reason() {
     }
 }
 
-/// `bytes` with the first `what` in it replaced; the lengths around it stay.
+/// Replaces the first occurrence of `what` in `bytes`, without adjusting the length prefixes.
 fn replaced(mut bytes: Vec<u8>, what: &[u8], with: &[u8]) -> Vec<u8> {
     let at = bytes.windows(what.len()).position(|window| window == what).unwrap();
     bytes.splice(at..at + what.len(), with.iter().copied());
@@ -182,7 +182,7 @@ proptest! {
         let verdict = parse(&mut parser, &bytes, usize::MAX, &mut whole);
         prop_assert_eq!(&parse(&mut parser, &bytes, step, &mut cut), &verdict);
         prop_assert_eq!(&whole.lines, &cut.lines);
-        // What was learnt of a body changes nothing about it.
+        // Cached series must not change the result.
         whole.again();
         prop_assert_eq!(&parse(&mut parser, &bytes, step, &mut whole), &verdict);
         prop_assert_eq!(whole.lines, cut.lines);

@@ -1,8 +1,8 @@
-//! Bodies that Prometheus refuses.
+//! Bodies that Prometheus rejects.
 
-/// A body and how the error begins.
+/// Each body with the prefix of its error message.
 pub const BODIES: &[(&[u8], &str)] = &[
-    // The end.
+    // The end of the body.
     (b"\n", "line 1: expected a metric name"),
     (b"a 1\n", "line 2: expected `# EOF`"),
     (b"a 1", "line 2: expected `# EOF`"),
@@ -97,7 +97,7 @@ pub const BODIES: &[(&[u8], &str)] = &[
     (b"a 1 # {b=\"c\0\"} 1\n# EOF\n", "line 1: unexpected NUL"),
     (b"a 1 # {b=\"\xff\"} 1\n# EOF\n", "line 1: label value is not UTF-8"),
     (b"a 1 # {b=\"c\n\"} 1\n# EOF\n", "line 1: quoted text without an end"),
-    // What is wrong in a `_created` line is wrong.
+    // Invalid `_created` lines are errors too.
     (b"# TYPE a counter\na 1\na_created x\n# EOF\n", "line 3: value is not a number"),
     (b"# TYPE a counter\na 1\na_created 1 # {} x\n# EOF\n", "line 3: value is not a number"),
     (b"# TYPE a counter\na 1\na-_created 1\n# EOF\n", "line 3: expected a value"),

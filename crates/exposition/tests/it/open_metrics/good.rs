@@ -1,6 +1,6 @@
-//! Bodies that Prometheus takes.
+//! Bodies that Prometheus accepts.
 
-/// A body and what comes out of it.
+/// A body and its expected events.
 pub type Case = (&'static str, &'static [&'static str]);
 
 pub const BODIES: &[Case] = &[
@@ -25,7 +25,7 @@ pub const BODIES: &[Case] = &[
             r#"name="wait_seconds" = -0.5"#,
         ],
     ),
-    // A unit may be empty; HELP after the samples is no error.
+    // A unit may be empty, and HELP may follow the samples.
     ("# UNIT a \na 1\n# HELP a x\n# EOF\n", &[r#"unit a """#, r#"name="a" = 1"#, r#"help a "x""#]),
     (
         "# TYPE build info\nbuild_info{v=\"1.2\"} 1\n# TYPE door stateset\ndoor{door=\"open\"} 0\ndoor{door=\"shut\"} 1\n# EOF\n",
@@ -37,7 +37,7 @@ pub const BODIES: &[Case] = &[
             r#"name="door" door="shut" = 1"#,
         ],
     ),
-    // The names of buckets and quantiles are rewritten, those of gauge histograms are not.
+    // `le` and `quantile` values are normalized, except in gauge histograms.
     (
         "# TYPE h histogram\nh_bucket{le=\"1\"} 0\nh_bucket{le=\"+Inf\"} 2\n# TYPE g gaugehistogram\ng_bucket{le=\"1\"} 3\n\
          # TYPE s summary\ns{quantile=\"0\"} 4\n# TYPE u unknown\nu{le=\"1\",quantile=\"0\"} 5\n# EOF\n",
@@ -77,7 +77,7 @@ pub const BODIES: &[Case] = &[
             r#"name="a" = -inf @0"#,
         ],
     ),
-    // Any sample may have an exemplar. Escapes in its labels stay as they are.
+    // Any sample may have an exemplar. Escapes in its labels are not resolved.
     (
         "a 1 # {} 2\na 1 3 # {x=\"y\"} 4 5.5\n# TYPE g gauge\ng{l=\" # {\"} 1 # {b=\"\\\"\\n\",\"a.b\"=\"}\",} NaN -1\n# EOF\n",
         &[
@@ -90,7 +90,7 @@ pub const BODIES: &[Case] = &[
             r#"name="g" l=" # {" # {a.b="}", b="\\\"\\n"} NaN @-1000"#,
         ],
     ),
-    // Exemplars that Prometheus would not store are left out, the sample is not.
+    // Exemplars that Prometheus would not store are dropped, but their samples are kept.
     (
         "a 1 # {x=\"1\",x=\"2\"} 1\nb 1 # {x=\"1\",x=\"\"} 1\nc 1 # {\"\"=\"1\"} 1\nd 1 # \
          {x=\"0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef\"} 1\n\
@@ -114,7 +114,7 @@ pub const BODIES: &[Case] = &[
             r#"name="ü" l="1" m.n="2" # {a="b"} 5"#,
         ],
     ),
-    // Raw newlines are taken in quoted names, also of families and labels.
+    // Quoted names may contain raw newlines, including family and label names.
     (
         "# TYPE \"a\nb\" counter\n{\"a\nb\",\"c\nd\"=\"e\"} 1\n# EOF\n",
         &["type a\nb Counter", "name=\"a\\nb\" c\nd=\"e\" = 1"],
@@ -123,24 +123,24 @@ pub const BODIES: &[Case] = &[
         "a{l=\"\\\\\\\"\\n\\t\",} 1\na{l=\"\"} 2\na{} 3\n# EOF\n",
         &["name=\"a\" l=\"\\\\\\\"\\n\\\\t\" = 1", r#"name="a" l="" = 2"#, r#"name="a" = 3"#],
     ),
-    // An empty value takes the label away, however often it is there.
+    // An empty value removes the label, even if it is duplicated.
     ("a{l=\"1\",l=\"\"} 1\n# EOF\n", &[r#"name="a" l="" = 1"#]),
-    // Prometheus skips NULs in keywords and label values, and behind values and HELP lines.
+    // Prometheus skips NULs in keywords and label values, and after values and HELP lines.
     (
         "# H\0ELP\0 \0a b\0c\n\0\0a{l=\"x\0\\\0\\y\"\0,m=\"n\"} 1\n# EOF\0\n\0",
         &["help a \"b\\0c\"", "name=\"a\" l=\"x\\0\\\\\\0\\\\y\\\"\" m=\"n\" = 1"],
     ),
 ];
 
-/// A body and the start times that come out of it with `skip_created`, or samples whose names end with
-/// `_created`.
+/// Each body with the start timestamps that it yields with `skip_created`, or its samples whose names end
+/// with `_created`.
 pub const CREATED: &[Case] = &[
-    // Behind each series of a metric.
+    // After each series of a metric.
     (
         "# TYPE a counter\na_total{l=\"1\"} 5\na_created{l=\"1\"} 1.5\na_total{l=\"2\"} 6\na_created{l=\"2\"} 2.5\n# EOF\n",
         &[r#"name="a_total" l="1" since 1500"#, r#"name="a_total" l="2" since 2500"#],
     ),
-    // Behind all parts of a metric, wherever `le` stands and however it is written.
+    // After all series of a metric, regardless of the position and quoting of `le`.
     (
         "# TYPE h histogram\nh_bucket{le=\"1\",l=\"1\"} 5\nh_bucket{l=\"1\",\"le\"=\"+Inf\"} 5\nh_count{l=\"1\",} 5\nh_created{l=\"1\"} 7\n# EOF\n",
         &[
@@ -153,7 +153,7 @@ pub const CREATED: &[Case] = &[
         "# TYPE s summary\ns{quantile=\"0.5\"} 5\ns_sum 5\ns_created 7\n# EOF\n",
         &[r#"name="s" quantile="0.5" since 7000"#, r#"name="s_sum" since 7000"#],
     ),
-    // In the middle of them: it speaks for those that follow, too.
+    // Between the series of a metric, the line also applies to those that follow.
     (
         "# TYPE s summary\ns_sum 5\ns_created 7\ns_count 5\ns{quantile=\"1\"} 5\ns_x{l=\"1\"} 4\ns_sum 5\n# EOF\n",
         &[
@@ -162,20 +162,20 @@ pub const CREATED: &[Case] = &[
             r#"name="s" quantile="1.0" since 7000"#,
         ],
     ),
-    // Before them it speaks for none.
+    // Before all series, the line applies to none.
     ("# TYPE a counter\na_created 7\na_total 5\n# EOF\n", &[]),
-    // A `_created` line speaks for what stands before the next one only, and only within the family.
+    // Only the next `_created` line applies to a sample, and only within the family.
     (
         "# TYPE a counter\na_total{l=\"1\"} 1\na_total{l=\"2\"} 2\na_created{l=\"1\"} 7\na_created{l=\"2\"} 8\n# EOF\n",
         &[r#"name="a_total" l="1" since 7000"#],
     ),
     ("# TYPE a counter\na_total 1\n# HELP a x\na_created 7\n# EOF\n", &[]),
-    // The order of labels and the length of the family's name decide what belongs together.
+    // Matching depends on the order of labels and the length of the family name.
     ("# TYPE a counter\na_total{l=\"1\",m=\"2\"} 1\na_created{m=\"2\",l=\"1\"} 7\n# EOF\n", &[]),
     ("# TYPE a counter\nab_total 1\na_created 7\n# EOF\n", &[r#"name="ab_total" since 7000"#]),
     ("# TYPE ab counter\na_total 1\na_created 7\n# EOF\n", &[]),
     ("# TYPE a counter\na{l=\"a\"} 1\na_created{l=\"b\"} 7\n# EOF\n", &[]),
-    // Timestamps and exemplars of the line are read and count for nothing; no time is 0.
+    // The line's own timestamp and exemplar are parsed but ignored. A start time of 0 is not reported.
     ("# TYPE a counter\na 1\na_created 7.0009 5 # {} 1\n# EOF\n", &[r#"name="a" since 7000"#]),
     ("# TYPE a counter\na 1\na_created -7\na_total 1\n# EOF\n", &[r#"name="a" since -7000"#]),
     ("# TYPE a counter\na 1\na_created 0\n# EOF\n", &[]),
@@ -192,17 +192,17 @@ pub const CREATED: &[Case] = &[
         "# TYPE \"a\" counter\na_total{\"l\"=\"1\"} 1\n{\"a_created\",l=\"1\"} 7\n{\"a_total\",l=\"2\"} 1\na_created{\"l\"=\"2\"} 8\n# EOF\n",
         &[r#"name="a_total" l="1" since 7000"#, r#"name="a_total" l="2" since 8000"#],
     ),
-    // It speaks for those that follow only if it did for the one before it.
+    // The line applies to following samples only if it applied to the preceding one.
     (
         "# TYPE a counter\na{l=\"1\"} 1\na{l=\"2\"} 1\na_created{l=\"1\"} 7\na_total{l=\"1\"} 1\n# EOF\n",
         &[r#"name="a" l="1" since 7000"#],
     ),
-    // Other types have no start times: the line is a sample like others.
+    // Other types have no start timestamps, so the line is an ordinary sample.
     (
         "# TYPE a gauge\na 1\na_created 7\n# TYPE b unknown\nb_created 8\n# TYPE c counter\nc_created_at 9\n# EOF\n",
         &[r#"name="a_created" = 7"#, r#"name="b_created" = 8"#, r#"name="c_created_at" = 9"#],
     ),
-    // A sample of another type in between ends what a `_created` line speaks for.
+    // A sample of another type ends the scope of a `_created` line.
     (
         "# TYPE a counter\na 1\na_created 7\n# TYPE a gauge\na 1\n# TYPE a counter\na 1\n# EOF\n",
         &[r#"name="a" since 7000"#],
