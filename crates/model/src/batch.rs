@@ -1,4 +1,4 @@
-//! A batch: what one scrape (or push) brought, as a column of values over a layout.
+//! A batch: the samples of one scrape or push, stored as a column of values over a layout.
 
 use std::sync::Arc;
 
@@ -10,33 +10,34 @@ use crate::stale::STALE_NAN;
 /// the NaN of scrapes. Disk queues store it like any other value, so the bits must not change.
 const NO_SAMPLE_BITS: u64 = 0x7ff8_0000_6e6f_6e65;
 
-/// One value for each series of a layout, at one time. Owned by whoever holds it; fan-out clones `Arc`s of
-/// the layout and copies of the column only where two receivers want one.
+/// One value for each series of a layout, at one timestamp. Clones share the layout and the columns, so
+/// fan-out is cheap.
 #[derive(Clone, Debug)]
 pub struct Batch {
-    /// Routing key of the source (a target's stable hash, a push connection's number): batches of one source
-    /// keep their order on every way through the collector; batches of different sources may overtake each
-    /// other. A series must not change its source while samples of it are under way.
+    /// The routing key of the source, such as a target's stable hash or a push connection's number. Batches
+    /// of one source stay in order on every path through the collector; batches of different sources may be
+    /// reordered. A series must not change its source while its samples are in flight.
     pub source: u64,
     /// The series, in the order of the columns.
     pub layout: Arc<Layout>,
-    /// Milliseconds since the epoch, of every sample that has no timestamp of its own.
+    /// The timestamp of every sample without its own, in milliseconds since the epoch.
     pub timestamp: i64,
-    /// `values[i]` belongs to series `i`; as long as the layout.
+    /// The value of each series. The length equals that of the layout.
     pub values: Arc<[f64]>,
-    /// Milliseconds since the epoch per series, where the target gave timestamps; as long as the layout if
-    /// there.
+    /// Per-series timestamps in milliseconds since the epoch, if the target exposed any. The length equals
+    /// that of the layout.
     pub timestamps: Option<Arc<[i64]>>,
-    /// Native histograms, exemplars and start times of the rows that have any; never empty if there.
+    /// The native histograms, exemplars and start timestamps of the rows that have them. Never empty if set.
     pub details: Option<Arc<Details>>,
-    /// Only of staleness markers: the layouts of the samples of the same scrape. Whoever edits labels edits
-    /// these too, and drops the markers of series that have become equal to one of them: that series goes on.
+    /// For a batch of staleness markers, the layouts of the samples from the same scrape. A component that
+    /// edits labels must also edit these, and drop the markers of series that have become equal to a live
+    /// series.
     pub living: Option<Arc<[Arc<Layout>]>>,
 }
 
 impl Batch {
-    /// A batch whose samples all have one timestamp. `source` is the routing key; `values` must be as long as
-    /// the layout.
+    /// Creates a batch whose samples share one timestamp. `source` is the routing key. `values` must have the
+    /// same length as the layout.
     #[must_use]
     pub fn new(source: u64, layout: Arc<Layout>, timestamp: i64, values: impl Into<Arc<[f64]>>) -> Self {
         let values = values.into();
@@ -72,25 +73,25 @@ impl Batch {
         !self.is_empty() && self.values.iter().all(|value| value.to_bits() == NO_SAMPLE_BITS)
     }
 
-    /// How many samples there are.
+    /// Returns the number of samples.
     #[must_use]
     pub fn len(&self) -> usize {
         self.values.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no samples.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.values.is_empty()
     }
 
-    /// The same batch with details; without any if they are empty.
+    /// Sets the details, or clears them if `details` is empty.
     #[must_use]
     pub fn with_details(self, details: Details) -> Self {
         Self { details: (!details.is_empty()).then(|| Arc::new(details)), ..self }
     }
 
-    /// The batch without some rows (ascending). `layout` is its layout without them.
+    /// Removes `rows`, which must be in ascending order. `layout` is the batch's layout without those rows.
     #[must_use]
     pub fn without(self, rows: &[u32], layout: Arc<Layout>) -> Self {
         let kept = |row: usize| rows.binary_search(&(row as u32)).is_err();
@@ -120,7 +121,7 @@ impl Batch {
         self.timestamps.as_ref().map_or(self.timestamp, |all| all[at])
     }
 
-    /// All samples in order, as (labels, timestamp, value): for tests and slow paths.
+    /// Iterates over the samples as (labels, timestamp, value). Intended for tests and slow paths.
     pub fn iter(&self) -> impl Iterator<Item = (crate::SeriesRef<'_>, i64, f64)> {
         self.layout.iter().enumerate().map(|(at, series)| (series, self.timestamp_of(at), self.values[at]))
     }

@@ -1,6 +1,7 @@
-//! A chunk: up to 512 series whose labels share one table of symbols. It is immutable and shared, and the
-//! unit on which everything that depends on labels alone is cached (relabelling, encoded templates), so a
-//! change of one series costs one chunk.
+//! A chunk: up to 512 series whose labels share a symbol table.
+//!
+//! Chunks are immutable and shared. Results that depend only on labels, such as relabeling and encoded
+//! templates, are cached per chunk, so a change to one series invalidates only one chunk.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -8,57 +9,56 @@ use std::sync::{Arc, OnceLock};
 use crate::labels::{self, Labels};
 use crate::metadata::Metadata;
 
-/// At most this many series share a chunk: small enough that replacing one is cheap, large enough that its
-/// fixed cost vanishes.
+/// The maximum number of series in a chunk. It is small enough that replacing a chunk is cheap, and large
+/// enough to amortize the fixed cost.
 pub const MAX_CHUNK_SERIES: usize = 512;
 
-/// Symbols are addressed with 16 bits; a chunk is full before they run out.
+/// The maximum number of symbols in a chunk, because symbols are 16-bit indexes.
 const MAX_SYMBOLS: usize = u16::MAX as usize;
-/// A builder keeps no more bytes of text than this, …
+/// The maximum text capacity that a builder retains for the next chunk.
 const MAX_KEPT_TEXT: usize = 256 << 10;
-/// … and no more pairs, for the next chunk: twice what 512 series of 30 labels need.
+/// The maximum pair capacity that a builder retains: about twice what 512 series with 30 labels need.
 const MAX_KEPT_PAIRS: usize = 32 << 10;
 
-/// Chunk numbers are unique in a process, so a cache may be keyed on them without keeping the chunk alive.
+/// Chunk IDs are unique within the process, so a cache can use them as keys without keeping the chunk alive.
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 /// Up to [`MAX_CHUNK_SERIES`] series.
 pub struct Chunk {
     id: u64,
-    /// Symbol texts end to end; symbol `s` is `text[ends[s-1]..ends[s]]`.
+    /// The concatenated symbols. Symbol `s` is `text[ends[s-1]..ends[s]]`.
     text: Box<str>,
     symbol_ends: Box<[u32]>,
-    /// (name symbol, value symbol) of all series end to end.
+    /// The concatenated (name symbol, value symbol) pairs of all series.
     pairs: Box<[(u16, u16)]>,
     series_ends: Box<[u32]>,
-    /// What the target says about the families that the series belong to.
+    /// The metadata of the series' families.
     families: Box<[Arc<Metadata>]>,
-    /// One more than the index in `families` per row, 0 if nothing is known of it; empty if nothing is known
-    /// of any.
+    /// For each row, the index in `families` plus one, or 0 without metadata. Empty if no row has metadata.
     family_of: Box<[u16]>,
     hashes: OnceLock<Box<[u32]>>,
 }
 
 impl Chunk {
-    /// The chunk's number, unique in this process and never used again.
+    /// Returns the chunk's ID, which is unique within the process and never reused.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// How many series there are.
+    /// Returns the number of series.
     #[must_use]
     pub fn len(&self) -> usize {
         self.series_ends.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no series.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.series_ends.is_empty()
     }
 
-    /// The series in `row`. Panics if there is no such row, like indexing.
+    /// Returns the series in `row`. Panics if the row is out of bounds.
     #[must_use]
     pub fn series(&self, row: usize) -> SeriesRef<'_> {
         let start = if row == 0 { 0 } else { self.series_ends[row - 1] };
@@ -69,14 +69,14 @@ impl Chunk {
         }
     }
 
-    /// What the target says about the family that the series in `row` belongs to, if it says anything.
+    /// Returns the family metadata of the series in `row`, if the target exposed any.
     #[must_use]
     pub fn metadata(&self, row: usize) -> Option<&Arc<Metadata>> {
         let number = usize::from(*self.family_of.get(row)?);
         self.families.get(number.checked_sub(1)?)
     }
 
-    /// What the target says about all families that series of the chunk belong to, each once.
+    /// Returns the metadata of all families in the chunk, without duplicates.
     #[must_use]
     pub fn families(&self) -> &[Arc<Metadata>] {
         &self.families
@@ -87,19 +87,19 @@ impl Chunk {
         (0..self.len()).map(|row| self.series(row))
     }
 
-    /// A short hash of each row's labels: equal labels have equal ones. Made when it is first asked for, as
-    /// few chunks are ever compared.
+    /// Returns a 32-bit hash of each row's labels. The hashes are computed lazily, because few chunks are
+    /// ever compared.
     pub(crate) fn hashes(&self) -> &[u32] {
         self.hashes.get_or_init(|| self.iter().map(|series| series.stable_hash() as u32).collect())
     }
 
-    /// How many different strings the chunk holds; symbols are `0..symbol_count()`.
+    /// Returns the number of distinct strings. Valid symbols are `0..symbol_count()`.
     #[must_use]
     pub fn symbol_count(&self) -> usize {
         self.symbol_ends.len()
     }
 
-    /// The text of a symbol. Panics if there is none, like indexing.
+    /// Returns the text of a symbol. Panics if the symbol is out of bounds.
     #[must_use]
     pub fn symbol(&self, symbol: u16) -> &str {
         let at = usize::from(symbol);
@@ -107,7 +107,7 @@ impl Chunk {
         &self.text[start as usize..self.symbol_ends[at] as usize]
     }
 
-    /// Bytes of heap that the chunk holds; metadata are shared with others and not counted.
+    /// Returns the heap usage in bytes, excluding the shared metadata.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         let words = 4 * (self.symbol_ends.len() + self.pairs.len() + self.series_ends.len());
@@ -135,7 +135,7 @@ pub struct SeriesRef<'a> {
 }
 
 impl<'a> SeriesRef<'a> {
-    /// All labels in name order, `__name__` among them.
+    /// Iterates over the labels in name order, including `__name__`.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&'a str, &'a str)> + Clone + use<'a> {
         let chunk = self.chunk;
         self.pairs.iter().map(move |&(name, value)| (chunk.symbol(name), chunk.symbol(value)))
@@ -147,7 +147,7 @@ impl<'a> SeriesRef<'a> {
         self.pairs
     }
 
-    /// What the target says about the series' family, if it says anything.
+    /// Returns the family metadata, if the target exposed any.
     #[must_use]
     pub fn metadata(&self) -> Option<&'a Arc<Metadata>> {
         self.chunk.metadata(usize::from(self.row))
@@ -159,7 +159,7 @@ impl<'a> SeriesRef<'a> {
         self.iter().find(|(n, _)| *n == name).map(|(_, value)| value)
     }
 
-    /// The metric's name, empty if it has none.
+    /// Returns the metric name, or an empty string.
     #[must_use]
     pub fn metric_name(&self) -> &'a str {
         self.get(labels::METRIC_NAME).unwrap_or_default()
@@ -171,14 +171,14 @@ impl<'a> SeriesRef<'a> {
         labels::hash_pairs(self.iter())
     }
 
-    /// The labels as a set of their own.
+    /// Copies the labels into an owned set.
     #[must_use]
     pub fn to_labels(&self) -> Labels {
         self.iter().collect()
     }
 }
 
-/// A series did not fit: the chunk is full, finish it and put the series into the next one.
+/// The chunk is full. The caller must finish it and add the series to the next one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Full;
 
@@ -187,21 +187,22 @@ pub struct Full;
 pub struct ChunkBuilder {
     text: String,
     symbol_ends: Vec<u32>,
-    /// Texts to symbols; open addressing over `symbol_ends` would save little, as builders are short-lived.
+    /// Maps strings to symbols. Open addressing over `symbol_ends` would save little, because builders are
+    /// short-lived.
     lookup: hashbrown::HashMap<Box<str>, u16>,
     pairs: Vec<(u16, u16)>,
     series_ends: Vec<u32>,
     families: Vec<Arc<Metadata>>,
-    /// Shorter than the series while none of the last ones has metadata.
+    /// Shorter than the list of series if the last ones have no metadata.
     family_of: Vec<u16>,
 }
 
 impl ChunkBuilder {
-    /// Adds a series. Labels must come in name order, names unique, values not empty.
+    /// Adds a series. The labels must be sorted by name, with unique names and non-empty values.
     ///
     /// # Errors
-    /// [`Full`] if the chunk has no room for it; nothing was added then. A series that does not fit into an
-    /// empty chunk (more than 32 767 labels) never fits: callers bound label counts before.
+    /// Returns [`Full`] and adds nothing if the chunk lacks capacity. A series with more than 32,767 labels
+    /// does not fit even in an empty chunk, so callers must limit the label count first.
     pub fn push<'a>(&mut self, labels: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Result<(), Full> {
         let new_symbols = 2 * labels.clone().count();
         if self.series_ends.len() >= MAX_CHUNK_SERIES || self.symbol_ends.len() + new_symbols > MAX_SYMBOLS {
@@ -215,10 +216,10 @@ impl ChunkBuilder {
         Ok(())
     }
 
-    /// Adds a series as [`ChunkBuilder::push`] does, with what its target says about its family.
+    /// Like [`ChunkBuilder::push`], with the metadata of the series' family.
     ///
     /// # Errors
-    /// As [`ChunkBuilder::push`].
+    /// See [`ChunkBuilder::push`].
     pub fn push_with<'a>(
         &mut self,
         labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
@@ -233,25 +234,25 @@ impl ChunkBuilder {
         Ok(())
     }
 
-    /// How many series were added.
+    /// Returns the number of series.
     #[must_use]
     pub fn len(&self) -> usize {
         self.series_ends.len()
     }
 
-    /// Whether none was added.
+    /// Returns whether there are no series.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.series_ends.is_empty()
     }
 
-    /// The finished chunk; the builder is empty afterwards and can be used again.
+    /// Builds the chunk and leaves the builder empty for reuse.
     pub fn finish(&mut self) -> Chunk {
         if !self.families.is_empty() {
             self.family_of.resize(self.series_ends.len(), 0);
         }
-        // Copied rather than boxed: an allocator need not give back the end of a vector that had room to
-        // grow, and the next chunk finds the room already there.
+        // The buffers are copied instead of boxed, because an allocator need not release a vector's spare
+        // capacity, and the next chunk can reuse the buffers.
         let chunk = Chunk {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             text: self.text.as_str().into(),
@@ -266,7 +267,7 @@ impl ChunkBuilder {
         chunk
     }
 
-    /// Begins anew, with the memory that it has, unless that was for unusually long or many labels.
+    /// Resets the builder. The buffers are kept unless unusually long or numerous labels enlarged them.
     fn clear(&mut self) {
         let largest = self.pairs.capacity().max(self.symbol_ends.capacity());
         if self.text.capacity() > MAX_KEPT_TEXT || largest > MAX_KEPT_PAIRS {
@@ -280,14 +281,14 @@ impl ChunkBuilder {
         self.family_of.clear();
     }
 
-    /// The number of a family. Series of one family usually stand together, so the last one is looked at
-    /// first.
+    /// Returns a family's index plus one. The series of a family are usually adjacent, so the search starts
+    /// at the end.
     fn family(&mut self, metadata: &Arc<Metadata>) -> u16 {
         let at = self.families.iter().rposition(|known| Arc::ptr_eq(known, metadata)).unwrap_or_else(|| {
             self.families.push(metadata.clone());
             self.families.len() - 1
         });
-        at as u16 + 1 // a chunk has at most 512 series, so no more families
+        at as u16 + 1 // at most 512 series, and so at most 512 families
     }
 
     fn symbol(&mut self, text: &str) -> u16 {

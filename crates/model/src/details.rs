@@ -1,42 +1,42 @@
-//! What few samples have beside a value: native histograms, exemplars, and the time at which their counting
-//! began. Kept apart from the column of values, so that batches without any of it pay nothing.
+//! Optional sample data: native histograms, exemplars and start timestamps. It is stored apart from the value
+//! column, so that batches without it have no overhead.
 
 use crate::histogram::Histogram;
 use crate::labels::Labels;
 
-/// An example of what a sample counted: usually a trace.
+/// An exemplar of a sample, which usually refers to a trace.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Exemplar {
-    /// In name order, names unique; may be none.
+    /// The exemplar's labels, which may be empty.
     pub labels: Labels,
     /// The observed value.
     pub value: f64,
-    /// Milliseconds since the epoch; none if the target gave none.
+    /// Milliseconds since the epoch, or `None` if the target exposed no timestamp.
     pub timestamp: Option<i64>,
 }
 
-/// What some rows of a batch have beside their values. Each list is in row order.
+/// The optional data of a batch's rows. Each list is in row order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Details {
-    /// Native histograms, at most one per row. Such a row has no float sample: its place in the column of
-    /// values holds the histogram's sum and is not sent. (The staleness marker of a histogram is a float
-    /// sample like all others.)
+    /// Native histograms, at most one per row. Such a row has no float sample; its entry in the value column
+    /// holds the histogram's sum and is not sent. The staleness marker of a histogram is an ordinary float
+    /// sample.
     pub histograms: Box<[(u32, Histogram)]>,
     /// Exemplars; a row may have several, in the order of the body.
     pub exemplars: Box<[(u32, Exemplar)]>,
-    /// When the counting of a row began, in milliseconds since the epoch; at most one per row.
+    /// Start timestamps in milliseconds since the epoch, at most one per row.
     pub created: Box<[(u32, i64)]>,
 }
 
 impl Details {
-    /// Whether no row has anything.
+    /// Returns whether no row has details.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.histograms.is_empty() && self.exemplars.is_empty() && self.created.is_empty()
     }
 
-    /// The details of the rows that are left when rows are taken out or sorted anew: `new_row` says which row
-    /// a row becomes, `None` if it is taken out.
+    /// Returns the details after rows are removed or reordered. `new_row` maps a row to its new index, or to
+    /// `None` if it is removed.
     #[must_use]
     pub fn moved(&self, mut new_row: impl FnMut(u32) -> Option<u32>) -> Self {
         Self {
@@ -52,7 +52,7 @@ impl Details {
         self.histograms.binary_search_by_key(&row, |(row, _)| *row).ok().map(|at| &self.histograms[at].1)
     }
 
-    /// When the counting of a row began, in milliseconds since the epoch.
+    /// Returns the start timestamp of a row, in milliseconds since the epoch.
     #[must_use]
     pub fn created(&self, row: u32) -> Option<i64> {
         self.created.binary_search_by_key(&row, |(row, _)| *row).ok().map(|at| self.created[at].1)
@@ -66,7 +66,7 @@ impl Details {
         &self.exemplars[start..start + count]
     }
 
-    /// Bytes of heap that the details hold.
+    /// Returns the heap usage in bytes.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         let histograms: usize = self.histograms.iter().map(|(_, histogram)| histogram.heap_bytes()).sum();

@@ -1,8 +1,9 @@
-//! Durations as target labels and error texts write them: `1m30s` (Prometheus' `model.Duration`).
+//! Durations in the format of Prometheus' `model.Duration`, such as `1m30s`, as used in target labels and
+//! error messages.
 
 use std::time::Duration;
 
-/// Units in the order in which they have to come, with their milliseconds.
+/// The units in their required order, with their lengths in milliseconds.
 const UNITS: [(&str, u64); 7] = [
     ("y", 365 * 24 * 3_600_000),
     ("w", 7 * 24 * 3_600_000),
@@ -13,8 +14,8 @@ const UNITS: [(&str, u64); 7] = [
     ("ms", 1),
 ];
 
-/// Reads a duration: numbers with units, larger units first, each at most once; `0` needs no unit. `None` if
-/// it is none or too long for 64 bits of nanoseconds, as in Go.
+/// Parses a sequence of numbers with units. Units must be in descending order and occur at most once; `0`
+/// needs no unit. As in Go, returns `None` if the text is invalid or overflows 64 bits of nanoseconds.
 #[must_use]
 pub fn parse(text: &str) -> Option<Duration> {
     if text == "0" {
@@ -37,8 +38,8 @@ pub fn parse(text: &str) -> Option<Duration> {
     valid.then(|| Duration::from_millis(total))
 }
 
-/// Writes a duration so that [`parse`] reads it, to the millisecond. Years, weeks and days are only used
-/// alone, as in Prometheus.
+/// Formats a duration with millisecond precision, in the format that [`parse`] accepts. As in Prometheus,
+/// years, weeks and days are used only if there is no remainder.
 #[must_use]
 pub fn format(duration: Duration) -> String {
     let mut rest = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);

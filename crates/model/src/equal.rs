@@ -1,5 +1,5 @@
-//! Series that are equal after an edit of labels though they were not before. Nothing here is done for
-//! batches whose layout is known.
+//! Finds series that have become equal through a label edit. None of this runs for batches whose layout is
+//! cached.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,11 +7,11 @@ use std::sync::Arc;
 use crate::chunk::SeriesRef;
 use crate::layout::Layout;
 
-/// Bits per row in the table that finds rows worth a closer look: about one in twenty of those that are equal
-/// to none.
+/// The bits per row of the filter that selects candidate duplicates. Its false positive rate is about 5%.
 const BITS_PER_ROW: usize = 16;
 
-/// The rows that have the labels of an earlier row, ascending, each with the first such row.
+/// Returns the rows whose labels equal those of an earlier row, in ascending order, each with the first such
+/// row.
 pub(crate) fn repeated(layout: &Layout) -> Vec<(u32, u32)> {
     let words = (BITS_PER_ROW * layout.len()).next_power_of_two().max(64) / 64;
     let place = |hash: u32| ((hash >> 6) as usize % words, 1_u64 << (hash % 64));
@@ -39,10 +39,10 @@ pub(crate) fn repeated(layout: &Layout) -> Vec<(u32, u32)> {
     repeated
 }
 
-/// The rows of `layout` whose labels a series of `others` has too, ascending.
+/// Returns the rows of `layout` whose labels also occur in `others`, in ascending order.
 pub(crate) fn shared(layout: &Layout, others: &[Arc<Layout>]) -> Vec<u32> {
     let mut rows: HashMap<u32, Vec<(u32, SeriesRef<'_>)>> = HashMap::new();
-    // One bit for each of 64 groups of hashes: next to a few rows, most of the others need no look-up.
+    // A 64-bit filter over the hashes. If `layout` has few rows, most series of `others` need no lookup.
     let mut filter = 0_u64;
     for ((row, series), hash) in (0..).zip(layout.iter()).zip(hashes(layout)) {
         filter |= 1 << (hash % 64);

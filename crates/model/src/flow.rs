@@ -1,98 +1,99 @@
-//! How components hand data on, whatever kind of data it is: a synchronous call downstream, and a question
-//! that goes to the queues at the end of the way.
+//! The data flow between components, for all signals: a synchronous call downstream, and a capacity query
+//! that reaches the queues at the end of the pipeline.
 //!
-//! Transforms run in the caller's task. A source that can wait asks for room first; what was handed on can't
-//! be refused, so of several receivers none gets anything twice.
+//! Transforms run in the caller's task. A source that can wait checks for capacity first. Forwarded data
+//! cannot be rejected, so a retry never delivers it twice to one of several receivers.
 
 use crate::{Batch, Content, ItemRef};
 
-/// A kind of data that components hand on.
+/// A type of data that components forward.
 pub trait Signal: Sized + 'static {
-    /// The name of its receivers in messages: `MetricsReceiver`.
+    /// The name of the signal's receiver type in messages, such as `MetricsReceiver`.
     const RECEIVER: &'static str;
-    /// What it consists of, in messages: `samples`.
+    /// The name of the signal's items in messages, such as `samples`.
     const ITEMS: &'static str;
-    /// The same for each of its ways, where they differ: pages count them apart.
+    /// The item name for each kind of the signal. The web UI counts the kinds separately.
     const ITEMS_BY_WAY: &'static [&'static str] = &[Self::ITEMS];
-    /// The metrics of its fan-outs: latency, items that went on, items for receivers that had ended. Alloy's
-    /// names where it has them.
+    /// The names of the fan-out metrics: latency, forwarded items, and items for receivers that have stopped.
+    /// They match Alloy's names where Alloy has the metric.
     const FANOUT: [&'static str; 3];
-    /// What is handed on at a time. A clone shares the content.
+    /// The unit of data that is forwarded. Clones share the content.
     type Data<'a>: Clone;
-    /// Which of several ways the data goes; `()` where there is one.
+    /// Selects one of the signal's pipelines, or `()` if it has only one.
     type Kind: Copy + PartialEq + Send + Sync;
 
-    /// Which way this goes.
+    /// Returns the kind of the data.
     fn kind(data: &Self::Data<'_>) -> Self::Kind;
 
-    /// The place of a way in [`Signal::ITEMS_BY_WAY`].
+    /// Returns the index of a kind in [`Signal::ITEMS_BY_WAY`].
     fn way(_kind: Self::Kind) -> usize {
         0
     }
 
-    /// How many samples, lines or items these are.
+    /// Returns the number of samples, lines or other items.
     fn count(data: &Self::Data<'_>) -> usize;
 
-    /// The items one by one, for live debugging; none of what only passes inside of a component.
+    /// Iterates over the items for live debugging. Signals that are internal to a component yield nothing.
     fn items<'a, 'b: 'a>(_data: &'a Self::Data<'b>) -> impl Iterator<Item = ItemRef<'a>> {
         std::iter::empty()
     }
 
-    /// What comes before an item, the item alone, and what comes after it; `None` if taking them apart has a
-    /// price.
+    /// Splits the data into the items before an index, the item itself and the items after it. Returns `None`
+    /// if splitting would be costly.
     fn around<'a: 'a>(_data: &Self::Data<'a>, _at: usize) -> Option<[Self::Data<'a>; 3]> {
         None
     }
 
-    /// Nobody wants it: settles the receipts in it.
+    /// Discards data that has no consumer, and acknowledges its receipts.
     fn settle(data: Self::Data<'_>) {
         drop(data);
     }
 
-    /// Nobody can take it now: the receipts in it say that it is lost.
+    /// Discards data that cannot be accepted now, and fails its receipts.
     fn lose(data: Self::Data<'_>) {
         drop(data);
     }
 }
 
-/// A signal whose data can be kept: it borrows nothing from whoever hands it on.
+/// A signal whose data borrows nothing from the sender and so can be stored.
 pub trait Owned: for<'a> Signal<Data<'a> = <Self as Owned>::Kept> {
-    /// All kinds of it.
+    /// All kinds of the signal.
     const KINDS: &'static [Self::Kind];
-    /// The data.
+    /// The owned data type.
     type Kept: Clone + Send + 'static;
 }
 
-/// Takes data of a signal.
+/// A consumer of a signal.
 pub trait Consume<S: Signal>: Send + Sync {
-    /// Takes the data in the caller's task. Never blocks, never refuses.
+    /// Processes the data in the caller's task. Never blocks and never rejects data.
     fn consume(&self, data: S::Data<'_>);
 
-    /// Shows every queue in which data of this kind ends up. Without a default, so that nobody forgets it.
+    /// Visits every queue that data of this kind reaches. There is no default, so that no implementation can
+    /// omit it.
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl));
 }
 
-/// What can be asked of a queue. Implemented where data waits and nowhere else.
+/// The control interface of a queue. Only types that buffer data implement it.
 pub trait QueueControl {
-    /// Whether it takes more.
+    /// Returns whether the queue has capacity.
     fn room(&self) -> Room;
 
-    /// Whether it settles a receipt only when the data is delivered or on disk.
+    /// Returns whether the queue acknowledges a receipt only once the data is delivered or on disk.
     fn is_durable(&self) -> bool;
 
-    /// Sends what is there without waiting for more.
+    /// Sends the buffered data without waiting for more.
     fn flush(&self);
 
-    /// Keeps back what comes from `source` from now on: another node still has to send earlier data of it,
-    /// and receivers refuse what comes out of order. Given again meanwhile, it says that what has come so far
-    /// is now waited for in turn.
+    /// Holds back further data from `source`, because another node still has earlier data of that source to
+    /// send, and receivers reject out-of-order data. Calling it again while paused makes the data received so
+    /// far the data that must be acknowledged.
     fn pause(&self, source: u64);
 
-    /// Sends what was kept back of `source`.
+    /// Sends the data of `source` that was held back.
     fn resume(&self, source: u64);
 
-    /// Whether the receiver has judged everything that came from `source` before the last
-    /// [`QueueControl::pause`]. Always true after the queue has ended.
+    /// Returns whether the receiver has accepted or rejected all data from `source` before the last
+    /// [`QueueControl::pause`]. Always true after the queue has stopped.
     fn is_acknowledged(&self, source: u64) -> bool;
 
     /// Whether this is a [`Passage`], whose [`Room::Full`] does not describe a queue.
@@ -104,7 +105,7 @@ pub trait QueueControl {
     fn count_rejected(&self, _items: usize) {}
 }
 
-/// Stands for a queue that can't be had, and says for ever what it says of its room.
+/// A placeholder for an unavailable queue, which always reports the same capacity.
 #[derive(Clone, Copy, Debug)]
 pub struct NoQueue(pub Room);
 
@@ -128,24 +129,25 @@ impl QueueControl for NoQueue {
     }
 }
 
-/// A place where data stays for a moment before it goes on to queues, such as a batch that fills. Room in it
-/// is no room for the data; that is only in the queues behind it.
+/// A transient buffer in front of queues, such as a batch that is being filled. It adds no capacity:
+/// backpressure is determined by the downstream queues.
 pub struct Passage<'a> {
-    /// Whether all sources have to wait for it.
+    /// Whether the buffer blocks all sources.
     pub is_blocked: bool,
-    /// Hands on what it has.
+    /// Forwards the buffered data.
     pub flush: &'a dyn Fn(),
 }
 
 impl Passage<'_> {
-    /// Does [`Consume::queues`] for it, and for what is `behind` it.
+    /// Implements [`Consume::queues`] for the buffer and the consumer `behind` it.
     pub fn queues<S: Signal>(
         &self,
         behind: &(impl Consume<S> + ?Sized),
         kind: S::Kind,
         visit: &mut dyn FnMut(&dyn QueueControl),
     ) {
-        // Before the queues, which a flush fills; not without any, as it would count as the only one.
+        // Visit the buffer before the queues, because flushing it fills them. Without queues, skip it unless
+        // it is blocked, because it would count as the only queue.
         let mut unseen = Some(self);
         behind.queues(kind, &mut |queue| {
             unseen.take().inspect(|passage| visit(*passage));
@@ -181,22 +183,22 @@ impl QueueControl for Passage<'_> {
     }
 }
 
-/// Whether a queue takes more.
+/// The capacity state of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Room {
-    /// Yes.
+    /// The queue accepts more data.
     #[error("there is room")]
     Free,
-    /// It would drop what comes, and count it. Others on the way are not held up by that.
+    /// The queue would drop and count further data. This does not block other queues.
     #[error("a queue on the way is full")]
     Full,
-    /// All sources have to wait for it.
+    /// The queue blocks all sources.
     #[error("a queue on the way is closed or must not drop anything")]
     Blocked,
 }
 
 impl Room {
-    /// Of ways side by side: blocked if any is, full only if all are.
+    /// Combines the states of parallel queues: blocked if any is blocked, and full only if all are full.
     pub fn of_all(rooms: impl IntoIterator<Item = Self>) -> Self {
         rooms.into_iter().reduce(Self::beside).unwrap_or(Self::Free)
     }
@@ -210,8 +212,8 @@ impl Room {
     }
 }
 
-/// What sources ask of everything behind a consumer. Implemented for every consumer at once, so that none can
-/// answer differently.
+/// Queries over all queues downstream of a consumer. The blanket implementation ensures that all consumers
+/// aggregate them in the same way.
 pub trait Downstream<S: Signal>: Consume<S> {
     /// [`Room::Blocked`] if any queue is blocked, [`Room::Full`] only if all are full, else [`Room::Free`].
     fn room(&self, kind: S::Kind) -> Room {
@@ -230,14 +232,14 @@ pub trait Downstream<S: Signal>: Consume<S> {
         durable
     }
 
-    /// Whether all queues say so, see [`QueueControl::is_acknowledged`].
+    /// Returns whether [`QueueControl::is_acknowledged`] is true for all queues.
     fn is_acknowledged(&self, kind: S::Kind, source: u64) -> bool {
         let mut all = true;
         self.queues(kind, &mut |queue| all = all && queue.is_acknowledged(source));
         all
     }
 
-    /// Tells every queue to flush, pause or resume.
+    /// Calls `act` for every queue, for example to flush, pause or resume it.
     fn each(&self, kind: S::Kind, mut act: impl FnMut(&dyn QueueControl)) {
         self.queues(kind, &mut |queue| act(queue));
     }
@@ -245,7 +247,7 @@ pub trait Downstream<S: Signal>: Consume<S> {
 
 impl<S: Signal, C: Consume<S> + ?Sized> Downstream<S> for C {}
 
-/// Metrics.
+/// The metrics signal.
 pub struct Samples;
 
 impl Signal for Samples {

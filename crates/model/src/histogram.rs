@@ -1,6 +1,5 @@
-//! Native histograms as targets expose them and receivers take them: sparse buckets, integer or float; how
-//! they are judged, compacted and made coarser. Reading belongs to `exposition`, writing to `delivery`, which
-//! limits hold to `scrape`.
+//! Native histograms with sparse integer or float buckets, and their validation, compaction and resolution
+//! reduction. `exposition` parses them, `delivery` encodes them, and `scrape` applies the limits.
 
 mod buckets;
 mod compact;
@@ -21,41 +20,41 @@ pub const EXPONENTIAL_SCHEMAS: std::ops::RangeInclusive<i32> = -4..=8;
 /// A run of consecutive buckets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// Buckets between the end of the last span and this one; for the first one, the index of its first
-    /// bucket. Never negative but there.
+    /// The gap to the previous span, in buckets. For the first span, this is the index of its first bucket,
+    /// and only then may it be negative.
     pub offset: i32,
-    /// How many buckets it has.
+    /// The number of buckets.
     pub length: u32,
 }
 
-/// What a histogram's counts may be compared with.
+/// A hint about counter resets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ResetHint {
-    /// Nothing is known: readers find out by comparing.
+    /// Unknown. Readers detect resets by comparing counts.
     #[default]
     Unknown,
-    /// It was reset since the one before.
+    /// The histogram was reset since the previous sample.
     Yes,
-    /// It was not.
+    /// The histogram was not reset.
     No,
-    /// It may go down: there is nothing to be reset.
+    /// A gauge histogram, whose counts may decrease without a reset.
     Gauge,
 }
 
-/// Counts of a histogram: whole numbers with buckets as differences to the one before (as they are exposed),
-/// or floats as they are.
+/// The counts of a histogram: integers with delta-encoded buckets, as targets expose them, or floats with
+/// absolute buckets.
 #[derive(Clone, Debug, PartialEq)]
-#[allow(missing_docs)] // the fields are explained with the variants
+#[allow(missing_docs)] // the variants document their fields
 pub enum Counts {
-    /// `positive` and `negative` hold differences: the first bucket's count, then what each has more than the
-    /// one before.
+    /// `positive` and `negative` hold the first bucket's count, followed by each bucket's difference from the
+    /// previous one.
     Integer { count: u64, zero_count: u64, positive: Box<[i64]>, negative: Box<[i64]> },
     /// `positive` and `negative` hold absolute counts.
     Float { count: f64, zero_count: f64, positive: Box<[f64]>, negative: Box<[f64]> },
 }
 
 impl Counts {
-    /// How many observations there are.
+    /// Returns the total number of observations.
     #[must_use]
     pub fn total(&self) -> f64 {
         match self {
@@ -64,7 +63,7 @@ impl Counts {
         }
     }
 
-    /// How many buckets are listed, positive and negative ones together.
+    /// Returns the total number of positive and negative buckets.
     #[must_use]
     pub fn buckets(&self) -> usize {
         match self {
@@ -91,25 +90,24 @@ pub struct Histogram {
     /// -4 to 8: bucket bounds grow by 2^(2^-schema). [`CUSTOM_BUCKETS_SCHEMA`]: the bounds are
     /// [`Histogram::custom_values`].
     pub schema: i32,
-    /// Absolute values up to this are in the zero bucket.
+    /// The largest absolute value that falls into the zero bucket.
     pub zero_threshold: f64,
     /// The sum of all observations.
     pub sum: f64,
-    /// Counts in total, in the zero bucket, and per bucket.
+    /// The total, zero-bucket and per-bucket counts.
     pub counts: Counts,
-    /// Which buckets the positive counts belong to.
+    /// The spans of the positive buckets.
     pub positive_spans: Box<[Span]>,
-    /// Which buckets the negative counts belong to; empty for custom buckets.
+    /// The spans of the negative buckets. Empty for custom buckets.
     pub negative_spans: Box<[Span]>,
-    /// Upper bounds of custom buckets, ascending, without the last one, which is infinite. Empty for other
-    /// schemas.
+    /// The ascending upper bounds of custom buckets, without the final `+Inf`. Empty for other schemas.
     pub custom_values: Box<[f64]>,
-    /// What the counts may be compared with.
+    /// The counter reset hint.
     pub reset_hint: ResetHint,
 }
 
 impl Histogram {
-    /// Bytes of heap that the histogram holds.
+    /// Returns the heap usage in bytes.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         8 * (self.counts.buckets()

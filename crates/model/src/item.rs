@@ -1,4 +1,4 @@
-//! One sample or line by itself, as somebody sees it who watches what passes.
+//! A single sample or log line, as shown in live debugging.
 
 use std::borrow::Cow;
 
@@ -6,53 +6,53 @@ use crate::logs::Pairs;
 use crate::stale::is_stale;
 use crate::{Labels, LabelsBuilder};
 
-/// Bytes of a line that are kept.
+/// The maximum number of bytes of a line that are kept.
 const LENGTH: usize = 16 << 10;
 
-/// An item where it is.
+/// A borrowed item.
 #[derive(Debug)]
 pub struct ItemRef<'a> {
     /// Milliseconds since the epoch.
     pub time: i64,
-    /// Its labels.
+    /// The item's labels.
     pub labels: Vec<(Cow<'a, str>, Cow<'a, str>)>,
-    /// Its structured metadata.
+    /// The item's structured metadata.
     pub metadata: Pairs<'a>,
-    /// What it says.
+    /// The item's value or text.
     pub content: Content<'a>,
 }
 
-/// What an item says.
+/// The value or text of an item.
 #[derive(Clone, Debug)]
 pub enum Content<'a> {
-    /// A number.
+    /// A float sample.
     Value(f64),
     /// A native histogram.
     Histogram {
-        /// How many observations.
+        /// The number of observations.
         count: f64,
-        /// Their sum.
+        /// The sum of observations.
         sum: f64,
     },
     /// A line.
     Text(Cow<'a, str>),
 }
 
-/// An item that was kept.
+/// An owned item.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Item {
     /// Milliseconds since the epoch.
     pub time: i64,
-    /// Its labels.
+    /// The item's labels.
     pub labels: Labels,
-    /// Its structured metadata.
+    /// The item's structured metadata.
     pub metadata: Vec<(String, String)>,
-    /// What it says.
+    /// The item's content as text.
     pub text: String,
 }
 
-/// Whether a text is in a line, in the value of a pair, or, as `name=value`, in that of the pair of this
-/// name.
+/// Returns whether `text` occurs in the line or in any value. Text of the form `name=value` also matches if
+/// `value` occurs in the value of `name`.
 fn found<'a>(text: &str, line: &str, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
     let is_named = |(name, wanted): (&str, &str)| {
         pairs.clone().any(|(known, value)| known == name && value.contains(wanted))
@@ -63,7 +63,8 @@ fn found<'a>(text: &str, line: &str, pairs: impl Iterator<Item = (&'a str, &'a s
 }
 
 impl Item {
-    /// Whether it has a text in its line or in a label; `name=value` looks in the label of that name.
+    /// Returns whether `text` occurs in the line or in a label. `name=value` searches the label with that
+    /// name.
     #[must_use]
     pub fn has(&self, text: &str) -> bool {
         let metadata = self.metadata.iter().map(|(name, value)| (&**name, &**value));
@@ -72,7 +73,7 @@ impl Item {
 }
 
 impl<'a> ItemRef<'a> {
-    /// One whose labels are there.
+    /// Creates an item with borrowed labels.
     pub fn new(
         time: i64,
         labels: impl Iterator<Item = (&'a str, &'a str)>,
@@ -83,7 +84,7 @@ impl<'a> ItemRef<'a> {
         Self { time, labels, metadata, content }
     }
 
-    /// As [`Item::has`].
+    /// See [`Item::has`].
     #[must_use]
     pub fn has(&self, text: &str) -> bool {
         let line = if let Content::Text(line) = &self.content { line } else { "" };
@@ -91,7 +92,7 @@ impl<'a> ItemRef<'a> {
         found(text, line, labels.chain(self.metadata.iter().copied()))
     }
 
-    /// A copy that can be kept.
+    /// Returns an owned copy.
     #[must_use]
     pub fn to_item(&self) -> Item {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -115,7 +116,7 @@ impl<'a> ItemRef<'a> {
     }
 }
 
-/// A line may have a megabyte; nobody reads that.
+/// Truncates a line for display. Lines can be a megabyte long.
 fn cut(line: &str) -> String {
     let end = line.floor_char_boundary(LENGTH);
     if end < line.len() { format!("{}…", &line[..end]) } else { line.to_owned() }

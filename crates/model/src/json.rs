@@ -1,6 +1,7 @@
-//! JSON as others write it: a text that was cut within a character must not cost all that comes with it.
+//! Repairs JSON from other programs, so that one string truncated within a character does not invalidate the
+//! whole document.
 
-/// JSON with U+FFFD for what is no UTF-8, and for halves of pairs of `\u`, which JavaScript writes.
+/// Replaces invalid UTF-8 and unpaired `\u` surrogates, which JavaScript can emit, with U+FFFD.
 #[must_use]
 pub fn mended_json(json: &[u8]) -> Vec<u8> {
     let mut json = String::from_utf8_lossy(json).into_owned().into_bytes();

@@ -17,20 +17,20 @@ pub struct Layout {
     repeated: OnceLock<Option<Repeated>>,
 }
 
-/// The rows of a layout whose labels an earlier row has.
+/// The rows of a layout whose labels equal those of an earlier row.
 #[derive(Clone, Debug)]
 pub struct Repeated {
-    /// Ascending.
+    /// The duplicate rows, in ascending order.
     pub rows: Box<[u32]>,
-    /// For each of them the first row with its labels.
+    /// For each duplicate row, the first row with the same labels.
     first: Box<[u32]>,
-    /// The layout without them.
+    /// The layout without the duplicate rows.
     pub unique: Arc<Layout>,
 }
 
 impl Repeated {
-    /// Those of the rows whose sample has the time of an earlier one with its labels. `timestamps`: if
-    /// samples have their own.
+    /// Returns the duplicate rows whose timestamp equals that of an earlier sample with the same labels.
+    /// `timestamps` is set if samples have their own timestamps.
     #[must_use]
     pub fn void(&self, timestamps: Option<&[i64]>) -> Cow<'_, [u32]> {
         let Some(timestamps) = timestamps else { return Cow::Borrowed(&self.rows) };
@@ -40,8 +40,8 @@ impl Repeated {
         Cow::Owned(self.rows.iter().zip(&self.first).filter(is_void).map(|(row, _)| *row).collect())
     }
 
-    /// The repeated rows that have another value than the first row of their labels. Receivers take a sample
-    /// twice, but not two values for one time.
+    /// Iterates over the duplicate rows whose value differs from that of the first row. Receivers accept a
+    /// repeated sample, but not two values for one timestamp.
     pub fn conflicts(&self, values: &[f64]) -> impl Iterator<Item = u32> {
         let differ = |(row, first): &(&u32, &u32)| {
             values[**row as usize].to_bits() != values[**first as usize].to_bits()
@@ -51,20 +51,20 @@ impl Repeated {
 }
 
 impl Layout {
-    /// A layout of these chunks, in this order.
+    /// Creates a layout from chunks, in the given order.
     #[must_use]
     pub fn new(chunks: Vec<Arc<Chunk>>) -> Self {
         let len = chunks.iter().map(|chunk| chunk.len()).sum();
         Self { chunks: chunks.into_boxed_slice(), len, repeated: OnceLock::new() }
     }
 
-    /// How many series there are in all chunks.
+    /// Returns the number of series.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no series.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0
@@ -76,7 +76,7 @@ impl Layout {
         &self.chunks
     }
 
-    /// The layout without some rows (ascending). Chunks that lose none are shared.
+    /// Returns the layout without `rows`, which must be in ascending order. Unaffected chunks are shared.
     #[must_use]
     pub fn without(self: &Arc<Self>, rows: &[u32]) -> Arc<Self> {
         if rows.is_empty() {
@@ -101,7 +101,7 @@ impl Layout {
         Arc::new(builder.finish())
     }
 
-    /// The rows whose labels an earlier row has; `None` if all series differ. Looked for once.
+    /// Returns the duplicate rows, or `None` if all series are distinct. The result is cached.
     #[must_use]
     pub fn repeated(self: &Arc<Self>) -> Option<&Repeated> {
         let find = || {
@@ -121,7 +121,7 @@ impl Layout {
     }
 }
 
-/// Builds a layout series by series, cutting chunks as they fill.
+/// Builds a layout series by series, starting a new chunk whenever one is full.
 #[derive(Default)]
 pub struct LayoutBuilder {
     chunks: Vec<Arc<Chunk>>,
@@ -129,18 +129,18 @@ pub struct LayoutBuilder {
 }
 
 impl LayoutBuilder {
-    /// Adds a series. Labels must come in name order, names unique, values not empty.
+    /// Adds a series. The labels must be sorted by name, with unique names and non-empty values.
     ///
     /// # Errors
-    /// [`Full`] if the series alone is too wide for a chunk (more than 32 767 labels).
+    /// Returns [`Full`] if the series does not fit in an empty chunk (more than 32,767 labels).
     pub fn push<'a>(&mut self, labels: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Result<(), Full> {
         self.push_with(labels, None)
     }
 
-    /// Adds a series as [`LayoutBuilder::push`] does, with what its target says about its family.
+    /// Like [`LayoutBuilder::push`], with the metadata of the series' family.
     ///
     /// # Errors
-    /// As [`LayoutBuilder::push`].
+    /// See [`LayoutBuilder::push`].
     pub fn push_with<'a>(
         &mut self,
         labels: impl Iterator<Item = (&'a str, &'a str)> + Clone,
@@ -153,14 +153,13 @@ impl LayoutBuilder {
         self.open.push_with(labels, metadata)
     }
 
-    /// Adds a series that has been in a chunk before, and so fits into one, with what is said about its
-    /// family.
+    /// Adds a series from an existing chunk, with its metadata. Such a series always fits.
     pub fn push_known(&mut self, series: SeriesRef<'_>) {
         let pushed = self.push_with(series.iter(), series.metadata());
         debug_assert!(pushed.is_ok());
     }
 
-    /// Takes over a finished chunk as it is; series added before it stay before it.
+    /// Appends an existing chunk after the series added so far.
     pub fn push_chunk(&mut self, chunk: Arc<Chunk>) {
         self.cut();
         self.chunks.push(chunk);
@@ -173,7 +172,7 @@ impl LayoutBuilder {
         }
     }
 
-    /// The finished layout; the builder is empty afterwards.
+    /// Builds the layout and leaves the builder empty.
     pub fn finish(&mut self) -> Layout {
         self.cut();
         Layout::new(std::mem::take(&mut self.chunks))

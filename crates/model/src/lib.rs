@@ -1,6 +1,8 @@
-//! What telemetry is made of inside the collector: label sets, layouts (the immutable list of a target's
-//! series) and batches (a column of values over a layout). Pure data: no I/O, no clock, no configuration.
-//! Parsing belongs to `exposition`, sending to `delivery`.
+//! The collector's internal data model: label sets, layouts (the immutable list of a target's series) and
+//! batches (a column of values over a layout).
+//!
+//! The crate does no I/O and depends on neither a clock nor the configuration. Parsing is in `exposition`,
+//! and sending is in `delivery`.
 
 mod batch;
 mod chunk;

@@ -1,5 +1,5 @@
-//! Log lines as they travel: a view of what their source has read. Nothing is copied on the way; who keeps
-//! lines makes them its own.
+//! Log lines in a pipeline, as a view of the source's buffer. Forwarding copies nothing; a component that
+//! stores lines makes its own copy.
 
 use crate::flow::Signal;
 use crate::{Content, ItemRef, Labels, Receipt};
@@ -9,32 +9,32 @@ pub const TENANT: &str = "__tenant_id__";
 
 const NANOS_PER_MILLI: i64 = 1_000_000;
 
-/// A line.
+/// A log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry<'a> {
     /// Nanoseconds since the epoch.
     pub time: i64,
-    /// Its text, without a line end.
+    /// The text, without a line terminator.
     pub line: &'a str,
-    /// Its labels: a place in [`Lines::streams`].
+    /// The index of the line's labels in [`Lines::streams`].
     pub stream: u32,
-    /// Its structured metadata: one more than a place in [`Lines::metadata`]; 0 is none.
+    /// The index of the line's structured metadata in [`Lines::metadata`] plus one, or 0 for none.
     pub metadata: u32,
 }
 
 /// Structured metadata: names and values. Lines may share a list.
 pub type Pairs<'a> = &'a [(&'a str, &'a str)];
 
-/// Some lines. Whoever made them owns what this shows.
+/// A batch of log lines, borrowed from its producer.
 #[derive(Clone, Copy)]
 pub struct Lines<'a> {
     /// The lines, in order within each stream.
     pub entries: &'a [Entry<'a>],
-    /// Label sets. Labels that begin with `__` are for components and not sent.
+    /// The label sets. Labels that start with `__` are internal to components and are not sent.
     pub streams: &'a [Labels],
     /// Lists of structured metadata.
     pub metadata: &'a [Pairs<'a>],
-    /// Whoever keeps a line has a clone, see [`Receipt`].
+    /// The batch's [`Receipt`]. A component that stores a line holds a clone.
     pub receipt: &'a Receipt,
 }
 
@@ -47,7 +47,7 @@ impl<'a> Lines<'a> {
     }
 }
 
-/// Log lines.
+/// The logs signal.
 pub enum Logs {}
 
 impl Signal for Logs {

@@ -1,11 +1,10 @@
-//! What targets say about metric families. Thousands of targets say the same, so equal metadata are one value
-//! in memory.
+//! Metadata of metric families. Thousands of targets expose the same metadata, so equal values are interned.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, LazyLock, Mutex, PoisonError, Weak};
 
-/// What kind of metric a family is, as exposition formats name it.
+/// The type of a metric family.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[allow(missing_docs)] // the names are those of the exposition formats
 pub enum MetricType {
@@ -21,7 +20,7 @@ pub enum MetricType {
 }
 
 impl MetricType {
-    /// As OpenMetrics and Prometheus' label `__type__` spell it.
+    /// Returns the name used by OpenMetrics and by the `__type__` label of Prometheus.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -37,7 +36,7 @@ impl MetricType {
     }
 }
 
-/// What a target says about a metric family in `# TYPE`, `# HELP` and `# UNIT`.
+/// The `# TYPE`, `# HELP` and `# UNIT` metadata of a metric family.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Metadata {
     /// The family's name.
@@ -51,7 +50,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// The one shared value that equals this one. It lives as long as somebody holds it.
+    /// Interns the metadata. The shared value lives as long as it is in use.
     #[must_use]
     pub fn shared(self) -> Arc<Self> {
         // A panic cannot leave the table half changed.
@@ -61,13 +60,13 @@ impl Metadata {
 
 static INTERNED: LazyLock<Mutex<Interned>> = LazyLock::new(Mutex::default);
 
-/// Fewer entries than this are never swept.
+/// The minimum number of entries that triggers a sweep.
 const MIN_SWEEP: usize = 1024;
 
 #[derive(Default)]
 struct Interned {
     hasher: RandomState,
-    /// By hash; of two different ones with one hash, the later is simply not shared.
+    /// The interned values by hash. On a collision, the later value is not shared.
     known: HashMap<u64, Weak<Metadata>>,
     sweep_at: usize,
 }

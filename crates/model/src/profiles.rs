@@ -1,5 +1,4 @@
-//! Profiles as they travel: the bytes that came, which nobody takes apart on the way, and labels that say
-//! whose they are.
+//! Profiles in a pipeline: the received bytes, which are never parsed, and the labels that identify them.
 
 use std::sync::Arc;
 
@@ -11,29 +10,29 @@ use crate::{Content, ItemRef, Labels};
 /// A profile. A clone shares its bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Profile {
-    /// When it came, milliseconds since the epoch.
+    /// The time of receipt, in milliseconds since the epoch.
     pub time: i64,
-    /// Whose it is. `__name__` says what was measured; other labels that begin with `__` are not sent, apart
-    /// from `__delta__`.
+    /// The profile's labels. `__name__` is the profile type. Other labels that start with `__` are not sent,
+    /// except for `__delta__`.
     pub labels: Labels,
     /// The profile's ID; empty if it has none.
     pub id: Box<str>,
-    /// The profile: in the format of pprof, or as `upload` says.
+    /// The profile data, in pprof format unless `upload` specifies another.
     pub body: Bytes,
-    /// How it goes on if an SDK has sent it to `/ingest`.
+    /// The request details for forwarding, if an SDK sent the profile to `/ingest`.
     pub upload: Option<Arc<Upload>>,
 }
 
-/// What an SDK says of a profile beside its labels.
+/// The details of an SDK's upload, other than its labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Upload {
-    /// The request's query without `name`, which the labels stand for.
+    /// The request's query without `name`, which the labels replace.
     pub query: Box<str>,
     /// The format of the body.
     pub content_type: Box<str>,
 }
 
-/// Profiles.
+/// The profiles signal.
 pub enum Profiles {}
 
 impl Signal for Profiles {

@@ -1,4 +1,4 @@
-//! What a source learns of data that it could send again.
+//! Acknowledgements for sources that can resend their data.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,9 +6,11 @@ use std::sync::{Arc, OnceLock};
 
 use crate::throttle::{Handle, Pause, Throttle};
 
-/// Goes along with data until it is safe. Everybody who keeps a part of the data has a clone and settles it:
-/// delivered, on disk, or dropped and counted. A clone that is dropped without that means that a part is
-/// lost. [`Receipt::default`] is that of a source that can't send again.
+/// Accompanies data until it is safe.
+///
+/// Every component that stores part of the data holds a clone, and settles it once that part is delivered, on
+/// disk, or dropped and counted. Dropping a clone without settling it reports the data as lost. A source that
+/// cannot resend uses [`Receipt::default`].
 #[derive(Clone, Default)]
 pub struct Receipt(Option<Arc<Share>>);
 
@@ -25,8 +27,9 @@ pub struct Rejection {
 type Done = Box<dyn FnOnce(bool, Option<Rejection>) + Send + Sync>;
 
 impl Receipt {
-    /// A receipt that calls `done` once, when the last clone has gone: with true if all were settled. It is
-    /// called wherever that happens, so it must neither wait nor hand on data.
+    /// Creates a receipt that calls `done` once, when the last clone is gone. The argument is true if all
+    /// clones were settled. `done` runs on the thread that releases the last clone, so it must not block or
+    /// forward data.
     pub fn new(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
         Self::with(false, Box::new(|is_safe, _| done(is_safe)))
     }
@@ -36,7 +39,8 @@ impl Receipt {
         Self::with(false, Box::new(done))
     }
 
-    /// The same for a source that keeps the data, such as a file, and reads on without waiting for it.
+    /// Like [`Receipt::new`], for a source that retains the data, such as a file, and continues reading
+    /// without waiting.
     pub fn kept(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
         Self::with(true, Box::new(|is_safe, _| done(is_safe)))
     }
@@ -98,7 +102,7 @@ impl Receipt {
         self.0.as_ref().map_or(&[], |share| &share.throttles)
     }
 
-    /// One for all of these.
+    /// Combines several receipts into one.
     #[must_use]
     pub fn of_all(receipts: impl IntoIterator<Item = Self>) -> Self {
         let mut wanted: Vec<Self> = receipts.into_iter().filter(Self::is_wanted).collect();
@@ -119,9 +123,9 @@ impl Receipt {
         Self::with(is_kept, Box::new(done)).edited(|share| share.throttles = throttles)
     }
 
-    /// This clone's part of the data is safe.
+    /// Acknowledges that this clone's part of the data is safe.
     pub fn settle(mut self) {
-        // Taken out, so that the drop of `self` finds nothing that is lost.
+        // Take the share so that dropping `self` does not report a loss.
         drop(self.0.take());
     }
 
@@ -132,13 +136,14 @@ impl Receipt {
         }
     }
 
-    /// Whether anybody waits for it.
+    /// Returns whether a source is waiting for the result.
     #[must_use]
     pub fn is_wanted(&self) -> bool {
         self.0.is_some()
     }
 
-    /// Whether it is one of [`Receipt::kept`]: a crash does not cost its data, and nobody is held up by it.
+    /// Returns whether this receipt is from [`Receipt::kept`]. A crash does not lose its data, and no source
+    /// blocks on it.
     #[must_use]
     pub fn is_kept(&self) -> bool {
         self.0.as_ref().is_some_and(|share| share.is_kept)
@@ -159,7 +164,7 @@ impl fmt::Debug for Receipt {
     }
 }
 
-/// What the clones of a receipt share.
+/// The state shared by the clones of a receipt.
 struct Share {
     settled: AtomicBool,
     rejection: OnceLock<Rejection>,

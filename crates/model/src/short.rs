@@ -1,8 +1,9 @@
-//! Texts of others in messages.
+//! Truncates external strings in messages.
 
 use std::fmt;
 
-/// A text in quotes, of which `{:.40?}` shows 40 characters; of a `str` it shows all.
+/// A string whose `Debug` output honors the precision: `{:.40?}` prints 40 characters, whereas it prints all
+/// of a `str`.
 pub struct Short<T>(pub T);
 
 impl<T: AsRef<str>> fmt::Debug for Short<T> {

@@ -1,9 +1,9 @@
 //! The staleness marker: a NaN with fixed bits that ends a series (Prometheus `model/value`, remote write
 //! specification "Stale Markers").
 
-/// The bits of the staleness marker; an ordinary NaN has others.
+/// The bit pattern of the staleness marker, which differs from that of an ordinary NaN.
 pub const STALE_NAN_BITS: u64 = 0x7ff0_0000_0000_0002;
-/// The bits that Prometheus gives to every NaN that was scraped, so that none is taken for a staleness
+/// The bit pattern that Prometheus assigns to every scraped NaN, so that none is mistaken for a staleness
 /// marker.
 pub const NORMAL_NAN_BITS: u64 = 0x7ff8_0000_0000_0001;
 

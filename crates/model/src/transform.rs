@@ -1,10 +1,12 @@
-//! Edits of labels by chunk and by layout. Whatever depends on labels alone is done once per chunk and kept
-//! as long as the chunk lives; per batch there is only the gathering of the values whose series are left.
-//! What the edit is (relabelling, external labels) is the caller's affair.
+//! Label edits with per-chunk and per-layout caching.
 //!
-//! Edits may make series equal that were not, and receivers refuse a whole request if a series has two values
-//! at one time. So of the samples of one time the first counts, as in Prometheus' scrapes, and a staleness
-//! marker of a series that goes on is dropped.
+//! An edit depends only on labels, so it runs once per chunk and is cached for the chunk's lifetime. The only
+//! work per batch is gathering the values of the remaining series. The caller supplies the edit, such as
+//! relabeling or adding external labels.
+//!
+//! An edit can make distinct series equal, and receivers reject a whole request if a series has two values
+//! for one timestamp. So, as in Prometheus scrapes, the first sample of a timestamp wins, and staleness
+//! markers of series that are still live are dropped.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -16,18 +18,17 @@ use crate::{Batch, Details, Labels, LabelsBuilder, Layout, Metadata, equal};
 /// An edit of one label set; `false` drops the series.
 pub type Edit<'e> = dyn FnMut(&mut LabelsBuilder) -> bool + 'e;
 
-/// What became of a chunk.
+/// The result of editing a chunk.
 #[derive(Clone, Debug)]
 pub struct Mapped {
-    /// The edited series. None if all were dropped; more than one chunk only if the edit made so many new
-    /// strings that one cannot hold them.
+    /// The edited series. Empty if all were dropped. There are several chunks only if the edit created more
+    /// strings than one chunk can hold.
     pub chunks: Box<[Arc<Chunk>]>,
-    /// Which rows of the original are left, in order; `None` if all are.
+    /// The remaining rows of the original in order, or `None` if all remain.
     pub rows: Option<Box<[u16]>>,
-    /// Whether nothing changed. `chunks` is the original itself then.
+    /// Whether the edit changed nothing, in which case `chunks` holds the original.
     pub unchanged: bool,
-    /// How many series the edit kept but no chunk can hold, as they have more than 32 767 labels. They are
-    /// dropped.
+    /// The number of series that were dropped because they have more than 32,767 labels after the edit.
     pub too_wide: u32,
 }
 
@@ -86,16 +87,16 @@ impl Output {
     }
 }
 
-/// How a [`LayoutMapper`] is doing. Counters never go back, sizes do.
+/// The statistics of a [`LayoutMapper`]. `size` is a gauge, and the other fields are counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MapperStats {
-    /// Series of batches whose edit was known.
+    /// The number of series whose edit was cached.
     pub hits: u64,
-    /// Series of batches that had to be edited.
+    /// The number of series that had to be edited.
     pub misses: u64,
-    /// Series whose edits were forgotten because their chunk is gone or the mapper was emptied.
+    /// The number of series that were evicted because their chunk was dropped or the mapper was cleared.
     pub deletes: u64,
-    /// Series whose edits are known.
+    /// The number of cached series.
     pub size: usize,
     /// Series that were dropped because no chunk can hold them.
     pub too_wide: u64,
@@ -104,13 +105,14 @@ pub struct MapperStats {
     pub merged: u64,
 }
 
-/// Applies one edit to batches and remembers per chunk and per layout what came out, so that unchanged
-/// layouts come out as the same layouts. An entry lives as long as its chunk (dead ones are swept whenever
-/// the number of entries has doubled). Shared by reference; calls of several threads wait for each other only
-/// while they look up.
+/// Applies one edit to batches and caches the results per chunk and per layout, so that an unchanged input
+/// layout yields the same output layout.
 ///
-/// When the bound is reached, chunks that are not known are edited anew for each batch while those that are
-/// known stay: scrapes come round in a circle, and evicting the oldest would make every lookup fail.
+/// An entry lives as long as its chunk. Dead entries are swept whenever the number of entries has doubled.
+/// The mapper can be shared between threads, which contend only during lookups.
+///
+/// When the cache is full, existing entries stay and uncached chunks are edited again for each batch. Scrapes
+/// access the cache cyclically, so evicting the oldest entry would make every lookup miss.
 pub struct LayoutMapper {
     max_series: usize,
     state: Mutex<State>,
@@ -119,13 +121,13 @@ pub struct LayoutMapper {
 
 #[derive(Default)]
 struct State {
-    /// By chunk number, which is never used again.
+    /// Keyed by chunk ID, which is never reused.
     chunks: HashMap<u64, KnownChunk>,
-    /// By address; the weak reference keeps the address from being used again.
+    /// Keyed by address. The weak reference prevents the address from being reused.
     layouts: HashMap<usize, KnownLayout>,
     sweep_chunks_at: usize,
     sweep_layouts_at: usize,
-    /// How many more chunks are refused for want of room before it is worth looking for dead ones again.
+    /// The number of further chunks to reject for lack of capacity before the next sweep.
     refusals_to_sweep: usize,
     stats: MapperStats,
 }
@@ -136,7 +138,7 @@ struct KnownChunk {
     edited: Edited,
 }
 
-/// What is remembered of a chunk. An unchanged one is not referred to, or it would live for ever.
+/// The cached result for a chunk. An unchanged chunk is not referenced, because that would keep it alive.
 #[derive(Clone)]
 enum Edited {
     Unchanged,
@@ -144,7 +146,7 @@ enum Edited {
 }
 
 impl Edited {
-    /// Which rows are left; `None` if all are.
+    /// Returns the remaining rows, or `None` if all remain.
     fn rows(&self) -> Option<&[u16]> {
         match self {
             Self::Unchanged => None,
@@ -158,23 +160,23 @@ struct KnownLayout {
     mapped: Arc<MappedLayout>,
 }
 
-/// What became of a layout.
+/// The result of editing a layout.
 struct MappedLayout {
     layout: Arc<Layout>,
-    /// Per chunk its length and what became of it; `None` if all rows of all chunks are left.
+    /// The length and result of each chunk, or `None` if all rows remain.
     gather: Option<Box<[(usize, Edited)]>>,
     unchanged: bool,
-    /// The rows of the original whose series are repeated after the edit, and the original without them.
+    /// The rows of the original that are duplicates after the edit, and the original without them.
     distinct: OnceLock<(Box<[u32]>, Arc<Layout>)>,
 }
 
 impl MappedLayout {
-    /// The layout after the edit of `original`.
+    /// Returns the edited form of `original`.
     fn edited<'a>(&'a self, original: &'a Arc<Layout>) -> &'a Arc<Layout> {
         if self.unchanged { original } else { &self.layout }
     }
 
-    /// Where rows of the edited layout were before.
+    /// Maps rows of the edited layout to rows of the original.
     fn originals(&self, rows: &[u32]) -> Vec<u32> {
         let Some(gather) = self.gather.as_deref().filter(|_| !rows.is_empty()) else { return rows.to_vec() };
         let mut left: Vec<u32> = Vec::with_capacity(self.layout.len());
@@ -189,7 +191,7 @@ impl MappedLayout {
         rows.iter().map(|row| left[*row as usize]).collect()
     }
 
-    /// The batch with the rows that are left; `None` if there are none.
+    /// Returns the batch with only the remaining rows, or `None` if no rows remain.
     fn gathered(&self, batch: Batch) -> Option<Batch> {
         if self.unchanged {
             return Some(batch);
@@ -216,19 +218,19 @@ impl MappedLayout {
     }
 }
 
-/// Fewer entries than this are never swept.
+/// The minimum number of entries that triggers a sweep.
 const MIN_SWEEP: usize = 64;
 
 impl LayoutMapper {
-    /// A mapper that remembers at most `max_series` series, by whole chunks. At 0 it remembers nothing.
+    /// Creates a mapper that caches at most `max_series` series, in whole chunks. 0 disables the cache.
     #[must_use]
     pub fn new(max_series: usize) -> Self {
         let state = State { sweep_chunks_at: MIN_SWEEP, sweep_layouts_at: MIN_SWEEP, ..State::default() };
         Self { max_series, state: Mutex::new(state), merged: OnceLock::new() }
     }
 
-    /// The batch after the edit; `None` if no series is left. `edit` must always do the same to the same
-    /// labels: if the rules change, [`clear`](Self::clear) the mapper or take a new one.
+    /// Returns the edited batch, or `None` if no series remain. `edit` must be deterministic: if the rules
+    /// change, [`clear`](Self::clear) the mapper or create a new one.
     pub fn map(&self, mut batch: Batch, edit: &mut Edit<'_>) -> Option<Batch> {
         if let Some(living) = batch.living.take() {
             return self.map_markers(batch, &living, edit);
@@ -251,8 +253,8 @@ impl LayoutMapper {
         Some(batch.without(&void, layout))
     }
 
-    /// The batch with the labels that it has, without the samples that [`map`](Self::map) would drop as the
-    /// edit makes series equal: for an edit that comes later. `None` if nothing is left.
+    /// Removes the samples that [`map`](Self::map) would drop as duplicates, but keeps the original labels.
+    /// This is for an edit that is applied later. Returns `None` if no samples remain.
     pub fn distinct(&self, mut batch: Batch, edit: &mut Edit<'_>) -> Option<Batch> {
         let own = self.mapped(&batch.layout, edit);
         if let Some(living) = batch.living.take() {
@@ -277,7 +279,7 @@ impl LayoutMapper {
         Some(if void.is_empty() { batch } else { batch.without(&void, layout) })
     }
 
-    /// Counts samples that are dropped though the one that stays has another value.
+    /// Counts dropped duplicates whose value differs from that of the retained sample.
     fn note_merged(&self, repeated: &Repeated, void: &[u32], values: &[f64], layout: &Layout) {
         let conflicts = || repeated.conflicts(values).filter(|row| void.binary_search(row).is_ok());
         if let Some(first) = conflicts().next() {
@@ -288,7 +290,7 @@ impl LayoutMapper {
         }
     }
 
-    /// Staleness markers after the edit, without those of series that are `living` after it.
+    /// Edits staleness markers, and drops those of series that equal a `living` series after the edit.
     fn map_markers(&self, batch: Batch, living: &[Arc<Layout>], edit: &mut Edit<'_>) -> Option<Batch> {
         let mapped: Vec<_> = living.iter().map(|layout| self.mapped(layout, edit)).collect();
         let own = self.mapped(&batch.layout, edit);
@@ -312,20 +314,19 @@ impl LayoutMapper {
         self.known_layout(layout).unwrap_or_else(|| self.map_layout(layout, edit))
     }
 
-    /// The first series whose samples were dropped because the edit made several series with different values
-    /// equal to it.
+    /// Returns the first series that lost samples because the edit merged series with different values.
     #[must_use]
     pub fn merged(&self) -> Option<&Labels> {
         self.merged.get()
     }
 
-    /// Counters and sizes.
+    /// Returns the statistics.
     #[must_use]
     pub fn stats(&self) -> MapperStats {
         self.state().stats
     }
 
-    /// Forgets everything.
+    /// Empties the cache.
     pub fn clear(&self) {
         let mut state = self.state();
         state.layouts.clear();
@@ -334,8 +335,8 @@ impl LayoutMapper {
         state.stats.size = 0;
     }
 
-    /// Forgets what belongs to chunks and layouts that are gone. Happens by itself as entries are added; call
-    /// it where memory should not wait for that.
+    /// Evicts the entries of dropped chunks and layouts. Sweeps also run automatically as entries are added;
+    /// call this to free memory sooner.
     pub fn sweep(&self) {
         self.state().sweep();
     }
@@ -367,7 +368,7 @@ impl LayoutMapper {
         mapped
     }
 
-    /// What becomes of a chunk, and whether that is remembered.
+    /// Returns the result for a chunk, and whether it is cached.
     fn edited(&self, chunk: &Arc<Chunk>, edit: &mut Edit<'_>) -> (Edited, bool) {
         if let Some(edited) = self.state().known_chunk(chunk) {
             return (edited, true);
@@ -390,7 +391,7 @@ impl State {
 
     fn remember_chunk(&mut self, chunk: &Arc<Chunk>, edited: Edited, max_series: usize) -> (Edited, bool) {
         if let Some(known) = self.chunks.get(&chunk.id()) {
-            return (known.edited.clone(), true); // another thread was faster: all hand on the same chunks
+            return (known.edited.clone(), true); // another thread was first; share its chunks
         }
         let has_room = |state: &Self| state.stats.size + chunk.len() <= max_series;
         if self.chunks.len() >= self.sweep_chunks_at {
@@ -468,7 +469,7 @@ fn assemble(layout: &Layout, parts: Vec<(usize, Edited)>) -> MappedLayout {
     }
 }
 
-/// The details of the rows that are left.
+/// Returns the details of the remaining rows.
 fn moved(details: &Details, gather: &[(usize, Edited)]) -> Details {
     let starts: Vec<(usize, usize)> = gather
         .iter()
@@ -489,7 +490,7 @@ fn moved(details: &Details, gather: &[(usize, Edited)]) -> Details {
     })
 }
 
-/// The values of the rows that are left, in order.
+/// Returns the values of the remaining rows, in order.
 fn gathered<T: Copy>(all: &[T], gather: &[(usize, Edited)], len: usize) -> Arc<[T]> {
     let mut kept = Vec::with_capacity(len);
     let mut rest = all;

@@ -1,9 +1,8 @@
-//! Buckets of one sign taken apart into (index, count) and put together again, for whatever rebuilds a
-//! histogram.
+//! Converts the buckets of one sign to and from (index, count) pairs, for code that rebuilds a histogram.
 
 use super::Span;
 
-/// What counts in buckets are while they are rebuilt: absolute numbers, whole or not.
+/// An absolute bucket count, either integer or float.
 pub(super) trait Count: Copy + PartialEq {
     const ZERO: Self;
 
@@ -13,7 +12,7 @@ pub(super) trait Count: Copy + PartialEq {
 impl Count for i64 {
     const ZERO: Self = 0;
 
-    // As in Go: counts that no 64 bits hold wrap, and whoever validates finds them.
+    // Counts wrap on overflow, as in Go. Validation detects the result.
     fn plus(self, other: Self) -> Self {
         self.wrapping_add(other)
     }
@@ -27,8 +26,8 @@ impl Count for f64 {
     }
 }
 
-/// The indices of the buckets that `spans` name, in their order. May be far more than there are counts: to be
-/// zipped with those.
+/// Iterates over the bucket indexes that `spans` cover. There may be far more indexes than counts, so callers
+/// zip the two.
 pub(super) fn indices(spans: &[Span]) -> impl Iterator<Item = i64> + '_ {
     let mut end = 0_i64;
     spans.iter().flat_map(move |span| {
@@ -38,7 +37,7 @@ pub(super) fn indices(spans: &[Span]) -> impl Iterator<Item = i64> + '_ {
     })
 }
 
-/// Absolute counts out of differences.
+/// Converts deltas to absolute counts.
 pub(super) fn absolute(deltas: &[i64]) -> impl Iterator<Item = i64> + '_ {
     deltas.iter().scan(0_i64, |count, delta| {
         *count = count.wrapping_add(*delta);
@@ -46,7 +45,7 @@ pub(super) fn absolute(deltas: &[i64]) -> impl Iterator<Item = i64> + '_ {
     })
 }
 
-/// Differences out of absolute counts.
+/// Converts absolute counts to deltas.
 pub(super) fn deltas(mut counts: Vec<i64>) -> Box<[i64]> {
     let mut last = 0_i64;
     for count in &mut counts {
@@ -55,34 +54,33 @@ pub(super) fn deltas(mut counts: Vec<i64>) -> Box<[i64]> {
     counts.into_boxed_slice()
 }
 
-/// Buckets that are put together in the order of their indices.
+/// A builder for spans and counts, which takes buckets in index order.
 #[derive(Debug)]
 pub(super) struct Runs<C> {
     spans: Vec<Span>,
     counts: Vec<C>,
-    /// The index behind the last bucket; for the first one, where indices begin.
+    /// The index after the last bucket, or 0 before the first one.
     end: i64,
 }
 
 impl<C: Count> Runs<C> {
-    /// None yet, with room for `buckets`.
+    /// Creates an empty builder with capacity for `buckets`.
     pub(super) fn with_capacity(buckets: usize) -> Self {
         Self { spans: Vec::new(), counts: Vec::with_capacity(buckets), end: 0 }
     }
 
-    /// Adds a bucket that is not the last one.
+    /// Appends a bucket whose index differs from that of the last one.
     pub(super) fn push(&mut self, index: i64, count: C) {
         match self.spans.last_mut() {
             Some(span) if index == self.end => span.length += 1,
-            // Offsets beyond 32 bits wrap as in Go: only histograms with negative offsets have such, and
-            // those are not valid.
+            // Offsets wrap at 32 bits, as in Go. That happens only with negative offsets, which are invalid.
             _ => self.spans.push(Span { offset: (index - self.end) as i32, length: 1 }),
         }
         self.counts.push(count);
         self.end = index + 1;
     }
 
-    /// Adds a bucket, or its count to the last bucket if it has the same index.
+    /// Appends a bucket, or adds its count to the last bucket if the index is the same.
     pub(super) fn add(&mut self, index: i64, count: C) {
         match self.counts.last_mut() {
             Some(last) if index + 1 == self.end => *last = last.plus(count),
@@ -90,8 +88,8 @@ impl<C: Count> Runs<C> {
         }
     }
 
-    /// How many empty buckets there would be between the last one and `index`; `None` if there is no last
-    /// one.
+    /// Returns the number of empty buckets between the last bucket and `index`, or `None` if there are no
+    /// buckets.
     pub(super) fn gap(&self, index: i64) -> Option<i64> {
         (!self.counts.is_empty()).then_some(index - self.end)
     }

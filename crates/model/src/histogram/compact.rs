@@ -1,13 +1,12 @@
-//! Empty buckets taken out of a histogram, as Prometheus does with each one that it scrapes
-//! (`Histogram.Compact`).
+//! Removes empty buckets, as Prometheus does for every scraped histogram (`Histogram.Compact`).
 
 use super::buckets::{Count, Runs, absolute, deltas, indices};
 use super::{Counts, Histogram, Span};
 
 impl Histogram {
-    /// Takes out empty buckets, but those that lie between others in runs of at most `max_empty`: spans would
-    /// take more room. Spans without buckets go, and spans without a gap between them become one. The spans
-    /// must have as many buckets as there are counts.
+    /// Removes empty buckets, except for interior runs of at most `max_empty`, which are smaller than an
+    /// extra span. Empty spans are removed and adjacent spans are merged. The spans must cover as many
+    /// buckets as there are counts.
     pub fn compact(&mut self, max_empty: u32) {
         match &mut self.counts {
             Counts::Integer { positive, negative, .. } => {
@@ -38,7 +37,7 @@ impl Histogram {
     }
 }
 
-/// Most histograms have nothing to take out, and keep their memory then.
+/// Returns whether there is nothing to remove, which is the common case and avoids reallocation.
 fn is_compact<C: Count>(spans: &[Span], mut counts: impl Iterator<Item = C>, max_empty: u32) -> bool {
     let apart = |span: &Span| u32::try_from(span.offset).is_ok_and(|offset| offset > max_empty);
     spans.iter().all(|span| span.length > 0)

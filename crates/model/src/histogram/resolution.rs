@@ -1,4 +1,4 @@
-//! Histograms made coarser: fewer, wider buckets, so that they keep to `native_histogram_bucket_limit` and
+//! Reduces the resolution of histograms to enforce `native_histogram_bucket_limit` and
 //! `native_histogram_min_bucket_factor` (Prometheus `scrape`: `bucketLimitAppender`, `maxSchemaAppender`,
 //! `pickSchema`).
 
@@ -6,46 +6,45 @@ use super::buckets::{Count, Runs, absolute, deltas, indices};
 use super::validate::{check_offsets, check_spans};
 use super::{Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram, Span};
 
-/// Schemas of exponential buckets that are known, though the finer and coarser ones among them are not valid
-/// yet (Prometheus `model/histogram`: `ExponentialSchemaMinReserved`, `-MaxReserved`).
+/// The exponential schemas including the reserved ones, which are not yet valid (Prometheus
+/// `model/histogram`: `ExponentialSchemaMinReserved`, `-MaxReserved`).
 const KNOWN_SCHEMAS: std::ops::RangeInclusive<i32> = -9..=52;
 
-/// The factor that Prometheus takes in place of those that no bucket bounds can grow by: that of the finest
-/// schema.
+/// The growth factor of the highest schema, which Prometheus substitutes for factors that are not above 1.
 const FINEST_FACTOR: f64 = 1.00271;
 
-/// A histogram that has more buckets than allowed, even at the lowest resolution.
+/// The error for a histogram that cannot be reduced to the bucket limit.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum BucketLimit {
-    /// It can't be made coarser (any more).
+    /// The resolution cannot be reduced any further.
     #[error("histogram bucket limit exceeded (buckets: {buckets}, limit: {limit})")]
     Exceeded {
-        /// The buckets that are left.
+        /// The remaining number of buckets.
         buckets: usize,
         /// The limit.
         limit: usize,
     },
-    /// It is not valid.
+    /// The histogram is invalid.
     #[error(transparent)]
     Invalid(#[from] InvalidHistogram),
 }
 
-/// The finest schema whose bucket bounds grow at least by `min_bucket_factor`, within what is valid. Factors
-/// up to 1, and NaN, set no bound.
+/// Returns the highest valid schema whose bucket bounds grow by at least `min_bucket_factor`. NaN and factors
+/// up to 1 impose no limit.
 #[must_use]
 pub fn max_schema(min_bucket_factor: f64) -> i32 {
     let factor = if min_bucket_factor > 1.0 { min_bucket_factor } else { FINEST_FACTOR };
     let schema = (-factor.log2().log2()).floor();
-    // An infinite factor gives -∞, which the conversion takes to the lowest number.
+    // An infinite factor yields -∞, which the cast saturates to `i32::MIN`.
     (schema as i32).clamp(*EXPONENTIAL_SCHEMAS.start(), *EXPONENTIAL_SCHEMAS.end())
 }
 
 impl Histogram {
-    /// Makes the histogram coarser, one schema after the other, until it has at most `limit` buckets.
+    /// Lowers the schema step by step until the histogram has at most `limit` buckets.
     ///
     /// # Errors
-    /// [`BucketLimit`]: it has custom buckets, too many at the lowest resolution, or is not valid. It may be
-    /// coarser all the same.
+    /// Returns [`BucketLimit`] if the histogram has too many custom buckets, has too many buckets at the
+    /// lowest resolution, or is invalid. Its resolution may have been reduced nevertheless.
     pub fn limit_buckets(&mut self, limit: usize) -> Result<(), BucketLimit> {
         while self.counts.buckets() > limit {
             if !EXPONENTIAL_SCHEMAS.contains(&self.schema) || self.schema == *EXPONENTIAL_SCHEMAS.start() {
@@ -56,11 +55,11 @@ impl Histogram {
         Ok(())
     }
 
-    /// Makes the histogram coarser if its schema is beyond `max_schema`, see [`max_schema`]. Custom buckets
-    /// stay as they are. Prometheus does this before it looks at the bucket limit.
+    /// Lowers the schema to `max_schema` if it is higher; see [`max_schema`]. Custom buckets are unchanged.
+    /// Prometheus does this before it applies the bucket limit.
     ///
     /// # Errors
-    /// [`InvalidHistogram`]: its spans are not valid.
+    /// Returns [`InvalidHistogram`] if the spans are invalid.
     pub fn limit_schema(&mut self, max_schema: i32) -> Result<(), InvalidHistogram> {
         if KNOWN_SCHEMAS.contains(&self.schema) && self.schema > max_schema {
             return self.reduce_resolution(max_schema);
@@ -68,11 +67,11 @@ impl Histogram {
         Ok(())
     }
 
-    /// Puts the counts into the wider buckets of `schema`, if the histogram's own one is finer.
+    /// Merges the counts into the wider buckets of `schema`, if the histogram's schema is higher.
     ///
     /// # Errors
-    /// [`InvalidHistogram`] if the spans are not valid or one of the schemas is not exponential; nothing has
-    /// changed then.
+    /// Returns [`InvalidHistogram`] if the spans are invalid or either schema is not exponential. The
+    /// histogram is then unchanged.
     pub fn reduce_resolution(&mut self, schema: i32) -> Result<(), InvalidHistogram> {
         if let Some(schema) = [self.schema, schema].into_iter().find(|schema| !KNOWN_SCHEMAS.contains(schema))
         {
@@ -115,7 +114,7 @@ impl Histogram {
     }
 }
 
-/// Each step down joins two buckets, so that the bucket with an upper bound of 1, index 0, keeps its bound.
+/// Merges pairs of buckets `shift` times, such that bucket 0 keeps its upper bound of 1.
 fn reduced<C: Count>(spans: &[Span], counts: impl Iterator<Item = C>, shift: u32) -> (Box<[Span]>, Vec<C>) {
     let mut runs = Runs::with_capacity(0);
     for (index, count) in indices(spans).zip(counts) {

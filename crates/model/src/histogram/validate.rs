@@ -1,4 +1,4 @@
-//! Whether a histogram is one: Prometheus' verdicts (`Histogram.Validate`, `FloatHistogram.Validate`).
+//! Validates histograms with the rules of Prometheus (`Histogram.Validate`, `FloatHistogram.Validate`).
 
 use super::buckets::absolute;
 use super::{CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, Span};
@@ -6,44 +6,44 @@ use super::{CUSTOM_BUCKETS_SCHEMA, Counts, EXPONENTIAL_SCHEMAS, Histogram, Span}
 /// Why a histogram is not valid.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum InvalidHistogram {
-    /// Neither exponential nor custom buckets.
+    /// The schema is neither exponential nor that of custom buckets.
     #[error(
         "histogram has an invalid schema, which must be between -4 and 8 for exponential buckets, or -53 for custom buckets, got {0}"
     )]
     Schema(i32),
-    /// A span that begins before the one before it ends.
+    /// A span starts before the previous span ends.
     #[error("histogram has a span whose offset is negative: span number {span} with offset {offset}")]
     NegativeOffset {
-        /// Which span, from 1.
+        /// The 1-based number of the span.
         span: usize,
-        /// Its offset.
+        /// The span's offset.
         offset: i32,
     },
-    /// More or fewer buckets than the spans name.
+    /// The number of buckets does not match the spans.
     #[error(
         "histogram spans specify different number of buckets than provided: spans need {needed} buckets, have {buckets} buckets"
     )]
     Buckets {
-        /// Buckets that the spans name.
+        /// The number of buckets that the spans cover.
         needed: u64,
-        /// Buckets that are there.
+        /// The actual number of buckets.
         buckets: usize,
     },
-    /// A bucket with a count below zero.
+    /// A bucket's count is negative.
     #[error(
         "histogram has a bucket whose observation count is negative: bucket number {bucket} has observation count of {count}"
     )]
     NegativeBucket {
-        /// Which bucket, from 1; 0 for the zero bucket.
+        /// The 1-based number of the bucket, or 0 for the zero bucket.
         bucket: usize,
-        /// Its count.
+        /// The bucket's count.
         count: f64,
     },
-    /// A total count below zero.
+    /// The total count is negative.
     #[error("histogram's observation count is negative: {0}")]
     NegativeCount(f64),
-    /// A total count that is not the sum of the buckets' (or is below it, if NaN was observed, which is in no
-    /// bucket).
+    /// The total count differs from the sum of the buckets. If NaN was observed, which falls into no bucket,
+    /// only a lower total is an error.
     #[error("{found} observations found in buckets, but the Count field is {count}")]
     CountMismatch {
         /// The sum of the buckets.
@@ -51,25 +51,25 @@ pub enum InvalidHistogram {
         /// The total count.
         count: u64,
     },
-    /// Bounds of custom buckets that are not finite and ascending, or too few for the spans.
+    /// The custom bounds are not finite and ascending, or are too few for the spans.
     #[error(
         "custom buckets: bounds must be finite, in strictly increasing order, and at most one fewer than buckets"
     )]
     CustomBounds,
-    /// Something that custom buckets can't have: a zero bucket or negative buckets.
+    /// A histogram with custom buckets has a zero bucket or negative buckets.
     #[error("custom buckets: must have no zero bucket and no negative buckets")]
     CustomExtras,
-    /// Listed bounds with exponential buckets.
+    /// An exponential histogram has custom bounds.
     #[error("histogram with exponential schema must not have custom bounds")]
     ExponentialBounds,
 }
 
 impl Histogram {
-    /// Judges the histogram as Prometheus does before it stores it. Sums of counts beyond 64 bits wrap
-    /// around, as they do there.
+    /// Validates the histogram as Prometheus does before storing it. As in Prometheus, sums of counts wrap on
+    /// overflow.
     ///
     /// # Errors
-    /// [`InvalidHistogram`] with the first thing that is wrong.
+    /// Returns [`InvalidHistogram`] for the first violation.
     pub fn validate(&self) -> Result<(), InvalidHistogram> {
         if self.schema == CUSTOM_BUCKETS_SCHEMA {
             self.check_custom()?;
@@ -142,13 +142,13 @@ impl Histogram {
     }
 }
 
-/// Whether the spans name as many buckets as there are.
+/// Checks that the spans cover exactly `buckets` buckets.
 pub(super) fn check_spans(spans: &[Span], buckets: usize) -> Result<(), InvalidHistogram> {
     let needed = spans.iter().map(|span| u64::from(span.length)).sum();
     if needed == buckets as u64 { Ok(()) } else { Err(InvalidHistogram::Buckets { needed, buckets }) }
 }
 
-/// Whether each span but the first begins behind the end of the one before.
+/// Checks that no span after the first has a negative offset.
 pub(super) fn check_offsets(spans: &[Span]) -> Result<(), InvalidHistogram> {
     match spans.iter().enumerate().skip(1).find(|(_, span)| span.offset < 0) {
         Some((at, span)) => Err(InvalidHistogram::NegativeOffset { span: at + 1, offset: span.offset }),
@@ -156,7 +156,7 @@ pub(super) fn check_offsets(spans: &[Span]) -> Result<(), InvalidHistogram> {
     }
 }
 
-/// The sum of buckets that are given by their differences.
+/// Sums delta-encoded buckets, rejecting negative counts.
 fn whole(deltas: &[i64]) -> Result<u64, InvalidHistogram> {
     let mut sum = 0_u64;
     for (at, count) in absolute(deltas).enumerate() {
@@ -184,7 +184,7 @@ pub(super) mod tests {
         Span { offset, length }
     }
 
-    /// A histogram of positive buckets whose total count is right.
+    /// Builds a histogram of positive buckets with a matching total count.
     pub(in super::super) fn integer(schema: i32, spans: &[Span], deltas: &[i64]) -> Histogram {
         let count = absolute(deltas).map(|count| count.max(0) as u64).sum();
         let counts =

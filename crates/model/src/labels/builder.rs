@@ -8,14 +8,15 @@ use super::{Labels, Merged};
 /// An editable label set, always in name order. Setting an empty value removes the label, as in Prometheus.
 #[derive(Clone, Default, Debug)]
 pub struct LabelsBuilder {
-    /// A set of which this one differs in `own`.
+    /// The shared set that `own` modifies.
     base: Option<Arc<Part>>,
-    /// Empty values are there only to hide labels of the base, and no label is there that the base has too.
+    /// The differences from the base. Empty values only hide labels of the base, and no label is identical to
+    /// one in the base.
     own: Vec<(Box<str>, Box<str>)>,
 }
 
 impl LabelsBuilder {
-    /// Starts from a set. If that has no base, it is the base of what is built.
+    /// Starts from an existing set. If that set has no base, it becomes the base of the result.
     pub(super) fn from_parts(base: Option<&Arc<Part>>, own: &Arc<Part>) -> Self {
         match base {
             Some(base) => Self { base: Some(base.clone()), own: copied(own.iter()) },
@@ -24,7 +25,7 @@ impl LabelsBuilder {
         }
     }
 
-    /// The value of `name`, if it is there.
+    /// Returns the value of `name`, if present.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         let found = match self.position(name) {
@@ -46,12 +47,12 @@ impl LabelsBuilder {
         self
     }
 
-    /// Removes `name` if it is there.
+    /// Removes `name`, if present.
     pub fn remove(&mut self, name: &str) -> &mut Self {
         self.set(name, "")
     }
 
-    /// Keeps the labels whose (name, value) pass.
+    /// Retains the labels for which `keep` returns true.
     pub fn retain(&mut self, mut keep: impl FnMut(&str, &str) -> bool) {
         if self.base.is_none() {
             return self.own.retain(|(name, value)| keep(name, value));
@@ -73,25 +74,25 @@ impl LabelsBuilder {
         Merged::new(self.own(), base).filter(|(_, value)| !value.is_empty())
     }
 
-    /// How many labels there are.
+    /// Returns the number of labels.
     #[must_use]
     pub fn len(&self) -> usize {
         self.iter().count()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no labels.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.iter().next().is_none()
     }
 
-    /// Empties the builder, keeping its memory.
+    /// Empties the builder and keeps its allocation.
     pub fn clear(&mut self) {
         self.base = None;
         self.own.clear();
     }
 
-    /// The finished set.
+    /// Builds the label set.
     #[must_use]
     pub fn build(self) -> Labels {
         let Some(base) = &self.base else {
@@ -120,7 +121,7 @@ impl LabelsBuilder {
         self.own.binary_search_by(|(n, _)| (**n).cmp(name))
     }
 
-    /// Restores order after pairs were pushed: the last of equal names wins, empty values go.
+    /// Sorts the pairs, keeps the last of duplicate names, and removes empty values.
     fn normalise(&mut self) {
         self.own.reverse();
         self.own.sort_by(|a, b| a.0.cmp(&b.0));

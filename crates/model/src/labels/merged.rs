@@ -1,9 +1,9 @@
-//! Two label lists as one.
+//! Merges two sorted label lists.
 
 use std::iter::Peekable;
 
-/// Two label lists in name order as one; where both have a name, the first list's label is taken (Prometheus:
-/// a series' own label beats the external one).
+/// An iterator that merges two label lists in name order. For a name in both lists, the first list wins, as a
+/// series' own label overrides an external label in Prometheus.
 #[derive(Clone, Debug)]
 pub struct Merged<'a, A, B>
 where
@@ -19,7 +19,7 @@ where
     A: Iterator<Item = (&'a str, &'a str)>,
     B: Iterator<Item = (&'a str, &'a str)>,
 {
-    /// Both in name order.
+    /// Creates the iterator. Both lists must be sorted by name.
     pub fn new(own: A, other: B) -> Self {
         Self { own: own.peekable(), other: other.peekable() }
     }

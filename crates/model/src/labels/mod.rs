@@ -1,8 +1,8 @@
-//! A sorted label set, and the builder that edits one. Used for targets and wherever a single set travels;
-//! series of a scrape live in a [`crate::Chunk`] instead, where labels share their symbols.
+//! A sorted label set and its builder, for targets and other standalone sets. The series of a scrape are
+//! stored in a [`crate::Chunk`] instead, where labels share symbols.
 //!
-//! A set may stand on a *base*: another set that it has in common with others, such as the labels of a pod
-//! that has several ports, or those of a target before it was relabelled. Then it holds the difference only.
+//! A set may have a *base*: another set that it shares with others, such as the labels of a pod with several
+//! ports, or those of a target before relabeling. It then stores only the difference.
 
 mod builder;
 mod merged;
@@ -25,22 +25,24 @@ use part::Part;
 /// The label that holds a metric's name.
 pub const METRIC_NAME: &str = "__name__";
 
-/// Byte that separates names and values in hashes: it can't occur in UTF-8, so no two sets run together.
+/// The byte that separates names and values in hashes. It cannot occur in UTF-8, so the encoding is
+/// unambiguous.
 const SEPARATOR: u8 = 0xff;
 
-/// As Prometheus makes label names of any text.
+/// Converts text to a label name as Prometheus does, replacing other characters than ASCII letters and digits
+/// with `_`.
 #[must_use]
 pub fn sanitized(name: &str) -> String {
     name.chars().map(|character| if character.is_ascii_alphanumeric() { character } else { '_' }).collect()
 }
 
-/// An immutable label set: names unique and in byte order, values never empty (an empty value means "no such
-/// label"). Cloning is a reference count.
+/// An immutable label set. Names are unique and sorted bytewise. Values are never empty, because an empty
+/// value means that the label is absent. Cloning only increments reference counts.
 #[derive(Clone)]
 pub struct Labels {
-    /// What others have too.
+    /// The labels shared with other sets.
     base: Option<Arc<Part>>,
-    /// What is different. An empty value hides a label of the base.
+    /// The differences from the base. An empty value hides a label of the base.
     own: Arc<Part>,
 }
 
@@ -52,13 +54,13 @@ impl Default for Labels {
 }
 
 impl Labels {
-    /// The set without labels.
+    /// Returns the empty set.
     #[must_use]
     pub fn empty() -> Self {
         Self::default()
     }
 
-    /// The value of `name`, if it is there.
+    /// Returns the value of `name`, if present.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         let found = self.own.get(name).or_else(|| self.base.as_ref()?.get(name));
@@ -71,13 +73,13 @@ impl Labels {
         Merged::new(self.own.iter(), base).filter(|(_, value)| !value.is_empty())
     }
 
-    /// How many labels there are.
+    /// Returns the number of labels.
     #[must_use]
     pub fn len(&self) -> usize {
         self.own.total.len
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no labels.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -95,14 +97,14 @@ impl Labels {
         hash_pairs(self.iter().filter(|(name, _)| keep(name)))
     }
 
-    /// A builder that starts from this set. What it builds shares with this set what stays.
+    /// Returns a builder that starts from this set. The result shares the unchanged labels with this set.
     #[must_use]
     pub fn to_builder(&self) -> LabelsBuilder {
         LabelsBuilder::from_parts(self.base.as_ref(), &self.own)
     }
 }
 
-/// The stable hash of pairs that come in name order.
+/// Returns the stable hash of pairs that are sorted by name.
 pub fn hash_pairs<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>) -> u64 {
     let mut hasher = Xxh3Default::new();
     for (name, value) in pairs {

@@ -1,13 +1,13 @@
-//! Names with values, of which any may be empty: what a label set is made of, and what others attach to their
-//! objects.
+//! Name-value pairs that allow empty values. They are the storage of a label set, and also hold the labels
+//! and annotations of external objects.
 
 use std::fmt;
 use std::sync::Arc;
 
 use super::texts::Texts;
 
-/// An immutable list of names with values, in name order and each name once. Lists with the same names share
-/// these.
+/// An immutable list of name-value pairs, sorted by unique name. Lists with the same names share the storage
+/// of the names.
 #[derive(Default)]
 pub struct Pairs {
     names: Arc<Texts>,
@@ -15,13 +15,13 @@ pub struct Pairs {
 }
 
 impl Pairs {
-    /// From pairs that are in name order already, each name once.
+    /// Creates a list from pairs that are already sorted by unique name.
     pub(super) fn of_sorted<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
         let names = pairs.clone().map(|(name, _)| name).collect::<Texts>().shared();
         Self { names, values: pairs.map(|(_, value)| value).collect() }
     }
 
-    /// The value of a name, if it is there.
+    /// Returns the value of `name`, if present.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<&str> {
         self.names.position(name).ok().map(|at| self.values.get(at))
@@ -32,7 +32,7 @@ impl Pairs {
         self.names.iter().zip(self.values.iter())
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no pairs.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.names.is_empty()
@@ -40,7 +40,7 @@ impl Pairs {
 }
 
 impl<N: AsRef<str>, V: AsRef<str>> FromIterator<(N, V)> for Pairs {
-    /// Of equal names the last counts.
+    /// For duplicate names, the last value wins.
     fn from_iter<T: IntoIterator<Item = (N, V)>>(pairs: T) -> Self {
         let mut pairs: Vec<(N, V)> = pairs.into_iter().collect();
         pairs.reverse();

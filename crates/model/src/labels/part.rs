@@ -1,19 +1,20 @@
-//! What a label set is made of.
+//! The shared storage of a label set.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::pairs::Pairs;
 
-/// Labels, and what they come to.
+/// A list of labels and a summary of the set that they produce.
 #[derive(Debug)]
 pub(super) struct Part {
     pairs: Pairs,
-    /// Of the whole set, its base included.
+    /// The summary of the whole set, including its base.
     pub total: Total,
 }
 
 impl Part {
-    /// What differs from `base`, in name order. An empty value hides a label of the base.
+    /// Creates a part from the differences to `base`, sorted by name. An empty value hides a label of the
+    /// base.
     pub fn new<'a>(base: Option<&Self>, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> Self {
         let mut total = base.map(|base| base.total).unwrap_or_default();
         for (name, value) in pairs.clone() {
@@ -40,12 +41,12 @@ impl Part {
     }
 }
 
-/// What tells most different sets apart at once.
+/// A summary that distinguishes most unequal sets in constant time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Total {
-    /// How many labels there are.
+    /// The number of labels.
     pub len: usize,
-    /// The sum of the labels' hashes, which does not depend on how a set is divided.
+    /// The sum of the labels' hashes, which is independent of how the set is split into base and difference.
     pub hash: u64,
 }
 

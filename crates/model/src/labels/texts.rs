@@ -1,12 +1,12 @@
-//! Lists of texts in one allocation. Lists of label names are shared all over the process: the pods of a
-//! template have the same forty.
+//! Lists of strings in a single allocation. Lists of label names are interned process-wide, because the pods
+//! of one template share the same forty or so names.
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// An immutable list of texts. Bodies are limited far below the 4 GiB that ends can tell.
+/// An immutable list of strings. Body size limits keep it far below the 4 GiB that `ends` can address.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Texts {
     text: Box<str>,
@@ -36,7 +36,7 @@ impl Texts {
         self.ends.is_empty()
     }
 
-    /// Where `text` is, or would be, in a list that is sorted.
+    /// Binary-searches a sorted list. The error is the insertion index.
     pub fn position(&self, text: &str) -> Result<usize, usize> {
         let (mut from, mut to) = (0, self.len());
         while from < to {
@@ -50,7 +50,7 @@ impl Texts {
         Err(from)
     }
 
-    /// The one copy of this list that the process keeps, for as long as somebody uses it.
+    /// Interns the list. The shared copy lives as long as it is in use.
     pub fn shared(self) -> Arc<Self> {
         let hash = xxh3_64(self.text.as_bytes()).wrapping_add(self.ends.len() as u64);
         let mut known = Known::lock(hash);
@@ -76,14 +76,14 @@ impl<'a> FromIterator<&'a str> for Texts {
     }
 }
 
-/// A part of the lists that are in use, by a hash of their text.
+/// One shard of the interned lists, keyed by the hash of their text.
 struct Known {
     lists: HashMap<u64, Weak<Texts>>,
-    /// At how many lists it is looked which of them nobody uses any more.
+    /// The number of entries at which unused lists are swept.
     full: usize,
 }
 
-/// Threads that build sets with other names don't wait for each other.
+/// The table is sharded so that threads that build sets with different names rarely contend.
 const SHARDS: usize = 16;
 const FULL: usize = 64;
 

@@ -1,5 +1,5 @@
-//! Bracketed classes. RE2 knows ranges, escapes and `[:names:]` in them, but no nested classes and no set
-//! operations, so every character that comes out is written as a code point.
+//! Translates bracketed character classes. RE2 supports ranges, escapes and `[:names:]` in them, but not
+//! nested classes or set operations, so every character is emitted as a code point.
 
 use std::fmt::Write;
 
@@ -14,7 +14,8 @@ const POSIX: [&str; 14] = [
 
 const SURROGATES: std::ops::RangeInclusive<u32> = 0xd800..=0xdfff;
 
-/// Reads the class at the start of `text` (which begins with `[`): its translation, and what follows.
+/// Parses the class at the start of `text`, which begins with `[`. Returns its translation and the remaining
+/// input.
 pub(super) fn bracketed(text: &str) -> Result<(String, &str), SyntaxError> {
     let mut out = String::from("[");
     let mut rest = &text[1..];
@@ -22,7 +23,7 @@ pub(super) fn bracketed(text: &str) -> Result<(String, &str), SyntaxError> {
         out.push('^');
         rest = after;
     }
-    let mut first = true; // `]` is a character in the first place
+    let mut first = true; // a leading `]` is a literal
     while first || !rest.starts_with(']') {
         first = false;
         rest = item(rest, text, &mut out)?;
@@ -58,7 +59,7 @@ fn item<'t>(rest: &'t str, whole: &str, out: &mut String) -> Result<&'t str, Syn
 }
 
 fn posix<'t>(rest: &'t str, out: &mut String) -> Result<Option<&'t str>, SyntaxError> {
-    // Without an end this is no name, and the bracket a character.
+    // Without a closing `:]`, the bracket is a literal.
     let Some((name, after)) = rest.strip_prefix("[:").and_then(|inner| inner.split_once(":]")) else {
         return Ok(None);
     };
@@ -80,7 +81,7 @@ fn character<'t>(rest: &'t str, whole: &str) -> Result<(u32, &'t str), SyntaxErr
     }
 }
 
-/// Writes a range without the surrogates, which Rust refuses and no text holds.
+/// Writes a range without the surrogates, which `regex` rejects and no string can contain.
 fn push_range(low: u32, high: u32, out: &mut String) {
     let low = if SURROGATES.contains(&low) { SURROGATES.end() + 1 } else { low };
     let high = if SURROGATES.contains(&high) { SURROGATES.start() - 1 } else { high };

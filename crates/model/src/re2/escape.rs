@@ -1,13 +1,12 @@
-//! Escapes: `\` and what follows it, for single characters and for named classes. Where they may stand is the
-//! parser's affair.
+//! Parses escapes for single characters and named classes. The parser decides where they are allowed.
 
 use super::{Fault, SyntaxError};
 
-/// A class that matches nothing: what a surrogate code point stands for, as no text can hold one.
+/// A class that matches nothing. It replaces a surrogate code point, which no string can contain.
 pub(super) const NOTHING: &str = r"[^\x{0}-\x{10FFFF}]";
 
-/// Reads an escape of one character at the start of `text` (which begins with `\`): its code point and what
-/// follows.
+/// Parses a single-character escape at the start of `text`, which begins with `\`. Returns its code point and
+/// the remaining input.
 pub(super) fn character(text: &str) -> Result<(u32, &str), SyntaxError> {
     let mut chars = text.chars();
     chars.next();
@@ -21,7 +20,7 @@ pub(super) fn character(text: &str) -> Result<(u32, &str), SyntaxError> {
         't' => 0x09,
         'v' => 0x0b,
         'x' => return hexadecimal(text, rest),
-        // A single non-zero digit would be a back reference, which RE2 has not.
+        // A single non-zero digit would be a backreference, which RE2 does not support.
         '0' => return Ok(octal(&text[1..])),
         '1'..='7' if rest.starts_with(|c: char| c.is_digit(8)) => return Ok(octal(&text[1..])),
         c if c.is_ascii() && !c.is_ascii_alphanumeric() => u32::from(c),
@@ -30,14 +29,14 @@ pub(super) fn character(text: &str) -> Result<(u32, &str), SyntaxError> {
     Ok((simple, rest))
 }
 
-/// Up to three octal digits at the start of `text`.
+/// Parses up to three octal digits at the start of `text`.
 fn octal(text: &str) -> (u32, &str) {
     let digits = text.bytes().take(3).take_while(|b| (b'0'..=b'7').contains(b)).count();
     let value = text[..digits].bytes().fold(0, |value, digit| value * 8 + u32::from(digit - b'0'));
     (value, &text[digits..])
 }
 
-/// `\x41` or `\x{1F600}`; `rest` is what follows the `x`.
+/// Parses `\x41` or `\x{1F600}`. `rest` is the input after the `x`.
 fn hexadecimal<'t>(text: &'t str, rest: &'t str) -> Result<(u32, &'t str), SyntaxError> {
     if let Some(inner) = rest.strip_prefix('{') {
         let Some((digits, after)) = inner.split_once('}') else { return Err(invalid(text, "")) };
@@ -63,13 +62,13 @@ fn invalid(text: &str, rest: &str) -> SyntaxError {
     SyntaxError::new(Fault::Escape, &text[..text.len() - rest.len()])
 }
 
-/// `\d \D \s \S \w \W` at the start of `text`, which are ASCII in RE2: the class in brackets, and what
-/// follows.
+/// Parses one of `\d \D \s \S \w \W`, which are ASCII-only in RE2. Returns the bracketed class and the
+/// remaining input.
 pub(super) fn perl_class(text: &str) -> Option<(&'static str, &str)> {
     let class = match text.as_bytes().get(..2)? {
         br"\d" => "[0-9]",
         br"\D" => "[^0-9]",
-        // Without \v, other than POSIX [:space:].
+        // Unlike POSIX [:space:], this excludes \v.
         br"\s" => r"[\t\n\f\r ]",
         br"\S" => r"[^\t\n\f\r ]",
         br"\w" => "[0-9A-Za-z_]",
@@ -79,8 +78,8 @@ pub(super) fn perl_class(text: &str) -> Option<(&'static str, &str)> {
     Some((class, &text[2..]))
 }
 
-/// `\pL`, `\p{Greek}`, `\P{^Lu}` at the start of `text`: the class, and what follows. `None` if there is
-/// none.
+/// Parses a class such as `\pL`, `\p{Greek}` or `\P{^Lu}` and returns it with the remaining input, or `None`
+/// if `text` does not start with one.
 pub(super) fn unicode_class(text: &str) -> Result<Option<(String, &str)>, SyntaxError> {
     let Some(inner) = text.strip_prefix(r"\p").or_else(|| text.strip_prefix(r"\P")) else { return Ok(None) };
     let (name, rest) = if let Some(braced) = inner.strip_prefix('{') {
@@ -98,8 +97,8 @@ pub(super) fn unicode_class(text: &str) -> Result<Option<(String, &str)>, Syntax
     }
 }
 
-/// The Rust spelling of a general category or a script. Other properties, which Rust knows and Go does not,
-/// are refused.
+/// Translates a general category or a script. Other properties, which `regex` supports and Go does not, are
+/// rejected.
 fn unicode_table(name: &str, negated: bool) -> Option<String> {
     if !name.bytes().all(|b| b.is_ascii_alphabetic() || matches!(b, b'_' | b'-' | b' ')) || name.is_empty() {
         return None;

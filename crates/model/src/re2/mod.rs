@@ -1,11 +1,13 @@
-//! Regular expressions as Go's `regexp` package reads them (RE2 syntax), translated into the dialect of the
-//! `regex` crate, so that a pattern that was written for Prometheus or Alloy means the same here: ASCII `\d
-//! \w \s \b`, `\Q..\E`, octal escapes, `[[]`, no set operations in `[a&&b]`, literal braces where they are no
-//! repetition, and the same refusals with the same words. Both engines match leftmost-first, so only syntax
-//! has to be translated. What is matched with it is the caller's affair (see `relabel`).
+//! Translates regular expressions from the RE2 syntax of Go's `regexp` package to that of the `regex` crate,
+//! so that patterns written for Prometheus or Alloy keep their meaning.
 //!
-//! The one known width: a script or category name is taken if either table knows it, whatever Unicode version
-//! it came with.
+//! This covers ASCII-only `\d \w \s \b`, `\Q..\E`, octal escapes, `[[]`, the absence of set operations in
+//! `[a&&b]`, and literal braces that do not form a repetition. Invalid patterns get the same error messages
+//! as in Go. Both engines use leftmost-first matching, so only the syntax needs translating. Matching is up
+//! to the caller (see `relabel`).
+//!
+//! There is one known leniency: a script or category name is accepted if either table has it, regardless of
+//! the Unicode version that introduced it.
 
 mod class;
 mod escape;
@@ -16,29 +18,29 @@ use regex::{Regex, RegexBuilder};
 
 pub use template::Template;
 
-/// A compiled program may take this much; Go bounds it at 128 MiB. Far above any pattern that was written by
-/// hand.
+/// The maximum size of a compiled program, far above that of any handwritten pattern. Go's limit is 128 MiB.
 const MAX_PROGRAM_BYTES: usize = 32 << 20;
 
-/// How deep groups may nest (Go: 1000 levels of its tree, where a group costs two to three).
+/// The maximum nesting depth of groups. Go allows 1000 tree levels, of which a group takes two or three.
 const MAX_NESTING: usize = 300;
 
-/// How deep the translated pattern may nest: each construct is wrapped in at most two groups of its own.
+/// The maximum nesting depth of the translated pattern. Translation wraps each construct in at most two
+/// groups.
 const MAX_TRANSLATED_NESTING: u32 = 3 * MAX_NESTING as u32 + 10;
 
-/// What is wrong with a pattern, in the words of Go's `regexp/syntax`.
+/// The kind of a syntax error, with the messages of Go's `regexp/syntax`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     /// A range ends before it begins, or a class name is unknown.
     #[error("invalid character class range")]
     CharRange,
-    /// `\` before a character that has no meaning after it, back references among them.
+    /// An unknown escape, including backreferences.
     #[error("invalid escape sequence")]
     Escape,
-    /// `(?P<name>` without an end or with other characters than letters, digits and `_`.
+    /// A group name is unterminated or contains characters other than letters, digits and `_`.
     #[error("invalid named capture")]
     NamedCapture,
-    /// `(?` with flags that are not there, look-around among them.
+    /// `(?` is followed by unsupported flags or syntax, including look-around.
     #[error("invalid or unsupported Perl syntax")]
     PerlSyntax,
     /// `a**`
@@ -53,7 +55,7 @@ pub enum Fault {
     /// `(` without `)`.
     #[error("missing closing )")]
     MissingParen,
-    /// A repetition of nothing.
+    /// A repetition operator has no operand.
     #[error("missing argument to repetition operator")]
     MissingArgument,
     /// The pattern ends with `\`.
@@ -62,7 +64,7 @@ pub enum Fault {
     /// `)` without `(`.
     #[error("unexpected )")]
     UnexpectedParen,
-    /// Groups in groups beyond 300 levels.
+    /// Groups are nested more than 300 levels deep.
     #[error("expression nests too deeply")]
     NestingDepth,
     /// The compiled program would be larger than 32 MiB.
@@ -70,13 +72,13 @@ pub enum Fault {
     TooLarge,
 }
 
-/// A pattern was refused: what is wrong, and with which part of it.
+/// The error for an invalid pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("error parsing regexp: {fault}: `{part}`")]
 pub struct SyntaxError {
-    /// What is wrong.
+    /// The kind of error.
     pub fault: Fault,
-    /// The part of the pattern that is wrong.
+    /// The invalid part of the pattern.
     pub part: Box<str>,
 }
 
@@ -89,8 +91,8 @@ impl SyntaxError {
 /// A pattern in the dialect of the `regex` crate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Translation {
-    /// The translated pattern. Its groups have the numbers of the original and no names: Go allows names that
-    /// Rust does not.
+    /// The translated pattern. Its groups keep their numbers but have no names, because Go allows names that
+    /// `regex` does not.
     pub pattern: String,
     /// The name of each group by number; `[0]`, the whole match, has none.
     pub group_names: Vec<Option<Box<str>>>,
@@ -100,7 +102,7 @@ impl Translation {
     /// Compiles the pattern.
     ///
     /// # Errors
-    /// [`Fault::TooLarge`] if the program would take more than 32 MiB.
+    /// Returns [`Fault::TooLarge`] if the program would exceed 32 MiB.
     pub fn compile(&self) -> Result<Regex, SyntaxError> {
         RegexBuilder::new(&self.pattern)
             .size_limit(MAX_PROGRAM_BYTES)
@@ -109,20 +111,21 @@ impl Translation {
             .map_err(|_| SyntaxError::new(Fault::TooLarge, &self.pattern))
     }
 
-    /// The syntax tree of the pattern, to find out what it can match without running it.
+    /// Returns the syntax tree, for analyzing what the pattern can match.
     ///
     /// # Errors
-    /// [`Fault::TooLarge`] if the tree is refused, which no translated pattern should be.
+    /// Returns [`Fault::TooLarge`] if `regex_syntax` rejects the pattern, which should not happen after
+    /// translation.
     pub(crate) fn hir(&self) -> Result<regex_syntax::hir::Hir, SyntaxError> {
         let mut parser = regex_syntax::ParserBuilder::new().nest_limit(MAX_TRANSLATED_NESTING).build();
         parser.parse(&self.pattern).map_err(|_| SyntaxError::new(Fault::TooLarge, &self.pattern))
     }
 }
 
-/// Translates a pattern that Go's `regexp.Compile` would take.
+/// Translates a pattern with the syntax of Go's `regexp.Compile`.
 ///
 /// # Errors
-/// [`SyntaxError`] if Go would refuse it.
+/// Returns [`SyntaxError`] if Go would reject the pattern.
 pub fn translate(pattern: &str) -> Result<Translation, SyntaxError> {
     parser::Parser::new(pattern).run()
 }
@@ -131,8 +134,9 @@ pub fn translate(pattern: &str) -> Result<Translation, SyntaxError> {
 /// a dot matches newlines.
 ///
 /// # Errors
-/// [`SyntaxError`] if Go would refuse it.
+/// Returns [`SyntaxError`] if Go would reject the pattern.
 pub fn translate_anchored(pattern: &str) -> Result<Translation, SyntaxError> {
-    // Wrapped as text, like there: what an unbalanced pattern means depends on it.
+    // Wrap the pattern textually as Prometheus does, because that determines the meaning of unbalanced
+    // parentheses.
     translate(&format!("^(?s:{pattern})$"))
 }

@@ -1,11 +1,11 @@
-//! Reads a pattern from left to right and writes its translation. Flags are resolved on the way, so the
-//! output depends on none: greed is written out, a dot is written as what it matches, and case is folded atom
-//! by atom.
+//! Translates a pattern in one left-to-right pass. Flags are resolved during translation, so the output
+//! depends on none: greediness is explicit, a dot becomes the class that it matches, and case folding is
+//! applied per atom.
 
 use super::escape::{self, NOTHING};
 use super::{Fault, MAX_NESTING, SyntaxError, Translation, class};
 
-/// RE2 refuses counted repetitions above this.
+/// The maximum count of a repetition in RE2.
 const MAX_REPEAT: u32 = 1000;
 
 #[derive(Clone, Copy, Default)]
@@ -21,18 +21,19 @@ struct Flags {
 }
 
 struct Group {
-    /// Flags that hold again after the group.
+    /// The flags to restore after the group.
     outer: Flags,
-    /// Where it begins in the output.
+    /// The group's start offset in the output.
     start: usize,
 }
 
-/// What a repetition would apply to.
+/// The operand of a following repetition.
 #[derive(Clone, Copy)]
 struct Atom {
-    /// Where it begins in the output.
+    /// The atom's start offset in the output.
     start: usize,
-    /// Whether it carries a repetition already. Then it is wrapped, lest two operators run together.
+    /// Whether the atom already has a repetition. It must then be wrapped so that the two operators do not
+    /// merge.
     repeated: bool,
 }
 
@@ -43,7 +44,7 @@ pub(super) struct Parser<'p> {
     flags: Flags,
     open: Vec<Group>,
     atom: Option<Atom>,
-    /// The text from the previous token on, if that was a repetition.
+    /// The input starting at the previous token, if that token was a repetition.
     repeated_from: Option<&'p str>,
     group_names: Vec<Option<Box<str>>>,
 }
@@ -74,7 +75,7 @@ impl<'p> Parser<'p> {
         Ok(Translation { pattern: self.out, group_names: self.group_names })
     }
 
-    /// Translates the token that begins with `c`; whether it was a repetition.
+    /// Translates the token that starts with `c`, and returns whether it was a repetition.
     fn token(&mut self, c: char) -> Result<bool, SyntaxError> {
         match c {
             '*' | '+' | '?' => {
@@ -106,7 +107,7 @@ impl<'p> Parser<'p> {
         Ok(false)
     }
 
-    /// Writes an atom that took `len` bytes of the pattern.
+    /// Writes an atom and consumes `len` bytes of the pattern.
     fn push_atom(&mut self, len: usize, text: &str) {
         self.rest = &self.rest[len..];
         self.atom = Some(Atom { start: self.out.len(), repeated: false });
@@ -122,7 +123,7 @@ impl<'p> Parser<'p> {
         }
     }
 
-    /// Writes a character whose place in the pattern was consumed already.
+    /// Writes a literal character that has already been consumed.
     fn literal(&mut self, code: u32) {
         let Some(c) = char::from_u32(code) else { return self.push_atom(0, NOTHING) };
         let mut text = [0; 4];
@@ -200,8 +201,8 @@ impl<'p> Parser<'p> {
         self.atom = None;
     }
 
-    /// `(?flags)` or `(?flags:`. Flags alone are no atom: a repetition after them applies to what stood
-    /// before.
+    /// Parses `(?flags)` or `(?flags:`. A flag group alone is not an atom, so a following repetition applies
+    /// to the preceding atom.
     fn flags_or_group(&mut self) -> Result<(), SyntaxError> {
         let mut flags = self.flags;
         let (mut on, mut saw_flag) = (true, false);
@@ -245,7 +246,7 @@ impl<'p> Parser<'p> {
         Ok(())
     }
 
-    /// `{n}`, `{n,}`, `{n,m}`; any other brace is a character.
+    /// Parses `{n}`, `{n,}` or `{n,m}`. Any other brace is a literal.
     fn counted(&mut self) -> Result<bool, SyntaxError> {
         let Some((min, max, after)) = repeat_bounds(self.rest) else {
             self.rest = &self.rest[1..];
@@ -288,8 +289,8 @@ impl<'p> Parser<'p> {
     }
 }
 
-/// The bounds of a counted repetition at the start of `text`, and what follows. `None` if the brace begins
-/// none.
+/// Parses the bounds of a counted repetition and returns them with the remaining input, or `None` if the
+/// brace does not start one.
 fn repeat_bounds(text: &str) -> Option<(u32, Option<u32>, &str)> {
     let (min, rest) = number(text.strip_prefix('{')?)?;
     let (max, rest) = match rest.strip_prefix(',') {
@@ -300,7 +301,7 @@ fn repeat_bounds(text: &str) -> Option<(u32, Option<u32>, &str)> {
     Some((min, max, rest.strip_prefix('}')?))
 }
 
-/// A number without leading zeros; one that is too large stays too large.
+/// Parses a number without leading zeros, saturating on overflow.
 fn number(text: &str) -> Option<(u32, &str)> {
     let digits = text.bytes().take_while(u8::is_ascii_digit).count();
     if digits == 0 || (digits > 1 && text.starts_with('0')) {

@@ -1,5 +1,5 @@
-//! Templates with `$1`, `${1}` and `${name}`, read and filled in as Go's `regexp.Expand` does. They are read
-//! once, when a rule is built.
+//! Replacement templates with `$1`, `${1}` and `${name}`, with the semantics of Go's `regexp.Expand`. They
+//! are parsed once, when a rule is built.
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,7 @@ use regex::Regex;
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Text(Box<str>),
-    /// The first of these groups that took part; several only if they share a name.
+    /// The first of these groups that participated in the match. There are several only if they share a name.
     Group(Box<[usize]>),
 }
 
@@ -20,7 +20,7 @@ pub struct Template {
 }
 
 impl Template {
-    /// Reads a template; `names` are the pattern's groups by number.
+    /// Parses a template. `names` has the pattern's group names by number.
     #[must_use]
     pub fn new(text: &str, names: &[Option<Box<str>>]) -> Self {
         let mut parts = Vec::new();
@@ -36,7 +36,7 @@ impl Template {
                 parts.push(Part::Group(groups(name, names)));
                 rest = after;
             } else {
-                plain.push('$'); // not a reference: the sign itself
+                plain.push('$'); // not a reference, so a literal `$`
                 rest = after;
             }
         }
@@ -45,14 +45,14 @@ impl Template {
         Self { parts: parts.into() }
     }
 
-    /// Whether it refers to other groups than the whole match.
+    /// Returns whether the template refers to a group other than the whole match.
     pub(crate) fn needs_groups(&self) -> bool {
         self.parts
             .iter()
             .any(|part| matches!(part, Part::Group(groups) if groups.iter().any(|group| *group != 0)))
     }
 
-    /// Appends the template to `out`, with `group(i)` for the groups that took part.
+    /// Appends the expanded template to `out`. `group(i)` returns the text of a participating group.
     pub fn expand<'t>(&self, out: &mut String, group: impl Fn(usize) -> Option<&'t str>) {
         for part in &self.parts {
             match part {
@@ -71,7 +71,7 @@ fn flush(plain: &mut String, parts: &mut Vec<Part>) {
     }
 }
 
-/// The name at the start of `text` (what follows a `$`), with or without braces, and what follows it.
+/// Parses the name after a `$`, with or without braces, and returns it with the remaining input.
 fn reference(text: &str) -> Option<(&str, &str)> {
     if let Some(inner) = text.strip_prefix('{') {
         let len = name_len(inner);
@@ -85,8 +85,7 @@ fn reference(text: &str) -> Option<(&str, &str)> {
     (len > 0).then(|| text.split_at(len))
 }
 
-/// How many bytes at the start of `text` are letters, digits and `_`, where letters and digits are those of
-/// Unicode (categories L and Nd).
+/// Returns the length of the leading run of `_` and Unicode letters and digits (categories L and Nd).
 fn name_len(text: &str) -> usize {
     static NAME: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"^[\p{L}\p{Nd}_]*").ok());
     let ascii = text.bytes().take_while(|b| b.is_ascii_alphanumeric() || *b == b'_').count();
@@ -96,8 +95,7 @@ fn name_len(text: &str) -> usize {
     ascii
 }
 
-/// The groups that a name stands for. A number with leading zeros is a name, and no group can have it unless
-/// it is called so.
+/// Resolves a reference to group numbers. A number with leading zeros is treated as a name.
 fn groups(name: &str, names: &[Option<Box<str>>]) -> Box<[usize]> {
     let is_number = name.bytes().all(|b| b.is_ascii_digit()) && (name == "0" || !name.starts_with('0'));
     if is_number {
@@ -111,7 +109,7 @@ mod tests {
     use super::*;
     use crate::re2;
 
-    /// Templates with what Go 1.26 makes of them, for this pattern on `aabbbe`.
+    /// The expected expansions are those of Go 1.26 for this pattern on `aabbbe`.
     const PATTERN: &str = "(a+)(?P<name>b+)(?P<opt>c)?(?P<dup>d)?(?P<dup>e)?";
     #[rustfmt::skip]
     const EXPANSIONS: [(&str, &str); 50] = [

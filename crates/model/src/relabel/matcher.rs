@@ -1,38 +1,39 @@
-//! Matches a rule's pattern. Most patterns that people write are a few words (`node|kubelet`) or one wildcard
-//! between fixed texts (`(.*)`, `__meta_(.+)`, `.*-metrics`); these are seen in the syntax tree and compared
-//! without a regular expression engine.
+//! Matches a rule's pattern.
+//!
+//! Most patterns are a few literal words (`node|kubelet`) or a single wildcard between literals (`(.*)`,
+//! `__meta_(.+)`, `.*-metrics`). These are detected in the syntax tree and matched without the regex engine.
 
 use regex::{Captures, Regex};
 use regex_syntax::hir::{Capture, Hir, HirKind, Look, Repetition};
 
 use crate::re2::{self, SyntaxError, Translation};
 
-/// More words than this go to the engine.
+/// The maximum number of words. Patterns with more use the regex engine.
 const MAX_WORDS: usize = 64;
-/// And so do longer ones, lest nested counted repetitions unfold to megabytes.
+/// The maximum length of a word, so that nested counted repetitions cannot expand to megabytes.
 const MAX_WORD_BYTES: usize = 1024;
 
 /// A pattern that has to match the whole text.
 #[derive(Clone, Debug)]
 pub(super) enum Matcher {
-    /// One of these words, sorted. The only group, if it is asked for, holds all of it.
+    /// Matches one of these sorted words. The only group, if needed, captures the whole text.
     Words(Box<[Box<str>]>),
-    /// Anything between two fixed texts. The only group holds the middle.
+    /// Matches any text between two literals. The only group captures the middle.
     Affix { prefix: Box<str>, suffix: Box<str>, min_bytes: usize },
-    /// Whatever else.
+    /// Any other pattern.
     Engine(Regex),
 }
 
 /// The groups of a match.
 pub(super) enum Groups<'t> {
-    /// The whole text and the only group. If the pattern has no group, none is asked for.
+    /// The whole text and the only group. If the pattern has no group, it is never requested.
     Simple(&'t str, &'t str),
-    /// As the engine found them.
+    /// The captures of the regex engine.
     Engine(Captures<'t>),
 }
 
 impl<'t> Groups<'t> {
-    /// The text of a group that took part.
+    /// Returns the text of a group if it participated in the match.
     pub(super) fn get(&self, group: usize) -> Option<&'t str> {
         match (self, group) {
             (Self::Simple(whole, _), 0) => Some(whole),
@@ -42,7 +43,7 @@ impl<'t> Groups<'t> {
         }
     }
 
-    /// Where the match lies in the text.
+    /// Returns the byte range of the match.
     pub(super) fn range(&self) -> std::ops::Range<usize> {
         match self {
             Self::Simple(whole, _) => 0..whole.len(),
@@ -52,7 +53,7 @@ impl<'t> Groups<'t> {
 }
 
 impl Matcher {
-    /// Compiles a pattern. `needs_groups` says whether its groups will be asked for.
+    /// Compiles a pattern. `needs_groups` specifies whether the caller reads capture groups.
     pub(super) fn new(pattern: &Translation, needs_groups: bool) -> Result<Self, SyntaxError> {
         match simple(&pattern.hir()?, needs_groups) {
             Some(simple) => Ok(simple),
@@ -93,7 +94,7 @@ fn simple(hir: &Hir, needs_groups: bool) -> Option<Matcher> {
         return Some(affix);
     }
     let parts = match parts {
-        // A group around all of it is the text itself.
+        // A group around the whole pattern captures the whole text.
         [one] => match one.kind() {
             HirKind::Capture(Capture { index: 1, sub, .. }) => std::slice::from_ref(&**sub),
             _ => parts,
@@ -109,7 +110,7 @@ fn simple(hir: &Hir, needs_groups: bool) -> Option<Matcher> {
     Some(Matcher::Words(words.into_iter().map(String::into_boxed_str).collect()))
 }
 
-/// What stands between `\A` and `\z`, of which there may be several.
+/// Returns the parts between the `\A` and `\z` anchors, which may be repeated.
 fn between_anchors(parts: &[Hir]) -> Option<&[Hir]> {
     let is = |part: &&Hir, look: Look| matches!(part.kind(), HirKind::Look(found) if *found == look);
     let starts = parts.iter().take_while(|part| is(part, Look::Start)).count();
@@ -117,7 +118,7 @@ fn between_anchors(parts: &[Hir]) -> Option<&[Hir]> {
     (starts > 0 && ends > 0).then(|| &parts[starts..parts.len() - ends])
 }
 
-/// A wildcard, alone or between literals.
+/// Recognizes a wildcard, alone or between literals.
 fn affix(parts: &[Hir]) -> Option<Matcher> {
     let (prefix, parts) = match parts {
         [first, rest @ ..] if !rest.is_empty() => literal(first).map_or(("", parts), |text| (text, rest)),
@@ -153,7 +154,7 @@ fn literal(hir: &Hir) -> Option<&str> {
     }
 }
 
-/// All texts that a part can match, if they are few.
+/// Enumerates the strings that a subpattern matches, if there are few enough.
 fn words(hir: &Hir) -> Option<Vec<String>> {
     match hir.kind() {
         HirKind::Empty => Some(vec![String::new()]),
@@ -198,7 +199,7 @@ fn repeated(min: u32, max: u32, words: &[String]) -> Option<Vec<String>> {
     (all.len() <= MAX_WORDS).then_some(all)
 }
 
-/// Every head followed by every tail.
+/// Returns the concatenation of every head with every tail.
 fn products(heads: &[String], tails: &[String]) -> Option<Vec<String>> {
     let longest = |words: &[String]| words.iter().map(String::len).max().unwrap_or_default();
     if heads.len() * tails.len() > MAX_WORDS || longest(heads) + longest(tails) > MAX_WORD_BYTES {
@@ -207,7 +208,7 @@ fn products(heads: &[String], tails: &[String]) -> Option<Vec<String>> {
     Some(heads.iter().flat_map(|head| tails.iter().map(move |tail| format!("{head}{tail}"))).collect())
 }
 
-/// Compiles a relabel pattern: translated from RE2, anchored, with its group names.
+/// Translates a relabel pattern from RE2 and anchors it.
 pub(super) fn translate(pattern: &str) -> Result<Translation, SyntaxError> {
     re2::translate_anchored(pattern)
 }
@@ -272,7 +273,7 @@ mod tests {
         }
     }
 
-    /// The same corpus that the translator is held against.
+    /// Uses the same corpus as the translator's tests.
     #[test]
     fn every_way_of_matching_agrees_with_go() {
         let corpus: serde_json::Value =

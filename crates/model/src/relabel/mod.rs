@@ -1,6 +1,7 @@
-//! Relabelling: rules that rewrite, keep or drop label sets, with the semantics of Prometheus
-//! (`relabel_config`) and the limits and messages of Alloy's `rule` block. Pure: what a label set is (a
-//! target, a series, a log stream) is the caller's affair, and so is doing it once per chunk
+//! Relabeling: rules that rewrite, keep or drop label sets, with the semantics of Prometheus
+//! (`relabel_config`) and the validation and messages of Alloy's `rule` block.
+//!
+//! The rules apply equally to targets, series and log streams. Caching results per chunk is up to the caller
 //! ([`crate::transform`]).
 
 mod matcher;
@@ -14,7 +15,7 @@ use crate::LabelsBuilder;
 pub use rule::Rule;
 pub use validate::{Error, is_valid_label_name};
 
-/// What a rule does.
+/// The action of a rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Action {
     /// Sets `target_label` to `replacement` if `regex` matches the source; both may refer to groups.
@@ -30,7 +31,7 @@ pub enum Action {
     DropEqual,
     /// Sets `target_label` to a hash of the source modulo `modulus`.
     HashMod,
-    /// Copies each label whose name matches `regex` to the name that `replacement` gives.
+    /// Copies each label whose name matches `regex` to the name that `replacement` expands to.
     LabelMap,
     /// Removes the labels whose names match `regex`.
     LabelDrop,
@@ -42,7 +43,7 @@ pub enum Action {
     Uppercase,
 }
 
-/// All actions with the names they have in configurations.
+/// All actions with their configuration names.
 const ACTION_NAMES: [(Action, &str); 11] = [
     (Action::Replace, "replace"),
     (Action::Keep, "keep"),
@@ -58,12 +59,12 @@ const ACTION_NAMES: [(Action, &str); 11] = [
 ];
 
 impl Action {
-    /// The names of all in configurations.
+    /// Iterates over the configuration names of all actions.
     pub fn names() -> impl Iterator<Item = &'static str> {
         ACTION_NAMES.iter().map(|(_, name)| *name)
     }
 
-    /// The name in configurations.
+    /// Returns the configuration name.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         ACTION_NAMES.iter().find(|(action, _)| *action == self).map_or("", |(_, name)| name)
@@ -79,7 +80,7 @@ impl std::fmt::Display for Action {
 impl FromStr for Action {
     type Err = Error;
 
-    /// Reads a name. As in Alloy it must be in lower case, and empty is an error of its own.
+    /// Parses a name. As in Alloy, it must be lowercase, and an empty name has its own error.
     fn from_str(name: &str) -> Result<Self, Error> {
         let found = ACTION_NAMES.iter().find(|(_, known)| *known == name).map(|(action, _)| *action);
         found.ok_or_else(
@@ -88,22 +89,22 @@ impl FromStr for Action {
     }
 }
 
-/// One rule as it is configured. Defaults are those of Alloy and Prometheus.
+/// The configuration of one rule. The defaults are those of Alloy and Prometheus.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// Labels whose values make up the source, in this order; a missing one counts as empty.
     pub source_labels: Vec<String>,
-    /// What stands between them.
+    /// The separator between the source label values.
     pub separator: String,
     /// A pattern in RE2 syntax that has to match the whole text; a dot matches newlines.
     pub regex: String,
-    /// For `hashmod`.
+    /// The modulus for `hashmod`.
     pub modulus: u64,
-    /// The label that is written; may hold `$1`, `${1}`, `${name}` for `replace`.
+    /// The label to write. For `replace`, it may contain `$1`, `${1}` or `${name}`.
     pub target_label: String,
-    /// What is written; may hold `$1`, `${1}`, `${name}`.
+    /// The value to write. It may contain `$1`, `${1}` or `${name}`.
     pub replacement: String,
-    /// What to do.
+    /// The action of a rule.
     pub action: Action,
 }
 
@@ -115,10 +116,10 @@ pub const DEFAULT_REPLACEMENT: &str = "$1";
 pub const DEFAULT_SEPARATOR: &str = ";";
 
 impl Config {
-    /// Whether its fields fit its action; says nothing about the pattern, which takes longer.
+    /// Validates the fields against the action. The pattern is not checked, because compiling it is slower.
     ///
     /// # Errors
-    /// What Alloy would refuse, in its words.
+    /// Returns Alloy's error for an invalid rule.
     pub fn check(&self) -> Result<(), Error> {
         validate::check(self)
     }
@@ -138,47 +139,47 @@ impl Default for Config {
     }
 }
 
-/// Which names labels may have. Alloy uses [`Utf8`](Self::Utf8) for targets and when it checks rules, and
-/// [`Legacy`](Self::Legacy) when `prometheus.relabel` applies them.
+/// The validation scheme for label names. Alloy uses [`Utf8`](Self::Utf8) for targets and for validating
+/// rules, and [`Legacy`](Self::Legacy) when `prometheus.relabel` applies them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum NameScheme {
-    /// Anything but nothing.
+    /// Any non-empty name.
     #[default]
     Utf8,
     /// `[a-zA-Z_][a-zA-Z0-9_]*`
     Legacy,
 }
 
-/// A rule of a list was refused.
+/// The error for an invalid rule in a list.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("rule {number}: {cause}")]
 pub struct RulesError {
-    /// Which one, from 1.
+    /// The 1-based number of the rule.
     pub number: usize,
-    /// Why.
+    /// The cause.
     #[source]
     pub cause: Error,
 }
 
-/// Rules that are applied one after the other. Equal if they were configured equally.
+/// A sequence of compiled rules. Two sequences are equal if their configurations are equal.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     rules: Vec<Rule>,
 }
 
 impl Rules {
-    /// Compiles rules for label names of any kind.
+    /// Compiles rules that may write any non-empty label name.
     ///
     /// # Errors
-    /// The first rule that Alloy would refuse, with its words.
+    /// Returns Alloy's error for the first invalid rule.
     pub fn new(configs: Vec<Config>) -> Result<Self, RulesError> {
         Self::with_names(configs, NameScheme::Utf8)
     }
 
-    /// Compiles rules of which `replace` does nothing where the target's name would not fit `names`.
+    /// Compiles rules in which `replace` has no effect if the target name is invalid under `names`.
     ///
     /// # Errors
-    /// The first rule that Alloy would refuse, with its words.
+    /// Returns Alloy's error for the first invalid rule.
     pub fn with_names(configs: Vec<Config>, names: NameScheme) -> Result<Self, RulesError> {
         let compile =
             |(at, config)| Rule::new(config, names).map_err(|cause| RulesError { number: at + 1, cause });
@@ -186,14 +187,15 @@ impl Rules {
         Ok(Self { rules })
     }
 
-    /// Applies the rules in order; `false` if one of them drops the set (`labels` is left half edited then).
+    /// Applies the rules in order. Returns false if a rule drops the set, in which case `labels` is partially
+    /// edited.
     #[must_use]
     pub fn apply(&self, labels: &mut LabelsBuilder) -> bool {
         self.rules.iter().all(|rule| rule.apply(labels))
     }
 
-    /// The first rule, from 1, that was to write a label whose name is not valid, with that name. It was
-    /// passed over for those label sets.
+    /// Returns the 1-based number of the first rule that produced an invalid label name, with that name. The
+    /// rule had no effect on those label sets.
     #[must_use]
     pub fn refused_name(&self) -> Option<(usize, &str)> {
         self.rules.iter().enumerate().find_map(|(at, rule)| Some((at + 1, rule.refused_name()?)))
@@ -204,13 +206,13 @@ impl Rules {
         self.rules.iter().map(Rule::config)
     }
 
-    /// How many rules there are.
+    /// Returns the number of rules.
     #[must_use]
     pub fn len(&self) -> usize {
         self.rules.len()
     }
 
-    /// Whether there are none, so that nothing changes.
+    /// Returns whether there are no rules.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()

@@ -1,4 +1,4 @@
-//! One rule, compiled, and what it does to a label set.
+//! A compiled relabel rule and its application to a label set.
 
 use std::sync::OnceLock;
 
@@ -10,7 +10,7 @@ use super::{Action, Config, Error, NameScheme};
 use crate::LabelsBuilder;
 use crate::re2::Template;
 
-/// A rule that was checked and compiled. Equal if it was configured equally.
+/// A validated and compiled rule. Two rules are equal if their configurations are equal.
 #[derive(Clone, Debug)]
 pub struct Rule {
     config: Config,
@@ -25,7 +25,7 @@ impl PartialEq for Rule {
 
 impl Eq for Rule {}
 
-/// What is left of a configuration when it runs.
+/// The compiled form of a rule's action.
 #[derive(Clone, Debug)]
 enum Step {
     Filter { pattern: Matcher, keep: bool },
@@ -43,15 +43,15 @@ struct Replace {
     target: Template,
     value: Template,
     names: NameScheme,
-    /// The first name that it would have written and that is not valid.
+    /// The first invalid target name that the rule produced.
     refused: OnceLock<Box<str>>,
 }
 
 impl Rule {
-    /// Checks and compiles a rule; `names` says which target names `replace` may write.
+    /// Validates and compiles a rule. `names` determines which target names `replace` may write.
     ///
     /// # Errors
-    /// What Alloy refuses, with its words.
+    /// Returns Alloy's error for an invalid rule.
     pub fn new(config: Config, names: NameScheme) -> Result<Self, Error> {
         let regex = matcher::translate(&config.regex)?;
         check(&config)?;
@@ -89,14 +89,14 @@ impl Rule {
         &self.config
     }
 
-    /// The first label name that the rule did not write as it is not valid. Empty names don't count: a group
-    /// that did not take part means that there is nothing to write.
+    /// Returns the first label name that the rule skipped as invalid. Empty names are excluded, because an
+    /// unmatched group means that there is nothing to write.
     #[must_use]
     pub fn refused_name(&self) -> Option<&str> {
         if let Step::Replace(replace) = &self.step { replace.refused.get().map(|name| &**name) } else { None }
     }
 
-    /// Applies the rule; `false` if it drops the set.
+    /// Applies the rule. Returns false if it drops the set.
     #[must_use]
     pub fn apply(&self, labels: &mut LabelsBuilder) -> bool {
         let config = &self.config;
@@ -127,8 +127,8 @@ impl Rule {
         true
     }
 
-    /// Calls `use_it` with the source: the values of the source labels, joined. Only several of them are
-    /// copied.
+    /// Calls `use_it` with the joined values of the source labels. This allocates only if there are several
+    /// labels.
     fn with_source<R>(&self, labels: &LabelsBuilder, use_it: impl FnOnce(&str) -> R) -> R {
         let value = |name: &String| labels.get(name).unwrap_or_default();
         match &self.config.source_labels[..] {
@@ -147,7 +147,7 @@ impl Rule {
 }
 
 impl Replace {
-    /// The label to write; `None` if the source does not match or the target's name is not valid.
+    /// Returns the label to write, or `None` if the source does not match or the target name is invalid.
     fn result(&self, source: &str) -> Option<(String, String)> {
         let groups = self.pattern.groups(source)?;
         let (mut target, mut value) = (String::new(), String::new());
@@ -163,9 +163,10 @@ impl Replace {
     }
 }
 
-/// Copies labels to the names that `template` gives. All names are taken before the first copy is made, so
-/// copies are not copied again; where two get one name, the later in name order stays. A name that comes out
-/// empty is passed over.
+/// Copies labels to the names that `template` expands to.
+///
+/// All names are computed before the first copy, so copies are not mapped again. If two labels map to one
+/// name, the later one in name order wins. Empty names are skipped.
 fn map_names(labels: &mut LabelsBuilder, pattern: &Matcher, template: &Template) {
     let copies: Vec<(String, String)> = labels
         .iter()
@@ -177,8 +178,9 @@ fn map_names(labels: &mut LabelsBuilder, pattern: &Matcher, template: &Template)
     }
 }
 
-/// `text` with the match replaced. A match is the whole text, unless the pattern has unbalanced brackets that
-/// only the anchors around it close (`a)|(?:b`); what is left over stays then, as in Go.
+/// Returns `text` with the match replaced. The match is the whole text unless the pattern has unbalanced
+/// parentheses that pair with those of the anchoring group (`a)|(?:b`). The unmatched text is then kept, as
+/// in Go.
 fn replaced(text: &str, pattern: &Matcher, template: &Template) -> Option<String> {
     let groups = pattern.groups(text)?;
     let found = groups.range();
@@ -188,13 +190,13 @@ fn replaced(text: &str, pattern: &Matcher, template: &Template) -> Option<String
     Some(out)
 }
 
-/// The last eight bytes of the MD5 sum, big endian: what Prometheus has always used.
+/// Returns the last eight bytes of the MD5 sum as a big-endian integer, as Prometheus does.
 fn hash(source: &str) -> u64 {
     let sum: [u8; 16] = Md5::digest(source.as_bytes()).into();
     sum[8..].iter().fold(0, |value, byte| value << 8 | u64::from(*byte))
 }
 
-/// Lower case as Go's `strings.ToLower`: character by character, without the mappings that change lengths.
+/// Lowercases like Go's `strings.ToLower`, which uses only single-character mappings.
 fn to_lower(c: char) -> char {
     match c {
         '\u{130}' => 'i',
@@ -202,8 +204,8 @@ fn to_lower(c: char) -> char {
     }
 }
 
-/// Upper case as Go's `strings.ToUpper`. Greek letters with iota subscript have a single upper case besides
-/// the two that Rust gives.
+/// Uppercases like Go's `strings.ToUpper`. Greek letters with iota subscript have a single-character mapping,
+/// where Rust returns two characters.
 fn to_upper(c: char) -> char {
     let shift = match c {
         '\u{1f80}'..='\u{1f87}' | '\u{1f90}'..='\u{1f97}' | '\u{1fa0}'..='\u{1fa7}' => 8,

@@ -1,11 +1,11 @@
-//! What Alloy refuses in a rule, in its words, so that a message can be looked up.
+//! Validates rules with Alloy's checks and error messages, so that users can search for a message.
 
 use super::{Action, Config, DEFAULT_REGEX, DEFAULT_REPLACEMENT, DEFAULT_SEPARATOR, NameScheme};
 use crate::re2::SyntaxError;
 
-/// Why a rule was refused.
+/// The reason why a rule is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs)] // the messages say it
+#[allow(missing_docs)] // the messages document the variants
 pub enum Error {
     #[error("unrecognized action type {0:?}")]
     UnknownAction(Box<str>),
@@ -29,7 +29,7 @@ pub enum Error {
     Regex(#[from] SyntaxError),
 }
 
-/// Whether a label may have this name.
+/// Returns whether `name` is a valid label name.
 #[must_use]
 pub fn is_valid_label_name(name: &str, scheme: NameScheme) -> bool {
     match scheme {
@@ -81,9 +81,9 @@ pub(super) fn check(config: &Config) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether `text` is a sequence of letters, digits, `_`, `$x` and `${x}` that does not begin with a digit:
-/// what Prometheus calls a valid target where groups are inserted. (Its expression lets nothing but a digit
-/// at the beginning or a broken group fail.)
+/// Returns whether `text` consists of letters, digits, `_`, `$x` and `${x}`, and does not start with a digit.
+/// This is the rule of Prometheus for targets with group references, whose expression rejects only a leading
+/// digit or a malformed reference among those characters.
 fn is_name_template(text: &str) -> bool {
     let is_word = |b: &u8| b.is_ascii_alphanumeric() || *b == b'_';
     let mut rest = text.as_bytes();
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn name_templates_are_those_of_prometheus() {
-        // The validity cases that Prometheus documents in its tests, and a few more at the borders.
+        // The cases from the tests of Prometheus, plus some edge cases.
         for valid in [
             "label",
             "label${1}",

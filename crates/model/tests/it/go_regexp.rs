@@ -1,6 +1,8 @@
-//! The translator against a corpus: patterns with what Go 1.26's `regexp` says of them, wrapped as relabel
-//! rules wrap them (`^(?s:` … `)$`). `data/go_regexp.json` holds per pattern either the error code or, per
-//! input, the groups of the match (null: no match; a null group took no part).
+//! Tests the translator against the results of Go 1.26's `regexp` for a corpus of patterns, wrapped as in
+//! relabel rules (`^(?s:` … `)$`).
+//!
+//! For each pattern, `data/go_regexp.json` holds either the error code or the captures for each input. A null
+//! result means no match, and a null group did not participate.
 
 use model::re2::translate_anchored;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! A label set that stands on another one behaves as one that does not.
+//! Tests that a label set with a base behaves like one without.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::DefaultHasher;
@@ -11,11 +11,11 @@ use proptest::prelude::*;
 enum Edit {
     Set(String, String),
     Remove(String),
-    /// Keeps the labels whose names are longer or shorter.
+    /// Retains labels by the length of their names.
     Retain {
         longer_than: usize,
     },
-    /// Finishes the set and goes on from it.
+    /// Builds the set and continues editing from the result.
     Build,
 }
 

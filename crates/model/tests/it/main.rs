@@ -1,6 +1,6 @@
-//! Regular expressions, relabelling and transforms against recorded answers.
+//! Tests regular expressions, relabeling and transforms against recorded results.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod go_regexp;
 mod labels;

@@ -1,4 +1,5 @@
-//! Relabelling case by case: what Prometheus' rules do to a label set, and which rules Alloy refuses.
+//! Table-driven relabeling tests: the effect of Prometheus rules on label sets, and the rules that Alloy
+//! rejects.
 
 use model::relabel::{Action, Config, NameScheme, Rules};
 use model::{Labels, LabelsBuilder};
@@ -33,7 +34,7 @@ struct Case {
     guarantee: &'static str,
     labels: Pairs<'static>,
     rules: &'static [Pairs<'static>],
-    /// What is there besides `labels` afterwards (an empty value: gone); `None` if the set is dropped.
+    /// The expected changes to `labels`, where an empty value means removal. `None` if the set is dropped.
     changes: Option<Pairs<'static>>,
 }
 
@@ -132,7 +133,7 @@ const CASES: &[Case] = &[
     Case { guarantee: "without sources a constant is set", labels: ABC, rules: &[&[("target", "cluster"), ("replacement", "dev")]],
         changes: Some(&[("cluster", "dev")]) },
     Case { guarantee: "an empty replacement removes", labels: ABC, rules: &[&[("target", "b"), ("replacement", "")]], changes: Some(&[("b", "")]) },
-    // Besides those that Prometheus tests:
+    // Cases beyond those that Prometheus tests:
     Case { guarantee: "missing sources count as empty", labels: &[("a", "x")],
         rules: &[&[("source", "nope,a,nope"), ("target", "j"), ("separator", "/")]], changes: Some(&[("j", "/x/")]) },
     Case { guarantee: "an empty pattern matches what is not there", labels: ABC, rules: &[&[("source", "nope"), ("regex", ""), ("action", "drop")]],

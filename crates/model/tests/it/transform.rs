@@ -1,4 +1,4 @@
-//! Edits by chunk and by layout: what comes out, what is done again, what is forgotten.
+//! Tests the results, caching and eviction of per-chunk and per-layout edits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -252,8 +252,7 @@ fn threads_share_a_mapper_and_get_the_same_layouts() {
 }
 
 proptest! {
-    /// Mapping batch by batch equals relabelling sample by sample, of which the first counts where series
-    /// become equal.
+    /// Mapping whole batches equals relabeling each sample, where the first sample wins among equal series.
     #[test]
     fn batches_come_out_as_sample_by_sample(series in prop::collection::vec((0..5_u8, 0..4_u8), 0..40), cuts in prop::collection::vec(any::<bool>(), 40)) {
         let rules = Rules::new(vec![
@@ -361,7 +360,7 @@ fn an_edit_that_comes_later_finds_no_equal_series() {
     let mut layouts = Vec::new();
     for _ in 0..2 {
         let left = mapper.distinct(batch(&four), &mut later).unwrap();
-        // What the edit drops is none of its business.
+        // Series that the edit would drop are kept.
         assert_eq!((backend(&left), &*left.values), (vec!["0".to_owned(), "1".to_owned()], &[0.0, 1.0][..]));
         layouts.push(left.layout);
     }
