@@ -1,15 +1,14 @@
-//! The tree that the parser yields. It is plain data: evaluation, formatting and reference walking live
-//! elsewhere.
+//! The syntax tree. It is plain data; evaluation, formatting and reference collection are in other modules.
 //!
-//! Every node that can be in error carries its file's name, so that parts of several files (modules) can be
-//! mixed.
+//! Every node that an error can refer to carries its file name, so that nodes from several files (modules)
+//! can be mixed.
 
 use std::sync::Arc;
 
 use crate::position::Span;
 
-/// A parsed file. Statements that could not be read are left out of `body`; the diagnostics of
-/// [`crate::parse`] tell about them.
+/// A parsed file. Invalid statements are omitted from `body` and reported in the diagnostics of
+/// [`crate::parse`].
 #[derive(Clone, Debug, PartialEq)]
 pub struct File {
     /// The name given to [`crate::parse`], as it appears in diagnostics.
@@ -20,7 +19,7 @@ pub struct File {
     pub comments: Vec<Comment>,
 }
 
-/// A comment with its markers, carriage returns taken out.
+/// A comment, including its markers and without carriage returns.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Comment {
     /// From the first marker to the end of the text (for `//` without the line feed).
@@ -36,7 +35,7 @@ pub struct Body {
     pub file: Arc<str>,
     /// In source order.
     pub statements: Vec<Stmt>,
-    /// Of a block: from `{` to `}`, both included. Of a file: all of it.
+    /// For a block, the span from `{` through `}`. For a file, the whole text.
     pub span: Span,
 }
 
@@ -84,12 +83,12 @@ impl Stmt {
     }
 }
 
-/// An identifier with its place.
+/// An identifier with its span.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ident {
     /// The text.
     pub name: Arc<str>,
-    /// Its place.
+    /// The identifier's span.
     pub span: Span,
 }
 
@@ -98,9 +97,9 @@ pub struct Ident {
 pub struct Attribute {
     /// The file's name.
     pub file: Arc<str>,
-    /// What is assigned to.
+    /// The attribute's name.
     pub name: Ident,
-    /// What is assigned.
+    /// The assigned expression.
     pub value: Expr,
 }
 
@@ -117,9 +116,9 @@ impl Attribute {
 pub struct Block {
     /// The fragments between the dots; never empty.
     pub name: Vec<Ident>,
-    /// The label; `""` in the source counts as none.
+    /// The label. An empty label `""` is treated as absent.
     pub label: Option<Ident>,
-    /// What is between the braces.
+    /// The statements between the braces.
     pub body: Body,
 }
 
@@ -152,7 +151,7 @@ impl Block {
         &self.body.file
     }
 
-    /// Where the name is written.
+    /// Returns the span of the name.
     #[must_use]
     pub fn name_span(&self) -> Span {
         match (self.name.first(), self.name.last()) {
@@ -161,7 +160,7 @@ impl Block {
         }
     }
 
-    /// Name and label: what diagnostics about the whole block point at.
+    /// Returns the span of the name and label, which diagnostics about the whole block refer to.
     #[must_use]
     pub fn header_span(&self) -> Span {
         let name = self.name_span();
@@ -180,9 +179,9 @@ impl Block {
 pub struct Expr {
     /// The file's name.
     pub file: Arc<str>,
-    /// All of its text.
+    /// The span of the whole expression.
     pub span: Span,
-    /// What it is.
+    /// The kind of expression.
     pub kind: ExprKind,
 }
 
@@ -218,7 +217,7 @@ pub struct BinaryExpr {
     pub left: Expr,
     /// The operator.
     pub operator: BinaryOp,
-    /// Where the operator is written.
+    /// The span of the operator.
     pub operator_span: Span,
     /// Right operand.
     pub right: Expr,
@@ -227,7 +226,7 @@ pub struct BinaryExpr {
 /// `key = value` in an object.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ObjectField {
-    /// The key: for a quoted one, the text between the quotes, not unescaped (as Alloy does).
+    /// The key. For a quoted key, this is the text between the quotes, which is not unescaped, as in Alloy.
     pub key: Ident,
     /// A quoted key as it was written, quotes included.
     pub literal: Option<Arc<str>>,
@@ -289,7 +288,7 @@ pub enum BinaryOp {
 }
 
 impl BinaryOp {
-    /// As written in the source.
+    /// Returns the operator's source text.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -312,7 +311,7 @@ impl BinaryOp {
 }
 
 impl UnaryOp {
-    /// As written in the source.
+    /// Returns the operator's source text.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -1,7 +1,7 @@
-//! Blocks as Rust structs: one derive gives decoding, the schema, and rendering (`spec/language.md` §1.4).
+//! Blocks as Rust structs. One derive provides decoding, the schema and rendering (`spec/language.md` §1.4).
 //!
-//! [`Block`] is implemented by `#[derive(syntax::Block)]`; everything else here serves the code that the
-//! derive writes.
+//! `#[derive(syntax::Block)]` implements [`Block`]. The other items in this module support the generated
+//! code.
 
 mod awaited;
 mod check;
@@ -28,45 +28,44 @@ use crate::value::{Object, Value};
 
 /// A struct that a block's body decodes into. Derive it; see the crate's documentation for the attributes.
 pub trait Block: Sized {
-    /// The fields, squashed ones included.
+    /// Returns the schema, including squashed fields.
     fn schema() -> &'static Schema;
 
-    /// Takes the fields out of a decoder that has checked the statements against [`Block::schema`]. `None` if
-    /// any of them is in error: the decoder has noted why.
+    /// Decodes the fields from a decoder that has checked the statements against [`Block::schema`]. Returns
+    /// `None` if a field is invalid; the decoder records the error.
     fn decode_fields(decoder: &mut Decoder<'_>) -> Option<Self>;
 
-    /// What an absent block means; `None` if the block cannot be absent because it has required fields.
+    /// Returns the value of an absent block, or `None` if the block has required fields.
     fn defaults() -> Option<Self>;
 
-    /// Adds the fields to the statements of a body: required ones always, others where they differ from the
-    /// default.
+    /// Appends the fields to `body` as statements. Optional fields are omitted if they equal their default.
     fn write_statements(&self, body: &mut Vec<Statement>);
 
-    /// Adds all fields to an object, capsules untouched.
+    /// Adds all fields to an object, leaving capsules as they are.
     fn write_object(&self, object: &mut Object);
 
-    /// Decodes a body. Errors that concern the whole body point at its beginning.
+    /// Decodes a body. Errors about the whole body refer to its start.
     ///
     /// # Errors
-    /// Everything that is wrong with the body: first the statements in source order, then what is missing,
-    /// then what the validation hook says.
+    /// Returns all errors in this order: those of statements in source order, missing fields, then the error
+    /// of the validation hook.
     fn decode(body: &ast::Body, scope: &Scope) -> Result<Self, Diagnostics> {
         Decoder::new(Self::schema(), body, scope).run()
     }
 
-    /// Decodes the body of a block whose label is its caller's business: a component, a service. Errors that
-    /// concern the whole block point at its header.
+    /// Decodes the body of a block whose label the caller handles, such as a component or a service. Errors
+    /// about the whole block refer to its header.
     ///
     /// # Errors
-    /// As [`Block::decode`].
+    /// See [`Block::decode`].
     fn decode_component(block: &ast::Block, scope: &Scope) -> Result<Self, Diagnostics> {
         Decoder::new(Self::schema(), &block.body, scope).with_header(block).run()
     }
 
-    /// Decodes a block within another one: its label must be there exactly if the struct has a field for it.
+    /// Decodes a nested block. It must have a label if and only if the struct has a label field.
     ///
     /// # Errors
-    /// As [`Block::decode`].
+    /// See [`Block::decode`].
     fn decode_block(block: &ast::Block, scope: &Scope) -> Result<Self, Diagnostics> {
         Decoder::new(Self::schema(), &block.body, scope)
             .with_header(block)
@@ -74,14 +73,14 @@ pub trait Block: Sized {
             .run()
     }
 
-    /// The body as the UI and the converters show it: optional fields equal to their defaults left out.
+    /// Returns the body for the UI and the converters, omitting optional fields that equal their default.
     fn to_body(&self) -> Vec<Statement> {
         let mut body = Vec::new();
         self.write_statements(&mut body);
         body
     }
 
-    /// The object value: what a reference to a component's exports yields.
+    /// Returns the block as an object, which is the value of a reference to a component's exports.
     fn to_value(&self) -> Value {
         let mut object = Object::new();
         self.write_object(&mut object);
@@ -110,10 +109,10 @@ pub trait BlockEnum: Sized {
     fn to_named_value(&self) -> (&'static str, Value);
 }
 
-/// Decodes a source text as the body of a `T`, for tests and for small configurations of our own.
+/// Decodes source text as the body of a `T`. Intended for tests and small internal configurations.
 ///
 /// # Errors
-/// What parsing or decoding finds; warnings alone are no error.
+/// Returns the parse or decode errors. Warnings alone do not fail.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -135,7 +134,7 @@ pub fn decode_str<T: Block>(source: &str, scope: &Scope) -> Result<T, Diagnostic
     T::decode(&file.body, scope)
 }
 
-/// Boxes break the size of recursive blocks.
+/// Boxing allows recursive blocks.
 impl<T: Block> Block for Box<T> {
     fn schema() -> &'static Schema {
         T::schema()
@@ -162,7 +161,7 @@ impl<T: Block> Block for Box<T> {
     }
 }
 
-/// As for boxes.
+/// Delegates to `T`, as for `Box`.
 impl<T: Block> Block for Arc<T> {
     fn schema() -> &'static Schema {
         T::schema()
@@ -189,7 +188,7 @@ impl<T: Block> Block for Arc<T> {
     }
 }
 
-/// No fields: the exports of a component that has none.
+/// An empty block, for components without exports.
 impl Block for () {
     fn schema() -> &'static Schema {
         static EMPTY: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };

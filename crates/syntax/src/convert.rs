@@ -1,4 +1,4 @@
-//! Conversions between values and Rust types, as they happen on assignment and on passing arguments
+//! Conversions between values and Rust types, which apply to assignments and function arguments
 //! (`spec/language.md` §1.3). Operators do not convert.
 
 mod containers;
@@ -20,23 +20,26 @@ use crate::value::{Capsule, Value};
 
 /// A type that attributes and function arguments can have.
 pub trait FromValue: Sized {
-    /// Converts.
+    /// Converts a value.
     ///
     /// # Errors
-    /// The value does not fit; the error's path leads to the part that does not.
+    /// Returns an error if the value does not fit. The error's path identifies the offending part.
     fn from_value(value: &Value) -> Result<Self, ValueError>;
 
     /// The name in the reference and in messages: `string`, `duration`, `list(string)`.
     fn type_name() -> String;
 
-    /// What can be told about a literal without evaluating it.
+    /// Returns the structure that the static check may assume for literals.
     fn shape() -> Shape {
         Shape::Opaque
     }
 
-    /// Stands for a value that is not known yet ([`crate::Scope::awaiting`]), so that the rest of the block
-    /// can be checked. Only for types whose values come from other components and mean nothing to validation
-    /// hooks: receivers, targets. Without one, the block can't be decoded before the value is known.
+    /// Returns a placeholder for a pending value ([`crate::Scope::awaiting`]), so that the rest of the block
+    /// can be checked.
+    ///
+    /// Implement this only for types whose values come from other components and that validation hooks do not
+    /// inspect, such as receivers and targets. Without a placeholder, the block cannot be decoded until the
+    /// value is known.
     fn stand_in() -> Option<Self> {
         None
     }
@@ -44,16 +47,16 @@ pub trait FromValue: Sized {
 
 /// A type that can be shown in the UI, written as a literal or exported.
 pub trait ToValue {
-    /// The value; what [`FromValue`] would read back, if the type has both.
+    /// Converts to a value. If the type also implements [`FromValue`], the conversion round-trips.
     fn to_value(&self) -> Value;
 }
 
 /// What the static check ([`crate::check`]) may assume about literals of a type.
 #[derive(Clone, Copy, Debug)]
 pub enum Shape {
-    /// Nothing; only wholly constant expressions are tried.
+    /// No assumptions. Only fully constant expressions are checked.
     Opaque,
-    /// A text, number, bool or time: an array or object can never fit.
+    /// A string, number, bool or duration, which an array or object can never fit.
     Scalar,
     /// An array of elements.
     Array(fn() -> TypeInfo),
@@ -61,30 +64,30 @@ pub enum Shape {
     Map(fn() -> TypeInfo),
 }
 
-/// A type as the static check sees it.
+/// The type information for the static check.
 #[derive(Clone, Debug)]
 pub struct TypeInfo {
-    /// As [`FromValue::type_name`].
+    /// See [`FromValue::type_name`].
     pub name: String,
-    /// As [`FromValue::shape`].
+    /// See [`FromValue::shape`].
     pub shape: Shape,
-    /// Whether a value converts.
+    /// Checks whether a value converts to the type.
     pub check: fn(&Value) -> Result<(), ValueError>,
 }
 
 impl TypeInfo {
-    /// That of `T`.
+    /// Returns the information for `T`.
     #[must_use]
     pub fn of<T: FromValue>() -> Self {
         Self { name: T::type_name(), shape: T::shape(), check: |value| T::from_value(value).map(drop) }
     }
 
-    /// Whether values of the type, or their parts, are secrets: then sources are not quoted in messages.
+    /// Returns whether the type is or contains a secret, in which case messages do not quote the source.
     pub(crate) fn is_secret(&self) -> bool {
         self.name.contains("secret")
     }
 
-    /// The kind that values of the type have in messages.
+    /// Returns the name of the type's kind, for messages.
     pub(crate) fn kind_name(&self) -> &str {
         match self.shape {
             Shape::Array(_) => "array",
@@ -94,16 +97,15 @@ impl TypeInfo {
     }
 }
 
-/// A capsule of type `T`, or the error `expected capsule("name"), got …`: the usual [`FromValue::from_value`]
-/// of receivers.
+/// Downcasts a value to a capsule of type `T`. This is the usual [`FromValue::from_value`] of receivers.
 ///
 /// # Errors
-/// The value is anything else.
+/// Returns `expected capsule("name"), got …` for any other value.
 pub fn capsule_from_value<T: Capsule>(value: &Value, type_name: &str) -> Result<Arc<T>, ValueError> {
     value.downcast().ok_or_else(|| ValueError::expected_capsule(type_name, value))
 }
 
-/// Natural types: the value as it is.
+/// Accepts any value unchanged.
 impl FromValue for Value {
     fn from_value(value: &Value) -> Result<Self, ValueError> {
         Ok(value.clone())

@@ -1,4 +1,4 @@
-//! What the code written by the derives calls. Not for use by hand.
+//! Support functions for the code that the derives generate. Not for direct use.
 
 use std::sync::Arc;
 
@@ -6,14 +6,14 @@ use crate::block::{Block, BlockEnum, Statement};
 use crate::convert::ValueError;
 use crate::value::{Object, Value};
 
-/// Adds an attribute unless it has its default.
+/// Adds an attribute unless it equals its default.
 pub fn push_attribute(body: &mut Vec<Statement>, name: &str, value: Value, default: &Value) {
     if value != *default {
         body.push(Statement::attribute(name, value));
     }
 }
 
-/// Adds a block unless it has its default.
+/// Adds a block unless it equals its default.
 pub fn push_block<T: Block>(body: &mut Vec<Statement>, name: &str, block: &T, default: Option<T>) {
     let nested = block.to_body();
     if default.is_none_or(|default| default.to_body() != nested) {
@@ -21,16 +21,16 @@ pub fn push_block<T: Block>(body: &mut Vec<Statement>, name: &str, block: &T, de
     }
 }
 
-/// Each block as an object with one field, named like the block.
+/// Converts each block to an object with one field, named after the block.
 pub fn enum_blocks_value<T: BlockEnum>(blocks: &[T]) -> Value {
     let items = blocks.iter().map(|block| Value::object(Object::from_iter([block.to_named_value()])));
     Value::array(items.collect())
 }
 
-/// The fields of an object that may only have the given ones; null has none.
+/// Converts a value to an object that has only the given fields. Null is an empty object.
 ///
 /// # Errors
-/// It is no object, or has another field.
+/// Returns an error if the value is not an object or has another field.
 pub fn object_of(value: &Value, names: &[&str]) -> Result<Arc<Object>, ValueError> {
     if value.is_null() {
         return Ok(Arc::default());

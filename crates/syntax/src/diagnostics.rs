@@ -1,5 +1,5 @@
-//! What is wrong with a configuration, where, and what would help. Drawing source excerpts is left to
-//! `excerpt`.
+//! Diagnostics for configurations, each with a location, a message and optional help. `excerpt` renders the
+//! source excerpts.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,27 +7,27 @@ use std::sync::Arc;
 
 use crate::position::{Position, Span};
 
-/// How bad a diagnostic is.
+/// The severity of a diagnostic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Severity {
-    /// Loads, but should be changed.
+    /// The configuration loads but should be changed.
     Warning,
-    /// Does not load.
+    /// The configuration does not load.
     Error,
 }
 
-/// One finding about a source text.
+/// An error or warning about source text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// How bad it is.
+    /// The severity of a diagnostic.
     pub severity: Severity,
-    /// Name of the file; empty if no source wrote it.
+    /// The file name, or empty if the value has no source.
     pub file: Arc<str>,
-    /// The offending text. A start on line 0 means "no place".
+    /// The offending text. A start on line 0 means that there is no location.
     pub span: Span,
-    /// What is wrong, in Alloy's words where it has them.
+    /// The message, with Alloy's wording where Alloy has an equivalent.
     pub message: String,
-    /// What would help: the nearest known name, the portable spelling.
+    /// A suggested fix, such as the most similar known name or the portable syntax.
     pub help: Option<String>,
 }
 
@@ -42,7 +42,7 @@ impl Diagnostic {
         Self { severity: Severity::Warning, ..Self::error(file, span, message) }
     }
 
-    /// Adds what would help.
+    /// Sets the help text.
     #[must_use]
     pub fn with_help(mut self, help: Option<impl Into<String>>) -> Self {
         self.help = help.map(Into::into);
@@ -56,7 +56,7 @@ impl Diagnostic {
     }
 }
 
-/// `file:line:col: message`; the parts that are unknown are left out.
+/// Formats as `file:line:col: message`, omitting unknown parts.
 impl fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", self.place(), self.message)
@@ -76,48 +76,48 @@ impl Diagnostic {
 
 impl std::error::Error for Diagnostic {}
 
-/// Findings in the order in which they are to be shown.
+/// A list of diagnostics in display order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnostics(Vec<Diagnostic>);
 
 impl Diagnostics {
-    /// Nothing found.
+    /// Creates an empty list.
     #[must_use]
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
-    /// Adds one finding at the end.
+    /// Appends a diagnostic.
     pub fn push(&mut self, diagnostic: Diagnostic) {
         self.0.push(diagnostic);
     }
 
-    /// Adds what would help to the finding at `index`, if there is one that has no help yet.
+    /// Sets the help of the diagnostic at `index`, if it exists and has none.
     pub(crate) fn explain(&mut self, index: usize, help: impl FnOnce() -> Option<String>) {
         if let Some(finding) = self.0.get_mut(index).filter(|finding| finding.help.is_none()) {
             finding.help = help();
         }
     }
 
-    /// Whether nothing was found.
+    /// Returns whether there are no diagnostics.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// How many findings there are.
+    /// Returns the number of diagnostics.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether any finding is an error.
+    /// Returns whether any diagnostic is an error.
     #[must_use]
     pub fn has_errors(&self) -> bool {
         self.0.iter().any(|diagnostic| diagnostic.severity == Severity::Error)
     }
 
-    /// The findings in order.
+    /// Iterates over the diagnostics in order.
     pub fn iter(&self) -> std::slice::Iter<'_, Diagnostic> {
         self.0.iter()
     }
@@ -129,8 +129,8 @@ impl Diagnostics {
         (Self(errors), Self(warnings))
     }
 
-    /// Sorts by place within each file, and keeps one of what was found twice; files keep the order of their
-    /// first finding.
+    /// Sorts by position within each file and removes duplicates. Files are ordered by their first
+    /// diagnostic.
     pub fn sort_by_place(&mut self) {
         let mut order: BTreeMap<Arc<str>, usize> = BTreeMap::new();
         for diagnostic in &self.0 {
@@ -141,23 +141,23 @@ impl Diagnostics {
         self.0.dedup();
     }
 
-    /// `Ok(value)` if no finding is an error.
+    /// Returns `Ok(value)` if there is no error.
     ///
     /// # Errors
-    /// All findings, if any of them is an error.
+    /// Returns all diagnostics if any of them is an error.
     pub fn into_result<T>(self, value: T) -> Result<T, Self> {
         if self.has_errors() { Err(self) } else { Ok(value) }
     }
 
-    /// Draws every finding with an excerpt of its source: one context line on each side, a blank line between
-    /// findings (`spec/language.md` §1.5). A file that `sources` does not know is shown without excerpt.
+    /// Renders every diagnostic with a source excerpt that has one line of context on each side, separated by
+    /// blank lines (`spec/language.md` §1.5). Files that are not in `sources` get no excerpt.
     #[must_use]
     pub fn render(&self, sources: &Sources, colour: bool) -> String {
         crate::excerpt::render(self, sources, colour)
     }
 }
 
-/// The first finding, and how many more there are.
+/// Formats the first diagnostic and the number of others.
 impl fmt::Display for Diagnostics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.as_slice() {
@@ -206,12 +206,12 @@ impl<'a> IntoIterator for &'a Diagnostics {
     }
 }
 
-/// Source texts by file name, for drawing excerpts.
+/// Source texts by file name, for rendering excerpts.
 #[derive(Clone, Debug, Default)]
 pub struct Sources(BTreeMap<Arc<str>, Arc<str>>);
 
 impl Sources {
-    /// No sources.
+    /// Creates an empty set.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())

@@ -1,9 +1,10 @@
-//! Bytes of a file to its text, whatever editor saved it: Windows' tools begin UTF-8 with a byte-order mark,
-//! or write UTF-16.
+//! Decodes text files regardless of the editor that saved them. Windows tools often add a byte-order mark to
+//! UTF-8, or write UTF-16.
 
 use std::borrow::Cow;
 
-/// What other encodings than UTF-8 begin with. UTF-32 comes first: its mark begins with UTF-16's.
+/// The byte-order marks of encodings other than UTF-8. UTF-32 comes first, because its mark starts with that
+/// of UTF-16.
 const MARKS: [(&[u8], Encoding); 4] = [
     (&[0xff, 0xfe, 0x00, 0x00], Encoding::Utf32),
     (&[0x00, 0x00, 0xfe, 0xff], Encoding::Utf32),
@@ -17,23 +18,24 @@ enum Encoding {
     Utf32,
 }
 
-/// Why bytes are no text. Says nothing of what they hold.
+/// The error for bytes that are not valid text. It never includes the content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingError {
-    /// The first byte that is no UTF-8, counted from 0.
+    /// Invalid UTF-8, with the offset of the first invalid byte.
     #[error("is neither UTF-8 nor UTF-16 text: save it as UTF-8")]
     Utf8(usize),
-    /// The mark says UTF-16, and the rest is none.
+    /// The data appears to be UTF-16 but is invalid.
     #[error("is marked as UTF-16 text and is none: save it as UTF-8")]
     Utf16,
-    /// UTF-32, which nothing writes unless it is told to.
+    /// UTF-32, which is unsupported. No tool writes it by default.
     #[error("is encoded in UTF-32: save it as UTF-8")]
     Utf32,
 }
 
-/// The text of a file that people write: configuration, secrets, certificates, lists of targets. UTF-8, or
-/// UTF-16 with a byte-order mark; the mark is no part of the text. Line ends and white space stay as they
-/// are.
+/// Decodes a user-written file, such as a configuration, secret, certificate or target list.
+///
+/// The file must be UTF-8, or UTF-16 with a byte-order mark. The mark is removed; line endings and whitespace
+/// are unchanged.
 ///
 /// ```
 /// assert_eq!(syntax::decode_text(b"\xef\xbb\xbfkey\r\n").as_deref(), Ok("key\r\n"));
@@ -41,7 +43,7 @@ pub enum EncodingError {
 /// ```
 ///
 /// # Errors
-/// The bytes are no such text.
+/// Returns an error if the bytes are not valid in one of these encodings.
 pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     let text = decode_marked(bytes)?;
     Ok(match text {
@@ -50,7 +52,7 @@ pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     })
 }
 
-/// As [`decode_text`], but UTF-8 stays as it is with its mark.
+/// Like [`decode_text`], but keeps a UTF-8 byte-order mark.
 pub(crate) fn decode_marked(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     if let Some(unit) = unmarked_utf16(bytes) {
         return utf16(bytes, unit);
@@ -64,10 +66,11 @@ pub(crate) fn decode_marked(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError>
     }
 }
 
-/// How a unit of UTF-16 is made of two bytes.
+/// Converts two bytes to a UTF-16 code unit.
 type Unit = fn([u8; 2]) -> u16;
 
-/// UTF-16 without a mark, as `iconv` writes it, told by its first two characters: no text has NUL bytes.
+/// Detects UTF-16 without a byte-order mark, as `iconv` writes it, from the NUL bytes in its first two
+/// characters. UTF-8 text contains no NULs.
 const fn unmarked_utf16(bytes: &[u8]) -> Option<Unit> {
     match bytes {
         [1..=255, 0, 1..=255, 0, ..] => Some(u16::from_le_bytes),

@@ -16,19 +16,20 @@ use crate::value::{CallError, Number, Object, Value};
 pub(crate) use error::{Failure, conversion_error, secret_error, static_error};
 use error::{fail, fail_on};
 
-/// Longest text that evaluation produces; nested `replace` could else square a text's length with every call.
+/// The maximum size of a string that evaluation produces. Nested `replace` calls could otherwise square the
+/// length each time.
 pub(crate) const MAX_TEXT_BYTES: usize = 64 * 1024 * 1024;
 
-/// Evaluates an expression. Names come from `scope`; put the standard library at its root with
-/// [`crate::stdlib::root`].
+/// Evaluates an expression, resolving names in `scope`. [`crate::stdlib::root`] creates a root scope with the
+/// standard library.
 ///
 /// # Errors
-/// What is wrong, and where in the expression. Evaluation stops at the first error.
+/// Returns the first error, with its position in the expression.
 pub fn eval(expr: &Expr, scope: &Scope) -> Result<Value, Diagnostics> {
     evaluate(expr, scope).map_err(|diagnostic| (*diagnostic).into())
 }
 
-/// As [`eval`]. The parser bounds the height of trees, so recursion is bounded, too.
+/// Like [`eval`]. The parser limits the height of trees, which bounds the recursion.
 pub(crate) fn evaluate(expr: &Expr, scope: &Scope) -> Result<Value, Failure> {
     match &expr.kind {
         ExprKind::Literal(literal) => self::literal(expr, literal),
@@ -75,7 +76,7 @@ fn number(expr: &Expr, value: Option<Number>) -> Result<Value, Failure> {
     value.map(Value::Number).ok_or_else(|| fail_on(expr, "is out of the range of numbers"))
 }
 
-/// Bytes as text if they are UTF-8.
+/// Converts bytes to a string value if they are valid UTF-8.
 pub(crate) fn text(bytes: Vec<u8>) -> Value {
     match String::from_utf8(bytes) {
         Ok(text) => Value::String(text.into()),

@@ -1,4 +1,4 @@
-//! Diagnostics drawn over excerpts of their sources, in Alloy's layout (`spec/language.md` §1.5).
+//! Renders diagnostics with source excerpts, in Alloy's layout (`spec/language.md` §1.5).
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -10,15 +10,16 @@ use crate::mask::{masked, without_headers};
 /// How many lines to show before and after the offending ones.
 const CONTEXT_LINES: usize = 1;
 
-/// What a tab becomes.
+/// The replacement for a tab.
 const TAB: &str = "    ";
 
-/// Lines are cut behind this many bytes, marks included: minified sources have lines of megabytes.
+/// The length at which lines and their markers are truncated. Minified sources have lines of several
+/// megabytes.
 const MAX_LINE_BYTES: usize = 400;
 
 /// See [`Diagnostics::render`].
 pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, colour: bool) -> String {
-    // Read and cut into lines once, however many diagnostics a file has.
+    // Mask and split each file once, regardless of its number of diagnostics.
     let named = diagnostics.iter().filter_map(|diagnostic| {
         let source = sources.get(&diagnostic.file)?;
         Some((&*diagnostic.file, source))
@@ -39,7 +40,7 @@ pub(crate) fn render(diagnostics: &Diagnostics, sources: &Sources, colour: bool)
     text
 }
 
-/// As the parser counts them.
+/// Splits the source into lines as the parser does.
 fn lines_of(source: &str) -> Vec<&str> {
     source.split(if source.contains('\n') { '\n' } else { '\r' }).collect()
 }
@@ -71,8 +72,8 @@ fn write_diagnostic(
     }
 }
 
-/// The lines around a span, and which part of them is meant. Lines and columns count from 1, ends are
-/// included.
+/// The lines around a span, and the span's position in them. Lines and columns are 1-based, and the end is
+/// inclusive.
 struct Excerpt<'a> {
     lines: Vec<(usize, &'a str)>,
     start: (usize, usize),
@@ -81,11 +82,12 @@ struct Excerpt<'a> {
 }
 
 impl<'a> Excerpt<'a> {
-    /// `None` if there is no place, or no such line: then these are not the lines that were parsed.
+    /// Returns `None` if the diagnostic has no location, or if its line does not exist, which means that the
+    /// source differs from the parsed one.
     fn new(diagnostic: &Diagnostic, lines: &[&'a str]) -> Option<Self> {
         let position = |position: crate::Position| (position.line as usize, position.column as usize);
         let start = position(diagnostic.span.start);
-        // The span's end is behind the last character; an empty span shows the character at its start.
+        // The span's end is exclusive. An empty span marks the character at its start.
         let (end_line, end_column) = position(diagnostic.span.end);
         let end =
             if (end_line, end_column) <= start { start } else { (end_line, end_column.saturating_sub(1)) };
@@ -122,7 +124,7 @@ impl<'a> Excerpt<'a> {
         Ok(())
     }
 
-    /// The row of marks below a line.
+    /// Writes the row of markers below a line.
     fn write_marks(&self, out: &mut String, number: usize, line: &str) -> fmt::Result {
         let (lead, blank) = match self.multiline() {
             false => ("", ' '),
@@ -140,7 +142,7 @@ impl<'a> Excerpt<'a> {
                 _ => marks.push(blank),
             }
         }
-        // What ends the line is marked behind it.
+        // A span at the line terminator is marked after the last character.
         if !marks.contains('^') && !self.multiline() {
             marks.push('^');
         }
@@ -148,7 +150,7 @@ impl<'a> Excerpt<'a> {
     }
 }
 
-/// A line as it is printed.
+/// Returns a line as it is printed: masked, truncated and with tabs expanded.
 fn shown(line: &str) -> String {
     let text = masked(clipped(line)).replace('\r', "").replace(['\t', '\u{b}'], TAB);
     if clipped(line).len() < line.len() { format!("{text} …") } else { text }

@@ -1,7 +1,7 @@
-//! Recognises files that are something else than a configuration of this language. Asked only once a text
-//! does not parse, as the errors of each line then hide what is really wrong.
+//! Detects files in other formats. This runs only after parsing has failed, because the errors for each line
+//! would hide the real problem.
 
-/// A kind of file that people give to the collector by mistake.
+/// A file format that users pass to the collector by mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Foreign {
     Binary,
@@ -13,9 +13,10 @@ pub(crate) enum Foreign {
 }
 
 impl Foreign {
-    /// What a text is that does not parse; none if it is more likely a configuration with errors.
+    /// Detects the format of text that does not parse. Returns `None` if it is more likely a configuration
+    /// with errors.
     pub fn of(text: &str) -> Option<Self> {
-        // One alone may be a slip in a text.
+        // A single NUL may be an accident in a text file.
         if text.matches('\0').count() * 20 > text.len() {
             return Some(Self::Binary);
         }
@@ -35,7 +36,7 @@ impl Foreign {
         }
     }
 
-    /// What to tell the user.
+    /// Returns the error message.
     pub const fn message(self) -> &'static str {
         match self {
             Self::Binary => "this is no text file; a configuration in Alloy's syntax is expected",
@@ -49,7 +50,7 @@ impl Foreign {
         }
     }
 
-    /// How to get from there to a configuration, for the formats that Grafana Alloy converts.
+    /// Returns the conversion command, for the formats that Grafana Alloy can convert.
     pub fn help(self, text: &str) -> Option<String> {
         if self != Self::Yaml {
             return None;

@@ -1,5 +1,5 @@
-//! The formatter (`spec/language.md` §1.6), in three steps: the tree becomes pieces of text with the space
-//! between them (`walk`), comments are woven in between (`weave`), and columns are aligned (`align`).
+//! The formatter (`spec/language.md` §1.6). It has three steps: `walk` turns the tree into pieces of text and
+//! whitespace, `weave` inserts the comments, and `align` aligns the columns.
 
 mod align;
 mod expression;
@@ -11,12 +11,12 @@ use crate::ast::Expr;
 use crate::diagnostics::Diagnostics;
 use walk::Walker;
 
-/// Formats a file's text: tabs, aligned `=` and trailing comments, one newline at the end. What Alloy would
-/// not read (`#` comments, single quotes) is rewritten in its portable spelling; all other literals stay as
-/// they are.
+/// Formats source text with tab indentation, aligned `=` and trailing comments, and one final newline. Syntax
+/// that Alloy rejects (`#` comments, single quotes) is rewritten to its portable form. All other literals are
+/// unchanged.
 ///
 /// # Errors
-/// The text does not parse. Warnings alone are no error.
+/// Returns the diagnostics if the text does not parse. Warnings alone do not fail.
 pub fn format(file_name: &str, source: &str) -> Result<String, Diagnostics> {
     let (file, diagnostics) = crate::parse(file_name, source);
     if diagnostics.has_errors() {

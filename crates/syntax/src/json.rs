@@ -25,8 +25,8 @@ fn statement(statement: &Statement) -> Json {
     }
 }
 
-/// A value: `{type, value}`; secrets as text, and capsules too unless they are objects underneath, as targets
-/// are.
+/// Converts a value to `{type, value}`. Secrets become redacted strings. Capsules also become strings, unless
+/// they can be read as objects, as targets can.
 #[must_use]
 pub fn value(of: &Value) -> Json {
     if let Value::Capsule(capsule) = of

@@ -1,5 +1,5 @@
-//! Source text to tokens, one at a time (`spec/language.md` §1.1). Finds out where statements end; knows no
-//! grammar.
+//! The lexer (`spec/language.md` §1.1). It produces one token at a time and inserts statement terminators,
+//! independently of the grammar.
 
 mod literals;
 
@@ -15,7 +15,7 @@ pub(crate) use literals::{number_value, portable_string};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// Whether a text is a single identifier and no keyword.
+/// Returns whether `text` is a single identifier and not a keyword.
 #[must_use]
 pub fn is_identifier(text: &str) -> bool {
     let mut characters = text.chars();
@@ -34,7 +34,7 @@ fn continues_identifier(character: char) -> bool {
         || (!character.is_ascii() && character.is_numeric())
 }
 
-/// Reads tokens off a source text. Errors go to `diagnostics`; reading always goes on.
+/// Reads tokens from source text. Errors are recorded in `diagnostics`, and lexing always continues.
 pub(crate) struct Lexer<'a> {
     source: &'a str,
     file: Arc<str>,
@@ -47,7 +47,7 @@ pub(crate) struct Lexer<'a> {
 }
 
 impl<'a> Lexer<'a> {
-    /// The source must be shorter than 4 GiB; [`crate::parse`] sees to that.
+    /// Creates a lexer. The source must be shorter than 4 GiB, which [`crate::parse`] ensures.
     pub fn new(file: Arc<str>, source: &'a str) -> Self {
         let mut lexer = Self {
             source,
@@ -65,7 +65,7 @@ impl<'a> Lexer<'a> {
         lexer
     }
 
-    /// NUL and stray byte order marks are wrong everywhere, even in strings and comments.
+    /// Reports NULs and stray byte order marks, which are invalid even in strings and comments.
     fn report_forbidden_characters(&mut self) {
         let (mut line, mut line_start) = (1, 0);
         for (offset, character) in self.source.char_indices() {
@@ -96,7 +96,7 @@ impl<'a> Lexer<'a> {
         position(self.offset, self.line, self.line_start)
     }
 
-    /// Takes one character.
+    /// Consumes one character.
     fn bump(&mut self) -> Option<char> {
         let character = self.peek()?;
         self.offset += character.len_utf8();
@@ -113,7 +113,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// Takes `expected` if it comes next.
+    /// Consumes `expected` if it is the next character.
     fn eat(&mut self, expected: char) -> bool {
         let found = self.peek() == Some(expected);
         if found {
@@ -122,7 +122,7 @@ impl<'a> Lexer<'a> {
         found
     }
 
-    /// An error from `start` up to here; on one line.
+    /// Records an error from `start` to the current position, limited to one line.
     fn error(&mut self, start: Position, message: impl Into<String>) {
         let here = self.position();
         let end = if here.line == start.line { here.max(start) } else { start };
@@ -134,7 +134,7 @@ impl<'a> Lexer<'a> {
         self.source.get(token.span.range()).unwrap_or_default()
     }
 
-    /// The next token; [`TokenKind::Eof`] for ever at the end.
+    /// Returns the next token. At the end of the input, it always returns [`TokenKind::Eof`].
     pub fn next_token(&mut self) -> Token {
         self.skip_whitespace();
         let start = self.position();
@@ -147,14 +147,14 @@ impl<'a> Lexer<'a> {
             Some('#') => self.comment(start),
             Some(character) => {
                 let kind = self.word(character, start);
-                // An illegal character changes nothing about where the statement ends.
+                // An illegal character does not affect where the statement ends.
                 if kind != TokenKind::Illegal {
                     self.pending_terminator = kind.ends_statement();
                 }
                 kind
             }
         };
-        // A line feed is told at the end of its line, not over two lines.
+        // A terminator has an empty span at the end of its line, so that it does not span two lines.
         let end = if kind == TokenKind::Terminator { start } else { self.position() };
         Token { kind, span: Span::new(start, end) }
     }
@@ -178,7 +178,7 @@ impl<'a> Lexer<'a> {
         TokenKind::Terminator
     }
 
-    /// A comment, or the terminator that belongs in front of it because the line ends with the comment.
+    /// Lexes a comment, or first emits the pending terminator if the comment ends the line.
     fn comment(&mut self, start: Position) -> TokenKind {
         if self.pending_terminator && comments_end_line(self.rest()) {
             return self.terminator(false);
@@ -282,13 +282,13 @@ fn described(character: char) -> String {
     if character.is_control() { format!("U+{code:04X}") } else { format!("U+{code:04X} '{character}'") }
 }
 
-/// The source is shorter than `u32::MAX`, so nothing is cut off.
+/// The source is shorter than `u32::MAX`, so the conversions are lossless.
 fn position(offset: usize, line: u32, line_start: usize) -> Position {
     let narrow = |value: usize| u32::try_from(value).unwrap_or(u32::MAX);
     Position { offset: narrow(offset), line, column: narrow(offset - line_start + 1) }
 }
 
-/// Whether nothing but comments and blanks is left on the line on which `text` begins with a comment.
+/// Returns whether the rest of the line contains only comments and whitespace. `text` starts with a comment.
 fn comments_end_line(mut text: &str) -> bool {
     loop {
         text = text.trim_start_matches([' ', '\t', '\r']);

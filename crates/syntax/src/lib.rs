@@ -1,8 +1,8 @@
-//! Alloy's configuration language: parse, format, evaluate, decode into Rust structs, and say clearly what is
-//! wrong.
+//! Alloy's configuration language: parsing, formatting, evaluation, decoding into Rust structs, and
+//! diagnostics.
 //!
-//! The crate knows nothing of components, telemetry or asynchronous runtimes. Its words and messages are
-//! Alloy's (commit 66ebea85); where it departs from Alloy, the item's documentation says so.
+//! The crate is independent of components, telemetry and asynchronous runtimes. Its terms and messages follow
+//! Alloy (commit 66ebea85), and each deviation is documented on the affected item.
 //!
 //! # From text to struct
 //!
@@ -53,13 +53,13 @@
 //!
 //! # The derives
 //!
-//! `#[derive(syntax::Block)]` on a struct with named fields. Of the struct, it asks for no other trait; of an
-//! attribute's type, [`FromValue`] and [`ToValue`]. Doc comments become the reference's text.
+//! `#[derive(syntax::Block)]` applies to a struct with named fields. The struct needs no other traits, and
+//! attribute types need [`FromValue`] and [`ToValue`]. Doc comments become the text of the reference.
 //!
 //! | on a field | meaning |
 //! |---|---|
 //! | nothing, or `attr` | an optional attribute whose default is `Default::default()` |
-//! | `required` | the attribute or block must be there |
+//! | `required` | the attribute or block must be present |
 //! | `default = EXPR` | the default of an attribute or block; a string literal is converted with `Into` |
 //! | `name = "…"` | the name in the language, if it is not the field's |
 //! | `block` | a nested block: `Option<T>`; `Vec<T>` for several, in source order; `T`, which has its own defaults when absent and is required if it has none. `BTreeMap<String, V>` takes any attributes |
@@ -68,17 +68,17 @@
 //! | `label` | the block's label |
 //!
 //! `#[syntax(validate = "path::to::fn")]` on the struct names a `fn(&Self) -> Result<(), String>` that runs
-//! once all fields are there.
+//! after all fields have been decoded.
 //!
-//! `#[derive(syntax::BlockEnum)]` on an enum whose variants each hold one block: `Variant(T)` or
-//! `Variant(Box<T>)`. A variant is named by `#[syntax(name = "…")]`, else by its own name in snake case,
-//! behind the enum's `#[syntax(prefix = "stage")]` and a dot.
+//! `#[derive(syntax::BlockEnum)]` applies to an enum whose variants each hold one block: `Variant(T)` or
+//! `Variant(Box<T>)`. The block name is `#[syntax(name = "…")]`, or else the variant's name in snake case,
+//! preceded by the enum's `#[syntax(prefix = "stage")]` and a dot.
 //!
-//! `#[derive(syntax::Object)]` on a struct that attributes take as an object `{ key = value }`: [`FromValue`]
-//! and [`ToValue`], with `required`, `default` and `name` as above.
+//! `#[derive(syntax::Object)]` implements [`FromValue`] and [`ToValue`] for a struct that is written as an
+//! object, `{ key = value }`. It supports `required`, `default` and `name` as above.
 //!
-//! Types that are written as strings: [`text_enum!`] and [`impl_text_value!`]. Capsules (receivers, targets):
-//! [`Capsule`] and [`capsule_from_value`].
+//! For types that are written as strings, see [`text_enum!`] and [`impl_text_value!`]. For capsules, such as
+//! receivers and targets, see [`Capsule`] and [`capsule_from_value`].
 
 extern crate self as syntax;
 

@@ -1,10 +1,10 @@
-//! Values as source text.
+//! Formats values as source text.
 
 use std::fmt::{self, Formatter, Write};
 
 use crate::value::Value;
 
-/// Writes a value as the language spells it, on one line.
+/// Writes a value in source syntax, on one line.
 pub(crate) fn write_value(f: &mut Formatter<'_>, value: &Value) -> fmt::Result {
     match value {
         Value::Null => f.write_str("null"),
@@ -39,8 +39,8 @@ pub(crate) fn write_value(f: &mut Formatter<'_>, value: &Value) -> fmt::Result {
     }
 }
 
-/// A key as it must be written: bare if it is an identifier, raw if it needs escapes, which quoted keys do
-/// not have.
+/// Formats an object key: unquoted if it is an identifier, and as a raw string if it would need escapes,
+/// which quoted keys do not support.
 pub(crate) fn key_text(key: &str) -> String {
     let needs_escapes =
         key.contains(|character: char| matches!(character, '"' | '\\') || character.is_control());
@@ -53,7 +53,7 @@ pub(crate) fn key_text(key: &str) -> String {
     }
 }
 
-/// A text in double quotes with the escapes that it needs, as Go reads them.
+/// Quotes a string with double quotes and Go's escapes.
 #[must_use]
 pub fn quoted(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);

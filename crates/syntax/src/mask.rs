@@ -1,5 +1,5 @@
-//! Hides secrets that are written into a configuration, where a message quotes its lines: messages go to
-//! logs, and logs go to many people.
+//! Masks secrets in configuration text that messages quote, because messages end up in logs that many people
+//! can read.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -7,23 +7,23 @@ use std::ops::Range;
 use crate::ast::{Body, Expr, ExprKind, Stmt};
 use crate::suggest::distance;
 
-/// How the names of arguments and headers end whose text is a secret.
+/// The name suffixes of arguments and headers whose values are secret.
 #[rustfmt::skip]
 const SECRET_NAMES: [&str; 13] = [
     "password", "secret", "token", "credentials", "authorization", "_key", "-key", "key_pem", "cookie",
     "data_source_name", "data_source_names", "mongodb_uri", "connection_string",
 ];
 
-/// What keys are also called in the query of a URL.
+/// Additional names of secret URL query parameters.
 #[rustfmt::skip]
 const QUERY_KEYS: [&str; 13] = [
     "key", "apikey", "accesskey", "sig", "signature", "x-amz-signature", "x-amz-credential",
     "x-goog-signature", "jwt", "pass", "passwd", "pwd",
     "p", // InfluxDB 1.x
 ];
-/// One that ends so and is none.
+/// A name that has a secret suffix but is not a secret.
 const ROUTING_KEY: &str = "routing_key";
-/// Exporters' whole configurations, which have passwords in them.
+/// The argument for an exporter's whole configuration, which contains passwords.
 const CONFIG: &str = "config";
 /// The request body of `remote.http` and `import.http`, which often contains credentials.
 const BODY: &str = "body";
@@ -42,9 +42,11 @@ const MISSPELLABLE: [(&str, usize); 13] = [
 /// Replaces a secret in a URL, as in Go's `URL.Redacted`.
 const PLACEHOLDER: &str = "xxxxx";
 
-/// The text, with an `x` for each byte of what is written as values of headers: which of them are secrets
-/// only their receiver knows. It is not seen from a line alone whether it belongs to them, or to parameters.
-/// Secret arguments are masked here too, because their values can span several lines. Line breaks are kept.
+/// Replaces each byte of every header value with `x`, keeping line breaks.
+///
+/// All header values are masked, because only their recipient knows which are secret. This needs the syntax
+/// tree, because a single line does not show whether it belongs to headers or parameters. Secret arguments
+/// are also masked here, because their values can span several lines.
 pub(crate) fn without_headers(source: &str) -> Cow<'_, str> {
     let mut values = Vec::new();
     headers_in(&crate::parse("", source).0.body, false, &mut values);
@@ -60,8 +62,8 @@ pub(crate) fn without_headers(source: &str) -> Cow<'_, str> {
     text.into()
 }
 
-/// A whole source without its secrets: those at the given places, and what looks like one by its name. Each
-/// byte becomes an `x`, so that places stay.
+/// Redacts a whole source: the ranges in `secrets`, and values whose names suggest a secret. Each byte
+/// becomes an `x`, so that offsets are preserved.
 #[must_use]
 pub fn redacted(source: &str, secrets: &[Range<usize>]) -> String {
     let mut text = source.to_owned();
@@ -73,7 +75,8 @@ pub fn redacted(source: &str, secrets: &[Range<usize>]) -> String {
     lines.join("\n")
 }
 
-/// `is_header`: the body is that of a block `header`, whose `value` is one.
+/// Collects the ranges to mask. `is_header` is set for the body of a `header` block, whose `value` is a
+/// header value.
 fn headers_in(body: &Body, is_header: bool, values: &mut Vec<Range<usize>>) {
     for statement in &body.statements {
         match statement {
@@ -99,7 +102,7 @@ fn is_private_key(value: &Expr) -> bool {
     matches!(&value.kind, ExprKind::Literal(literal) if literal.text.contains("PRIVATE KEY-----"))
 }
 
-/// Texts between their quotes.
+/// Collects the ranges of string literals, without their quotes.
 fn literals_in(value: &Expr, values: &mut Vec<Range<usize>>) {
     match &value.kind {
         ExprKind::Object(fields) => fields.iter().for_each(|field| literals_in(&field.value, values)),
@@ -116,12 +119,12 @@ fn literals_in(value: &Expr, values: &mut Vec<Range<usize>>) {
     }
 }
 
-/// The line, with an `x` for each character of a secret, so that columns stay.
+/// Replaces each character of a secret with `x`, so that columns are preserved.
 pub(crate) fn masked(line: &str) -> String {
     hidden(line, |_| 1)
 }
 
-/// A text that may be an address or several, without the passwords in it.
+/// Masks the passwords in a string that may contain one or more addresses.
 #[must_use]
 pub fn without_passwords(text: &str) -> Cow<'_, str> {
     if !text.contains(['@', '=']) {
@@ -167,7 +170,7 @@ pub fn redact_urls(text: &str) -> Cow<'_, str> {
     redacted.into()
 }
 
-/// `width`: how many times an `x` stands for a character.
+/// Masks the secrets in a line. `width` returns the number of `x`s for a character.
 fn hidden(line: &str, width: fn(char) -> usize) -> String {
     let in_texts = [passwords_of_urls(line), passwords_in_texts(line), logins(line), keys_in_queries(line)];
     let secrets = [in_texts.concat(), named(line)].concat();
@@ -186,7 +189,8 @@ fn without(line: &str, secrets: &[Range<usize>], width: fn(char) -> usize) -> St
     shown
 }
 
-/// `"user:THIS@host:1"`, and in a URL with any characters in it, or as the only part of the login.
+/// Finds `"user:THIS@host:1"`. In a URL, the userinfo may contain any characters or consist of only the
+/// secret.
 fn logins(line: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
     let mut rest = 0;
@@ -244,11 +248,12 @@ fn passwords_in_texts(line: &str) -> Vec<Range<usize>> {
     given.chain(of_mysql).collect()
 }
 
-/// `password = "THIS"`, `{ "Authorization" = "THIS" }`. A variable's or a file's name is none.
+/// Finds `password = "THIS"` and `{ "Authorization" = "THIS" }`. Names of variables and files are not
+/// secrets.
 fn named(line: &str) -> Vec<Range<usize>> {
     let mut secrets = Vec::new();
     let mut rest = 0;
-    // What stands before the last `=`, and how many parentheses are open behind it.
+    // Tracks the last word, whether the name before the last `=` is secret, and the bracket depth after it.
     let (mut word, mut is_secret, mut depth) = (0..0, false, 0);
     while let Some(character) = line[rest..].chars().next() {
         let start = rest;
@@ -278,7 +283,7 @@ fn named(line: &str) -> Vec<Range<usize>> {
     secrets
 }
 
-/// Whether the text of an argument, header or parameter with this name is a secret.
+/// Returns whether the value of an argument, header or parameter with this name is a secret.
 #[must_use]
 pub fn names_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
@@ -306,7 +311,7 @@ fn may_name_secret(name: &str) -> bool {
         || MISSPELLABLE.iter().any(is_misspelled)
 }
 
-/// The same for a parameter in a URL's query. There, `config` is the name of something.
+/// Returns whether a URL query parameter with this name is a secret. In a query, `config` is only a name.
 #[must_use]
 pub fn names_secret_parameter(name: &str) -> bool {
     names_secret(name) && ![CONFIG, BODY].contains(&name)
@@ -333,12 +338,12 @@ fn keys_in_queries(line: &str) -> Vec<Range<usize>> {
     line.match_indices(['?', '&']).filter_map(value).collect()
 }
 
-/// Whether a literal is the name of an environment variable, by what stands before it.
+/// Returns whether the literal that follows `before` is the name of an environment variable.
 fn names_variable(before: &str) -> bool {
     before.trim_end().strip_suffix('(').is_some_and(|call| call.trim_end().ends_with("env"))
 }
 
-/// Where the quote is that ends a literal, or the line.
+/// Returns the offset of a literal's closing quote, or the end of the line.
 fn end_of_literal(line: &str, start: usize, quote: char) -> usize {
     let mut is_escaped = false;
     let ends = |(_, character): &(usize, char)| {

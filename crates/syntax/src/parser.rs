@@ -1,5 +1,5 @@
-//! Tokens to the tree (`spec/language.md` §1.2). Always goes on after an error, so that all of them are told
-//! at once.
+//! The parser (`spec/language.md` §1.2). It always recovers from errors, so that all of them are reported at
+//! once.
 
 mod expression;
 mod list;
@@ -15,20 +15,20 @@ use crate::position::{Position, Span};
 use crate::source::too_long;
 use crate::token::{Token, TokenKind};
 
-/// Deepest nesting of blocks, brackets and operators. Handwritten configurations stay below 20; the bound
-/// keeps the parser's recursion within a thread's 2 MiB of stack.
+/// The maximum nesting depth of blocks, brackets and operators. Handwritten configurations stay below 20, and
+/// the limit keeps the parser's recursion within a 2 MiB thread stack.
 pub(crate) const MAX_DEPTH: usize = 128;
 
-/// Highest tree of an expression, in which chains like `a + b + …` count as well: whoever walks the tree may
-/// recurse.
+/// The maximum height of an expression tree, including chains such as `a + b + …`, so that code can traverse
+/// it recursively.
 pub(crate) const MAX_HEIGHT: usize = 512;
 
-/// A file with more errors than this is something else than a configuration.
+/// The maximum number of diagnostics. A file with more is probably not a configuration.
 const MAX_DIAGNOSTICS: usize = 1000;
 
-/// Parses a file. Never fails: what cannot be read is left out of the tree, and the diagnostics tell why, all
-/// errors at once. Comments with `#`, single-quoted strings and line ends of CR alone, which Alloy refuses,
-/// are read with a warning.
+/// Parses a file. This never fails: invalid statements are omitted from the tree, and all errors are returned
+/// as diagnostics. `#` comments, single-quoted strings and CR-only line endings, which Alloy rejects, are
+/// accepted with a warning.
 #[must_use]
 pub fn parse(file_name: &str, source: &str) -> (File, Diagnostics) {
     let file: Arc<str> = file_name.into();
@@ -45,7 +45,8 @@ pub fn parse(file_name: &str, source: &str) -> (File, Diagnostics) {
     }
 }
 
-/// A file whose lines end as on the first Macs: each statement would else stand in one line, or in a comment.
+/// Parses a file with CR-only line endings, as on classic Mac OS. All statements would otherwise be on one
+/// line or inside a comment.
 fn with_lone_returns(file: Arc<str>, source: &str) -> (File, Diagnostics) {
     let (parsed, mut diagnostics) = parse(&file, &source.replace('\r', "\n"));
     let warning = Diagnostic::warning(
@@ -57,10 +58,10 @@ fn with_lone_returns(file: Arc<str>, source: &str) -> (File, Diagnostics) {
     (parsed, diagnostics)
 }
 
-/// One finding in place of one per line.
+/// Replaces the errors for each line with a single error that names the file's format.
 fn instead_of(diagnostics: Diagnostics, foreign: Foreign, source: &str) -> Diagnostics {
     let first = diagnostics.into_iter().find(|diagnostic| diagnostic.severity == Severity::Error);
-    // What is no text is not shown.
+    // Binary data gets no excerpt.
     let first = first.map(|first| {
         if foreign == Foreign::Binary { Diagnostic { span: Span::default(), ..first } } else { first }
     });
@@ -73,9 +74,9 @@ fn instead_of(diagnostics: Diagnostics, foreign: Foreign, source: &str) -> Diagn
 struct Parser<'a> {
     lexer: Lexer<'a>,
     file: Arc<str>,
-    /// The next token that is no comment.
+    /// The next token that is not a comment.
     token: Token,
-    /// The end of the token before.
+    /// The end of the previous token.
     previous_end: Position,
     comments: Vec<Comment>,
     errors: Diagnostics,
@@ -112,7 +113,7 @@ impl<'a> Parser<'a> {
         (File { name: self.file, body, comments: self.comments }, bounded(diagnostics))
     }
 
-    /// Steps to the next token that is no comment.
+    /// Advances to the next token that is not a comment.
     fn advance(&mut self) -> Token {
         let taken = self.token;
         self.previous_end = taken.span.end.max(self.previous_end);
@@ -134,8 +135,8 @@ impl<'a> Parser<'a> {
         self.lexer.text(token)
     }
 
-    /// Steps over the next token, which should be `kind`. Never steps over the end of a statement, so that
-    /// the next one is read whatever is wrong with this one.
+    /// Consumes the next token, which should be `kind`. It never consumes an unexpected terminator, so that
+    /// the next statement is parsed despite errors in this one.
     fn expect(&mut self, kind: TokenKind) -> Token {
         if !self.at(kind) {
             self.error_here(format!("expected {}, got {}", kind.as_str(), self.token.kind.as_str()));
@@ -146,7 +147,7 @@ impl<'a> Parser<'a> {
         self.advance()
     }
 
-    /// An error at the next token, unless there was one on its line already.
+    /// Records an error at the next token, unless its line already has one.
     fn error_here(&mut self, message: impl Into<String>) {
         let line = self.token.span.start.line;
         if self.last_error_line != line {
@@ -155,7 +156,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Runs `parse`, and says with the error that it brought, if it brought one, what to do about it.
+    /// Runs `parse` and attaches `help` to the first error that it records, if any.
     fn helped<T>(&mut self, help: impl FnOnce() -> Option<String>, parse: impl FnOnce(&mut Self) -> T) -> T {
         let before = self.errors.len();
         let parsed = parse(self);
@@ -167,7 +168,7 @@ impl<'a> Parser<'a> {
         self.errors.push(Diagnostic::error(&self.file, span, message));
     }
 
-    /// Runs `parse` one level deeper, or skips what is nested too deeply.
+    /// Runs `parse` one level deeper, or skips the nested input if the depth limit is reached.
     fn nested<T>(&mut self, otherwise: impl FnOnce(&Self) -> T, parse: impl FnOnce(&mut Self) -> T) -> T {
         if self.depth >= MAX_DEPTH {
             self.error_here(format!("nested too deeply: more than {MAX_DEPTH} levels"));
@@ -181,8 +182,7 @@ impl<'a> Parser<'a> {
         parsed
     }
 
-    /// Skips to the end of the statement or of the surrounding brackets; brackets on the way are skipped as
-    /// wholes.
+    /// Skips to the end of the statement or the enclosing brackets, skipping nested brackets as a whole.
     fn skip_balanced(&mut self) {
         let mut open = 0_usize;
         while !self.at(TokenKind::Eof) {
@@ -211,7 +211,7 @@ fn bounded(diagnostics: Diagnostics) -> Diagnostics {
     if surplus == 0 {
         return diagnostics;
     }
-    // Errors must not be lost behind warnings.
+    // Errors take priority over warnings.
     let (errors, warnings) = diagnostics.split();
     errors.into_iter().chain(warnings).take(MAX_DIAGNOSTICS).collect()
 }

@@ -1,15 +1,15 @@
-//! Places in a source text. Leaves the texts themselves to [`crate::Sources`].
+//! Positions in source text. The texts themselves are stored in [`crate::Sources`].
 
 use std::fmt;
 
-/// A place between two bytes of a source text.
+/// A position between two bytes of source text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// Bytes before this place, from 0.
+    /// The 0-based byte offset.
     pub offset: u32,
-    /// Line, from 1; 0 means "nowhere" (a value that no source wrote).
+    /// The 1-based line, or 0 for a value without a source.
     pub line: u32,
-    /// Column in **bytes**, from 1, as Alloy counts.
+    /// The 1-based column in **bytes**, as in Alloy.
     pub column: u32,
 }
 
@@ -19,29 +19,29 @@ impl fmt::Display for Position {
     }
 }
 
-/// A half-open stretch of source text: `end` is just behind the last byte.
+/// A half-open range of source text.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span {
     /// The first byte.
     pub start: Position,
-    /// Just behind the last byte.
+    /// The position after the last byte.
     pub end: Position,
 }
 
 impl Span {
-    /// The stretch from `start` up to `end`.
+    /// Creates a span from `start` to `end`.
     #[must_use]
     pub const fn new(start: Position, end: Position) -> Self {
         Self { start, end }
     }
 
-    /// The smallest stretch that covers both.
+    /// Returns the span from the start of `self` to the end of `other`.
     #[must_use]
     pub fn to(self, other: Self) -> Self {
         Self { start: self.start, end: other.end }
     }
 
-    /// Whether both have a byte in common.
+    /// Returns whether the spans have a byte in common.
     #[must_use]
     pub fn overlaps(self, other: Self) -> bool {
         self.start.offset < other.end.offset && other.start.offset < self.end.offset

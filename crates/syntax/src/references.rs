@@ -1,4 +1,4 @@
-//! Which names expressions refer to: the edges of the component graph.
+//! Collects the names that expressions refer to, which form the edges of the component graph.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::position::Span;
 pub struct Reference {
     /// The file's name.
     pub file: Arc<str>,
-    /// The fragments with their places; never empty.
+    /// The segments with their spans. Never empty.
     pub path: Vec<(String, Span)>,
 }
 
@@ -79,7 +79,7 @@ fn walk(expr: &Expr, found: &mut Vec<Reference>) {
     }
 }
 
-/// Follows `a.b.c` down to its head; what is below the dots but no name (`f(x).b`) is walked by itself.
+/// Follows `a.b.c` to its head. A head that is not a name, as in `f(x).b`, is traversed separately.
 fn walk_chain(expr: &Expr, found: &mut Vec<Reference>) {
     let mut fields: Vec<&Ident> = Vec::new();
     let mut current = expr;

@@ -8,7 +8,7 @@ use crate::diagnostics::{Diagnostic, Diagnostics};
 use crate::references::references;
 use crate::value::{Object, Value};
 
-/// Names and their values, over a parent that is asked for what is not found here. Cheap to clone.
+/// A map from names to values, with an optional parent for names that it does not define. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
     names: Arc<HashMap<Arc<str>, Entry>>,
@@ -20,34 +20,35 @@ pub struct Scope {
 #[derive(Clone, Debug)]
 struct Entry {
     value: Value,
-    /// For a name that should no longer be used: the one to use instead.
+    /// The replacement for a deprecated name.
     replacement: Option<&'static str>,
 }
 
 impl Scope {
-    /// A scope without names and parent; usually [`crate::stdlib::root`] is where to start.
+    /// Creates an empty scope without a parent. Most callers start from [`crate::stdlib::root`] instead.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// An empty scope over this one.
+    /// Creates an empty child of this scope.
     #[must_use]
     pub fn child(&self) -> Self {
         Self { parent: Some(Arc::new(self.clone())), ..Self::default() }
     }
 
-    /// Declares that these dotted names (`prometheus.remote_write.default`) will have values that are not
-    /// known yet. Blocks can be decoded all the same, see [`crate::FromValue::stand_in`]. What the scope
-    /// holds under such a name is no value but an example of one, null where there is none
-    /// ([`crate::Schema::stand_in`]): it tells types.
+    /// Marks dotted names, such as `prometheus.remote_write.default`, as pending: their values are not known
+    /// yet.
+    ///
+    /// Blocks can still be decoded; see [`crate::FromValue::stand_in`]. The scope's value for a pending name
+    /// is only a placeholder that conveys its type, or null if there is none ([`crate::Schema::stand_in`]).
     #[must_use]
     pub fn awaiting(mut self, names: impl IntoIterator<Item = Arc<str>>) -> Self {
         self.pending = Some(Arc::new(names.into_iter().collect()));
         self
     }
 
-    /// Whether an expression needs a value that is not known yet.
+    /// Returns whether an expression depends on a pending value.
     pub(crate) fn awaits(&self, expr: &Expr) -> bool {
         let Some(pending) = &self.pending else {
             return self.parent.as_ref().is_some_and(|parent| parent.awaits(expr));
@@ -59,7 +60,7 @@ impl Scope {
         })
     }
 
-    /// Whether this very name has a value that is not known yet, not only a part of it.
+    /// Returns whether exactly this name is pending, as opposed to a prefix of it.
     pub(crate) fn awaits_all_of(&self, dotted: &str) -> bool {
         match &self.pending {
             Some(pending) => pending.contains(dotted),
@@ -79,12 +80,12 @@ impl Scope {
         self.put(name.into(), Entry { value, replacement: None });
     }
 
-    /// Adds a value under a path: the exports of `prometheus.remote_write.default` become an object inside of
-    /// objects. Objects on the way are extended; anything else on the way is replaced. An empty path does
-    /// nothing.
+    /// Inserts a value at a path, so that the exports of `prometheus.remote_write.default` become a nested
+    /// object. Intermediate objects are extended, and other intermediate values are replaced. An empty path
+    /// does nothing.
     pub fn insert_path(&mut self, path: &[&str], value: Value) {
         let Some((head, rest)) = path.split_first() else { return };
-        // Taken out, not copied: what nobody else holds is then extended in place.
+        // Remove the value instead of cloning it, so that an unshared object is extended in place.
         let old = Arc::make_mut(&mut self.names).remove(*head).map_or(Value::Null, |entry| entry.value);
         self.insert(*head, nested(old, rest, value));
     }
@@ -103,7 +104,7 @@ impl Scope {
         self.entry(name).map(|entry| &entry.value)
     }
 
-    /// What to use in place of a deprecated name of the standard library.
+    /// Returns the replacement for a deprecated name of the standard library.
     #[must_use]
     pub fn replacement(&self, name: &str) -> Option<&'static str> {
         self.entry(name)?.replacement
@@ -122,7 +123,7 @@ impl Scope {
         names
     }
 
-    /// Makes evaluations in this scope and its children put their warnings into `warnings`.
+    /// Collects the warnings of evaluations in this scope and its children in `warnings`.
     #[must_use]
     pub fn collecting(mut self, warnings: &Warnings) -> Self {
         self.warnings = Some(warnings.clone());
@@ -138,7 +139,7 @@ impl Scope {
     }
 }
 
-/// `old` with `value` put under `path`.
+/// Returns `old` with `value` inserted at `path`.
 fn nested(old: Value, path: &[&str], value: Value) -> Value {
     let Some((head, rest)) = path.split_first() else { return value };
     let mut object = match old {
@@ -150,10 +151,10 @@ fn nested(old: Value, path: &[&str], value: Value) -> Value {
     Value::object(object)
 }
 
-/// Warnings kept until they are taken: evaluations repeat for as long as the process runs.
+/// The maximum number of stored warnings. Evaluations repeat for as long as the process runs.
 const MAX_WARNINGS: usize = 1000;
 
-/// Where evaluation puts its warnings (deprecated names). Clones share one list.
+/// A collector for evaluation warnings, such as those for deprecated names. Clones share one list.
 #[derive(Clone, Debug, Default)]
 pub struct Warnings(Arc<Mutex<Diagnostics>>);
 

@@ -1,4 +1,4 @@
-//! Bytes to source text.
+//! Decodes bytes into source text.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -8,14 +8,14 @@ use crate::encoding::{EncodingError, decode_marked};
 use crate::foreign::Foreign;
 use crate::position::{Position, Span};
 
-/// Longest source text that is read: far above any configuration, far below what offsets of 32 bits can
-/// address.
+/// The maximum size of a source text. It is far above any real configuration and far below the range of
+/// 32-bit offsets.
 pub const MAX_SOURCE_BYTES: usize = 64 * 1024 * 1024;
 
-/// Reads a file's bytes as source text: UTF-8, or UTF-16 with a byte-order mark.
+/// Decodes a file as source text in UTF-8, or in UTF-16 with a byte-order mark.
 ///
 /// # Errors
-/// The text is longer than [`MAX_SOURCE_BYTES`], or is not valid in its encoding.
+/// Returns an error if the file is larger than [`MAX_SOURCE_BYTES`] or is not valid in its encoding.
 pub fn source_from_bytes<'a>(file_name: &str, bytes: &'a [u8]) -> Result<Cow<'a, str>, Diagnostics> {
     let file: Arc<str> = file_name.into();
     too_long(&file, bytes.len())?;
@@ -40,7 +40,7 @@ pub(crate) fn too_long(file: &Arc<str>, length: usize) -> Result<(), Diagnostics
     Err(Diagnostic::error(file, Span::default(), message).into())
 }
 
-/// `offset` is below [`MAX_SOURCE_BYTES`], so nothing is cut off.
+/// The source is shorter than `u32::MAX`, so the conversions are lossless.
 fn position_at(bytes: &[u8], offset: usize) -> Position {
     let before = bytes.get(..offset).unwrap_or(bytes);
     let lines = before.iter().filter(|byte| **byte == b'\n').count();

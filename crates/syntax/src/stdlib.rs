@@ -29,10 +29,10 @@ use {json_path::json_path, yaml::from_yaml};
 #[cfg(not(feature = "all"))]
 use {left_out as from_yaml, left_out as json_path};
 
-/// What the standard library depends on.
+/// Options for the standard library.
 #[derive(Clone, Debug, Default)]
 pub struct StdlibOptions {
-    /// Functions below this level are refused.
+    /// The minimum stability level. Calls to less stable functions are rejected.
     pub stability: Stability,
     /// `constants.version`, with or without the leading `v`; empty becomes `v0.0.0`.
     pub version: String,
@@ -76,10 +76,10 @@ fn left_out(_: Arguments<'_>) -> Result<Value, CallError> {
     Err(CallError::Other("needs a program that was built without --no-default-features".to_owned()))
 }
 
-/// Functions that are not settled yet.
+/// The experimental functions.
 const EXPERIMENTAL: [&str; 2] = ["array.combine_maps", "array.group_by"];
 
-/// Names that were at top level before there were namespaces.
+/// The deprecated top-level names that predate namespaces, with their replacements.
 const DEPRECATED: [(&str, &str); 16] = [
     ("base64_decode", "encoding.from_base64"),
     ("concat", "array.concat"),
@@ -99,7 +99,7 @@ const DEPRECATED: [(&str, &str); 16] = [
     ("yaml_decode", "encoding.from_yaml"),
 ];
 
-/// The scope that holds the standard library. Using a deprecated name leaves a warning in the scope's
+/// Creates the scope that holds the standard library. Using a deprecated name adds a warning to the scope's
 /// [`crate::Warnings`].
 #[must_use]
 pub fn root(options: &StdlibOptions) -> Scope {
@@ -122,14 +122,14 @@ fn function(name: &'static str, body: Body, minimum: Stability) -> Function {
     }
 }
 
-/// Why the function `array.group_by` may not be used at the given level.
+/// Returns the error message if a function, such as `array.group_by`, is below the `minimum` stability level.
 fn gate_of(name: &str, minimum: Stability) -> Option<String> {
     let level =
         if EXPERIMENTAL.contains(&name) { Stability::Experimental } else { Stability::GenerallyAvailable };
     level.gate(&format!("function {name:?}"), minimum)
 }
 
-/// Whether a name is one of the standard library at top level, deprecated ones included.
+/// Returns whether `name` is a top-level name of the standard library, including deprecated names.
 #[must_use]
 pub fn is_name(name: &str) -> bool {
     name == "constants"
@@ -137,21 +137,21 @@ pub fn is_name(name: &str) -> bool {
         || replacement(name).is_some()
 }
 
-/// What to use in place of a deprecated name at top level.
+/// Returns the replacement for a deprecated top-level name.
 #[must_use]
 pub fn replacement(name: &str) -> Option<&'static str> {
     DEPRECATED.iter().find(|(alias, _)| *alias == name).map(|(_, replacement)| *replacement)
 }
 
-/// Why a reference to the standard library may not be used at the given level: for telling at load, before
-/// anything is evaluated.
+/// Returns the error message if a reference names a function below the `minimum` stability level. This allows
+/// reporting it at load time, before evaluation.
 #[must_use]
 pub fn gate(reference: &Reference, minimum: Stability) -> Option<String> {
     let [(namespace, _), (name, _), ..] = reference.path.as_slice() else { return None };
     gate_of(&format!("{namespace}.{name}"), minimum)
 }
 
-/// Converts what a function built from parts of a value: the fields of an object.
+/// Builds an object value from fields.
 fn object_from(fields: impl IntoIterator<Item = (String, Value)>) -> Value {
     Value::object(fields.into_iter().collect::<Object>())
 }

@@ -1,12 +1,12 @@
-//! "did you mean …?"
+//! "Did you mean …?" suggestions.
 
-/// The nearest of the known names, as a question, if one is near enough: a third of the letters may differ.
+/// Suggests the known name that is closest to `name`, if at most a third of the letters differ.
 pub(crate) fn did_you_mean<'a>(name: &'a str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     nearest(known.into_iter().map(|known| (name, known)))
 }
 
-/// The nearest of several (written, known) pairs as a question, if it is near enough: at most a third of the
-/// letters differ. Of equally near ones the first in the alphabet, so that messages stay the same.
+/// Suggests the known name from the closest of several (written, known) pairs, if at most a third of the
+/// letters differ. Ties are broken alphabetically, so that messages are deterministic.
 #[must_use]
 pub fn nearest<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
     let near = pairs.into_iter().filter_map(|(written, known)| {
@@ -17,10 +17,10 @@ pub fn nearest<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Optio
     near.min().map(|(_, known)| format!("did you mean `{known}`?"))
 }
 
-/// Names longer than this are not compared: no name of the language is.
+/// The maximum length of names to compare. No name in the language is longer.
 const MAX_NAME: usize = 100;
 
-/// How many letters must be added, dropped, replaced or swapped with their neighbour.
+/// Returns the edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
 pub(crate) fn distance(a: &str, b: &str) -> usize {
     let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
     if a.len().max(b.len()) > MAX_NAME {

@@ -1,16 +1,16 @@
-//! The words of the language.
+//! The tokens of the language.
 
 use crate::ast::BinaryOp;
 use crate::position::Span;
 
-/// A word with its place. Its text is the source's.
+/// A token with its span. Its text is in the source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Token {
     pub kind: TokenKind,
     pub span: Span,
 }
 
-/// The kinds of words.
+/// The kinds of tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TokenKind {
     /// Reported by the lexer already.
@@ -40,7 +40,7 @@ pub(crate) enum TokenKind {
 }
 
 impl TokenKind {
-    /// As messages name it, in Alloy's spelling.
+    /// Returns the name used in messages, which matches Alloy's.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Illegal => "ILLEGAL",
@@ -67,7 +67,7 @@ impl TokenKind {
         }
     }
 
-    /// Whether a line feed behind this word ends the statement.
+    /// Returns whether a line feed after this token ends the statement.
     pub const fn ends_statement(self) -> bool {
         matches!(
             self,

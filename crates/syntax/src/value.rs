@@ -1,4 +1,4 @@
-//! What expressions evaluate to. Conversions to and from Rust types are in [`crate::convert`].
+//! The values that expressions evaluate to. Conversions to and from Rust types are in [`crate::convert`].
 
 mod capsule;
 mod function;
@@ -18,29 +18,29 @@ pub use secret::{OptionalSecret, Secret};
 /// A value; cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub enum Value {
-    /// Nothing; assigned to anything, it yields that type's zero value.
+    /// Null. When assigned, it becomes the zero value of the target type.
     #[default]
     Null,
     /// A number of any kind.
     Number(Number),
-    /// Text.
+    /// A string.
     String(Arc<str>),
-    /// Bytes that a function yielded (base64). To scripts its type is `string`; it becomes text when
-    /// assigned.
+    /// Bytes returned by a function, such as base64 decoding. Its type in the language is `string`, and it is
+    /// converted to one when assigned.
     Bytes(Arc<[u8]>),
-    /// `true` or `false`; converts to and from nothing.
+    /// `true` or `false`. Bools are never converted to or from other types.
     Bool(bool),
     /// A list.
     Array(Arc<Vec<Value>>),
-    /// Values by name.
+    /// A map from names to values.
     Object(Arc<Object>),
-    /// Something to call.
+    /// A function.
     Function(Function),
     /// An opaque value of a component: receivers, targets, rules.
     Capsule(Arc<dyn Capsule>),
-    /// Text that is never shown.
+    /// A string that is always redacted.
     Secret(Secret),
-    /// Text that is perhaps never shown.
+    /// A string that may be redacted.
     OptionalSecret(OptionalSecret),
 }
 
@@ -61,7 +61,7 @@ impl Value {
         Self::Capsule(Arc::new(capsule))
     }
 
-    /// The capsule's own type back, if this is a capsule of type `T`.
+    /// Returns the concrete capsule if this is a capsule of type `T`.
     #[must_use]
     pub fn downcast<T: Capsule>(&self) -> Option<Arc<T>> {
         match self {
@@ -70,13 +70,13 @@ impl Value {
         }
     }
 
-    /// Whether it is a capsule to which data goes, see [`Capsule::is_sink`].
+    /// Returns whether this is a capsule that receives data. See [`Capsule::is_sink`].
     pub fn is_sink(&self) -> bool {
         matches!(self, Self::Capsule(capsule) if capsule.is_sink())
     }
 
-    /// The name of the type as the language shows it: `null`, `number`, `string`, `bool`, `array`, `object`,
-    /// `function`, `capsule`.
+    /// Returns the name of the type in the language: `null`, `number`, `string`, `bool`, `array`, `object`,
+    /// `function` or `capsule`.
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -137,8 +137,8 @@ impl Value {
     }
 }
 
-/// Deep equality as `==` has it: values of different types differ, numbers compare across their kinds,
-/// functions never equal anything, capsules decide for themselves.
+/// Deep equality with the semantics of `==`. Values of different types are unequal, numbers compare across
+/// kinds, functions are never equal, and capsules define their own equality.
 impl PartialEq for Value {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
@@ -158,7 +158,8 @@ impl PartialEq for Value {
     }
 }
 
-/// The value as source text would spell it; secrets as `(secret)`, capsules and functions as their names.
+/// Formats the value in source syntax. Secrets print as `(secret)`, and capsules and functions print their
+/// names.
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         crate::literal::write_value(f, self)

@@ -1,15 +1,15 @@
-//! YAML as people write it, for functions and for lists of targets: Go's decoders read the first document of
-//! a text and leave the rest, and errors are told in terms of the text.
+//! Parses user-written YAML for functions and target lists. Like Go's decoders, it reads only the first
+//! document. Errors refer to positions in the text.
 
 mod nulls;
 
 use serde::de::DeserializeOwned;
 use serde_saphyr::{Error, Options, UserMessageFormatter, read_with_options};
 
-/// Reads the first document of a text; `None` if there is nothing in it.
+/// Parses the first document. Returns `None` if it is empty.
 ///
 /// # Errors
-/// Line and column, what is wrong there, and what to write.
+/// Returns the line and column, the cause and the remedy.
 pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
     with_options(text, serde_saphyr::options! { with_snippet: false })
 }
@@ -31,8 +31,9 @@ pub(crate) fn with_options<T: DeserializeOwned>(
     text: &str,
     mut options: Options,
 ) -> Result<Option<T>, String> {
-    // The library's bounds suit small files: they refuse some 20,000 groups of targets, or 100 that share
-    // their labels by an anchor. Callers bound the text, and `alias_limits` what aliases make of it.
+    // The library's default limits suit small files: they reject about 20,000 target groups, or 100 groups
+    // that share their labels through an anchor. Callers limit the size of the text, and `alias_limits`
+    // limits alias expansion.
     options.budget = serde_saphyr::budget! {
         max_events: usize::MAX,
         max_nodes: usize::MAX,

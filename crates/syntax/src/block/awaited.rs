@@ -1,5 +1,5 @@
-//! Expressions that refer to what is not there yet, such as another component's exports: stand-ins of known
-//! type tell whether they can fit, and what was probably meant if they can't.
+//! Type-checks expressions that refer to pending values, such as another component's exports. Typed
+//! placeholders show whether an expression can fit, and help to suggest a fix if it cannot.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use crate::format::expression_text;
 use crate::scope::Scope;
 use crate::value::Value;
 
-/// The function that makes one list of several, by its present and its former name.
+/// The current and deprecated names of the list concatenation function.
 const CONCAT: [&str; 2] = ["array.concat", "concat"];
 
-/// Whether evaluating with stand-ins tells the type of the expression's value. It does not where a part of an
-/// unknown value decides.
+/// Returns whether evaluating with placeholders determines the expression's type. It does not if the type
+/// depends on the content of a pending value.
 pub(super) fn is_typed(expr: &Expr, scope: &Scope) -> bool {
     if !scope.awaits(expr) {
         return true;
@@ -34,18 +34,18 @@ pub(super) fn is_typed(expr: &Expr, scope: &Scope) -> bool {
     }
 }
 
-/// The value of an expression, and whether it is that: it may be but an example, where the expression refers
-/// to what is not there yet. None if not even that can be told.
+/// Evaluates an expression and returns its value and whether that is the real value. It is only an example if
+/// the expression refers to a pending value. Returns `None` if no example can be derived.
 #[must_use]
 pub fn example(expr: &Expr, scope: &Scope) -> Option<(Value, bool)> {
     let value = is_typed(expr, scope).then(|| evaluate(expr, scope).ok())??;
     Some((value, !scope.awaits(expr)))
 }
 
-/// A question with the nearest expression that fits where `expr` does not: with an export in place of the
-/// component, with or without brackets, with lists joined.
+/// Suggests the closest expression that has the `wanted` type, by selecting a component's export, adding or
+/// removing brackets, or concatenating lists.
 pub(super) fn meant(expr: &Expr, scope: &Scope, wanted: &TypeInfo) -> Option<String> {
-    // What is written in a secret's place is not repeated, unless it is but a name.
+    // The expression of a secret is not quoted unless it is only a name.
     if wanted.is_secret() && name_of(expr).is_none() {
         return None;
     }
@@ -54,7 +54,7 @@ pub(super) fn meant(expr: &Expr, scope: &Scope, wanted: &TypeInfo) -> Option<Str
     let bases: Vec<Expr> = std::iter::once(expr.clone())
         .chain(exports.iter().map(|name| with_export(expr, name, scope)))
         .collect();
-    // What changes least comes first.
+    // Try the smallest changes first.
     let candidates = bases
         .iter()
         .cloned()
@@ -62,7 +62,7 @@ pub(super) fn meant(expr: &Expr, scope: &Scope, wanted: &TypeInfo) -> Option<Str
         .chain(bases.iter().cloned().map(list_of));
     let fits = |candidate: &Expr| {
         evaluate(candidate, scope).is_ok_and(|value| match value {
-            // Stands for a text or number that is not known.
+            // Null is the placeholder for an unknown string or number.
             Value::Null => matches!(wanted.shape, Shape::Scalar),
             value => (wanted.check)(&value).is_ok(),
         })
@@ -71,7 +71,7 @@ pub(super) fn meant(expr: &Expr, scope: &Scope, wanted: &TypeInfo) -> Option<Str
     Some(format!("did you mean `{}`?", expression_text(&meant)))
 }
 
-/// `a.b.c` as it is written.
+/// Returns the dotted name if the expression has the form `a.b.c`.
 fn name_of(expr: &Expr) -> Option<String> {
     match &expr.kind {
         ExprKind::Identifier(name) => Some(name.to_string()),
@@ -80,7 +80,7 @@ fn name_of(expr: &Expr) -> Option<String> {
     }
 }
 
-/// Names of what the components export that stand in the expression by themselves.
+/// Collects the export names of the components that the expression refers to without selecting an export.
 fn exports_of_named(expr: &Expr, scope: &Scope, found: &mut Vec<Arc<str>>) {
     if let Some(exports) = exports(expr, scope) {
         found.extend(exports);
@@ -95,7 +95,7 @@ fn exports_of_named(expr: &Expr, scope: &Scope, found: &mut Vec<Arc<str>>) {
     }
 }
 
-/// What a component exports, if the expression is its name and nothing more.
+/// Returns a component's export names if the expression is exactly the component's name.
 fn exports(expr: &Expr, scope: &Scope) -> Option<Vec<Arc<str>>> {
     let name = name_of(expr)?;
     if !scope.awaits_all_of(&name) {
@@ -105,7 +105,7 @@ fn exports(expr: &Expr, scope: &Scope) -> Option<Vec<Arc<str>>> {
     Some(exports.iter().map(|(name, _)| name.clone()).collect())
 }
 
-/// The expression with `.name` behind each component that exports it.
+/// Returns the expression with `.name` appended to each component that has this export.
 fn with_export(expr: &Expr, name: &Arc<str>, scope: &Scope) -> Expr {
     let each = |items: &[Expr]| items.iter().map(|item| with_export(item, name, scope)).collect();
     let kind = match &expr.kind {
@@ -120,7 +120,7 @@ fn with_export(expr: &Expr, name: &Arc<str>, scope: &Scope) -> Expr {
     Expr { kind, ..expr.clone() }
 }
 
-/// One list in place of a list of lists.
+/// Rewrites a list of lists as a single list.
 fn joined(expr: &Expr) -> Option<Expr> {
     let ExprKind::Array(items) = &expr.kind else { return None };
     if let [only] = items.as_slice() {

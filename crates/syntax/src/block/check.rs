@@ -1,4 +1,4 @@
-//! The static check: everything that can be said about a body without evaluating references.
+//! The static check, which validates a body without evaluating references.
 
 use super::structure::{Structure, label_error};
 use super::{Field, FieldKind, Schema};
@@ -10,22 +10,22 @@ use crate::position::Span;
 use crate::scope::Scope;
 use crate::value::Value;
 
-/// Checks a body against a schema: names, kinds, counts, what is missing, and the types of literals, in
-/// nested blocks, too. Expressions with names in them are not evaluated. All errors are told at once:
-/// statements in source order, then what is missing.
+/// Checks a body and its nested blocks against a schema: names, kinds, counts, missing fields and the types
+/// of literals. Expressions that contain names are not evaluated. Returns all errors: those of statements in
+/// source order, then missing fields.
 #[must_use]
 pub fn check(schema: &Schema, body: &Body) -> Diagnostics {
     let header = Span::new(body.span.start, body.span.start);
     check_at(schema, body, header, Vec::new())
 }
 
-/// Checks the body of a block whose label is its caller's business. What is missing is told at the header.
+/// Checks the body of a block whose label the caller handles. Missing fields are reported at the header.
 #[must_use]
 pub fn check_component(schema: &Schema, block: &Block) -> Diagnostics {
     check_at(schema, &block.body, block.header_span(), Vec::new())
 }
 
-/// Checks a nested block: its label as well.
+/// Checks a nested block, including its label.
 #[must_use]
 pub fn check_block(schema: &Schema, block: &Block) -> Diagnostics {
     let label = label_error(schema, block).into_iter().collect();
@@ -52,7 +52,7 @@ fn check_at(schema: &Schema, body: &Body, header: Span, mut errors: Vec<Diagnost
     errors.into_iter().chain(missing).collect()
 }
 
-/// Whether there is a statement of the field's name; its kind is checked elsewhere.
+/// Returns whether a statement has the field's name. Its kind is checked elsewhere.
 fn is_there(field: &Field, body: &Body) -> bool {
     field.kind == FieldKind::Label
         || body.attributes().any(|attribute| *attribute.name.name == *field.name)
@@ -64,7 +64,7 @@ fn missing_message(field: &Field) -> String {
     format!("missing required {kind} {:?}", field.name)
 }
 
-/// Why an attribute's value cannot fit, as far as its literals tell.
+/// Returns an error if the literals in an attribute's value do not fit its type.
 pub(super) fn literal_error(attribute: &Attribute, info: &TypeInfo) -> Option<Diagnostic> {
     let error = mismatch(&attribute.value, info)?;
     Some(match info.is_secret() {
@@ -73,10 +73,10 @@ pub(super) fn literal_error(attribute: &Attribute, info: &TypeInfo) -> Option<Di
     })
 }
 
-/// Why an expression cannot fit, as far as its literals tell.
+/// Returns an error if the literals in an expression do not fit the type.
 fn mismatch(expr: &Expr, info: &TypeInfo) -> Option<ValueError> {
     if is_constant(expr) {
-        // Errors of evaluation itself come up when the block is evaluated.
+        // Evaluation errors are reported when the block is evaluated.
         let value = evaluate(expr, &Scope::new()).ok()?;
         return if value.is_null() { None } else { (info.check)(&value).err() };
     }

@@ -1,4 +1,4 @@
-//! Takes typed fields out of a body and notes everything that is wrong with it.
+//! Decodes typed fields from a body and collects all errors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,21 +14,20 @@ use crate::position::Span;
 use crate::scope::Scope;
 use crate::value::Value;
 
-/// Takes typed fields out of a body. Code that the derive writes calls it; nobody else needs to.
+/// Decodes typed fields from a body. Only generated code needs to call it.
 pub struct Decoder<'a> {
     structure: Structure<'a>,
     body: &'a ast::Body,
     scope: &'a Scope,
     label: Option<&'a ast::Ident>,
     file: &'a Arc<str>,
-    /// Where errors about the whole block point.
+    /// The span for errors about the whole block.
     header: Span,
-    /// What is missing, or what validation says: after all errors of statements.
+    /// Errors for missing fields and from validation, which are reported after those of statements.
     late: Vec<Diagnostic>,
     /// Errors from inside of nested blocks, in the order of the blocks.
     nested: Vec<(u32, Diagnostics)>,
-    /// Something depends on a value that is not known yet, so there is no outcome, though nothing may be
-    /// wrong.
+    /// Whether a field depends on a pending value. There is then no result, although there may be no error.
     undetermined: bool,
 }
 
@@ -53,7 +52,7 @@ impl<'a> Decoder<'a> {
         self
     }
 
-    /// Checks the label, too.
+    /// Also checks the label.
     pub(super) fn with_label(mut self, schema: &Schema, block: &'a ast::Block) -> Self {
         self.label = block.label.as_ref();
         self.structure.errors.extend(label_error(schema, block));
@@ -69,14 +68,14 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Whether anything was wrong so far, or can't be decided yet.
+    /// Returns whether there is an error so far, or the result is undetermined.
     #[must_use]
     pub fn failed(&self) -> bool {
         self.undetermined
             || !(self.structure.errors.is_empty() && self.late.is_empty() && self.nested.is_empty())
     }
 
-    /// Statement errors and those of nested blocks by place, then the late ones.
+    /// Returns the errors of statements and nested blocks in source order, followed by the late errors.
     fn into_diagnostics(self) -> Diagnostics {
         let mut groups = self.nested;
         groups.extend(self.structure.errors.into_iter().map(|error| (error.span.start.offset, error.into())));
@@ -84,13 +83,14 @@ impl<'a> Decoder<'a> {
         groups.into_iter().flat_map(|(_, group)| group).chain(self.late).collect()
     }
 
-    /// An optional attribute: `None` if it is absent, in error, or null where the type has no zero value.
+    /// Decodes an optional attribute. Returns `None` if it is absent, invalid, or null for a type without a
+    /// zero value.
     pub fn attribute<T: FromValue>(&mut self, name: &str) -> Option<T> {
         let attribute = self.find(name)?;
         self.convert(attribute, false)
     }
 
-    /// An attribute that must be there.
+    /// Decodes a required attribute.
     pub fn required_attribute<T: FromValue>(&mut self, name: &str) -> Option<T> {
         match self.find(name) {
             Some(attribute) => self.convert(attribute, true),
@@ -101,7 +101,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Every attribute of a body that is a map.
+    /// Decodes all attributes of a body that is a map.
     pub(super) fn all_attributes<T: FromValue>(&mut self) -> Option<BTreeMap<String, T>> {
         let attributes = self.structure.attributes.clone();
         let decoded: Vec<Option<(String, T)>> = attributes
@@ -125,7 +125,8 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    /// `Ok(None)`: null, where that is no value of the type and none is needed.
+    /// Evaluates and converts an attribute. Returns `Ok(None)` if an optional attribute is null and its type
+    /// has no zero value.
     fn value_of<T: FromValue>(
         &self,
         attribute: &ast::Attribute,
@@ -142,8 +143,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Notes why an attribute has no value: the error, or the unset environment variables behind it, which
-    /// are only a warning.
+    /// Records an attribute's error. If unset environment variables caused it, they are recorded as warnings
+    /// instead.
     fn refuse(&mut self, attribute: &ast::Attribute, error: Diagnostic) {
         let mut unset = unset::variables(&attribute.value, self.scope);
         unset.retain(|variable| variable.span.overlaps(error.span));
@@ -153,8 +154,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// For an attribute whose value is not known yet: what its literals and the types of what it refers to
-    /// already tell is checked.
+    /// Handles an attribute whose value is pending. Checks its literals and the types of its references, and
+    /// returns a placeholder.
     fn stand_in<T: FromValue>(&mut self, attribute: &ast::Attribute) -> Option<T> {
         let info = TypeInfo::of::<T>();
         if let Some(error) = literal_error(attribute, &info) {
@@ -178,7 +179,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A block that may occur once; when absent it has its defaults, or is missing if it has none.
+    /// Decodes a single block. An absent block has its defaults, or is an error if it has none.
     pub fn block<T: Block>(&mut self, name: &str, required: bool) -> Option<T> {
         match self.optional_block(name)? {
             Some(block) => Some(block),
@@ -192,7 +193,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// A block that may occur once: `Some(None)` if it is absent, `None` if it is in error.
+    /// Decodes an optional single block. Returns `Some(None)` if it is absent, and `None` if it is invalid.
     pub fn optional_block<T: Block>(&mut self, name: &str) -> Option<Option<T>> {
         match self.structure.blocks.iter().find(|(found, _)| found == name).map(|(_, block)| *block) {
             Some(block) => self.nested(block, T::decode_block).map(Some),
@@ -200,7 +201,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Blocks of one name in source order.
+    /// Decodes all blocks with one name, in source order.
     pub fn repeated_block<T: Block>(&mut self, name: &str, required: bool) -> Option<Vec<T>> {
         let blocks: Vec<&ast::Block> = self
             .structure
@@ -218,7 +219,7 @@ impl<'a> Decoder<'a> {
         decoded.into_iter().collect()
     }
 
-    /// Blocks of differing names in source order.
+    /// Decodes the blocks of an enum, in source order.
     pub fn enum_blocks<T: BlockEnum>(&mut self) -> Option<Vec<T>> {
         let mut decoded = Vec::new();
         for (name, block) in self.structure.blocks.clone() {
@@ -242,7 +243,7 @@ impl<'a> Decoder<'a> {
         result.map_err(|errors| self.nested.push((block.span().start.offset, errors))).ok()
     }
 
-    /// The label.
+    /// Decodes the label.
     pub fn label<T: FromValue>(&mut self) -> Option<T> {
         let label = self.label?;
         T::from_value(&Value::String(label.name.clone()))
@@ -256,7 +257,7 @@ impl<'a> Decoder<'a> {
             .ok()
     }
 
-    /// Notes what a validation hook says.
+    /// Records the result of a validation hook.
     pub fn validated<T>(&mut self, value: T, result: Result<(), String>) -> Option<T> {
         match result {
             Ok(()) => Some(value),

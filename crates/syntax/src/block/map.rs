@@ -1,4 +1,4 @@
-//! Bodies that are maps: any attribute, values of one type, no blocks.
+//! Bodies that are maps. They accept any attribute names, values of one type, and no blocks.
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, HashMap};
@@ -32,8 +32,8 @@ impl<T: FromValue + ToValue + 'static> Block for BTreeMap<String, T> {
     }
 }
 
-/// A static inside a generic function would be shared by all its instances, hence the table: one leaked
-/// schema per element type of the program.
+/// Returns the schema for an element type. A static in a generic function is shared by all instantiations, so
+/// this keeps a table with one leaked schema per type.
 fn schema_of<T: FromValue + 'static>() -> &'static Schema {
     static SCHEMAS: OnceLock<Mutex<HashMap<TypeId, &'static Schema>>> = OnceLock::new();
     let mut schemas = SCHEMAS.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,19 +1,19 @@
-//! What a block may hold: the one description that decoding, the static check, the reference pages and the UI
-//! share.
+//! The schema of a block, shared by decoding, the static check, the reference pages and the UI.
 
 use crate::convert::{FromValue, ToValue, TypeInfo};
 
 use super::Block;
 use crate::value::Value;
 
-/// What a block may hold.
+/// The attributes and blocks that a block may contain.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
     /// The struct's doc comment.
     pub doc: &'static str,
-    /// In order of declaration, squashed ones in place.
+    /// The fields in declaration order, with squashed fields inlined.
     pub fields: Vec<Field>,
-    /// For bodies that are maps: any attribute is allowed, its value has this type, and blocks are refused.
+    /// For a body that is a map, the type of its values. Any attribute is then allowed, and blocks are
+    /// rejected.
     pub map_of: Option<TypeInfo>,
 }
 
@@ -24,8 +24,8 @@ impl Schema {
         self.fields.iter().find(|field| field.name == name && field.kind != FieldKind::Label)
     }
 
-    /// An example of the object that a reference to such a block yields, before there is one; null where a
-    /// field's type has none.
+    /// Returns a placeholder for the object that a reference to this block yields, before its value is known.
+    /// Fields whose type has no placeholder are null.
     #[must_use]
     pub fn stand_in(&self) -> Value {
         let fields = self.fields.iter().filter(|field| field.kind != FieldKind::Label);
@@ -44,25 +44,25 @@ impl Schema {
 /// One attribute, kind of block, or the label.
 #[derive(Clone, Debug)]
 pub struct Field {
-    /// As statements spell it: `scrape_interval`, `stage.json`.
+    /// The name in the configuration, such as `scrape_interval` or `stage.json`.
     pub name: String,
-    /// What it is.
+    /// The kind of field.
     pub kind: FieldKind,
     /// `string`, `duration`, `list(string)`; for blocks `block` or `list(block)`.
     pub type_name: String,
-    /// Whether it must be there.
+    /// Whether the field is required.
     pub required: bool,
-    /// For optional attributes: the default as the language spells it; `null` is left out.
+    /// For optional attributes, the default in source syntax. `None` if the default is `null`.
     pub default: Option<String>,
     /// The field's doc comment.
     pub doc: &'static str,
-    /// For blocks: whether there may be several.
+    /// For blocks, whether the block may be repeated.
     pub repeated: bool,
-    /// For blocks: what they hold.
+    /// For blocks, the nested schema.
     pub nested: Option<fn() -> &'static Schema>,
-    /// For attributes: what values they take.
+    /// For attributes, the type of the value.
     pub type_info: Option<TypeInfo>,
-    /// For attributes: an example of a value, if the type has one ([`FromValue::stand_in`]).
+    /// For attributes, a placeholder value if the type has one ([`FromValue::stand_in`]).
     pub stand_in: fn() -> Option<Value>,
 }
 
@@ -84,7 +84,7 @@ impl Field {
     pub fn attribute<T: FromValue + ToValue>(name: &str, default: Option<T>, doc: &'static str) -> Self {
         let shown = |value: Value| match value {
             Value::Null => None,
-            // An empty secret hides nothing.
+            // An empty secret has nothing to hide.
             Value::Secret(secret) if secret.is_empty() => Some("\"\"".to_owned()),
             other => Some(other.to_string()),
         };

@@ -1,5 +1,5 @@
-//! What can be told about statements without their values: names, kinds, counts, labels. Decoding and the
-//! static check share it.
+//! The structural checks that need no values: names, kinds, counts and labels. Decoding and the static check
+//! share them.
 
 use std::collections::HashSet;
 
@@ -8,12 +8,12 @@ use crate::ast::{Attribute, Block, Body, Stmt};
 use crate::diagnostics::Diagnostic;
 use crate::suggest::did_you_mean;
 
-/// The statements that are worth looking into, and what is wrong with the others.
+/// The structurally valid statements of a body, and the errors of the others.
 pub(super) struct Structure<'a> {
     pub attributes: Vec<&'a Attribute>,
     pub blocks: Vec<(String, &'a Block)>,
     pub errors: Vec<Diagnostic>,
-    /// Names that are there, but as the wrong kind of statement.
+    /// Names that are present but used as the wrong kind of statement.
     pub misused: Vec<String>,
 }
 
@@ -81,7 +81,7 @@ fn suggestion(schema: &Schema, name: &str) -> Option<String> {
     did_you_mean(name, schema.fields.iter().map(|field| field.name.as_str()))
 }
 
-/// What is wrong with a block's label.
+/// Validates a block's label.
 pub(super) fn label_error(schema: &Schema, block: &Block) -> Option<Diagnostic> {
     let name = block.full_name();
     let message = match (block.label(), schema.label(), &schema.map_of) {

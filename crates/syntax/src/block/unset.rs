@@ -1,5 +1,5 @@
-//! Environment variables that are not set: what fails for want of them depends on the machine, and is no
-//! fault of the text.
+//! Detects unset environment variables. A failure that they cause depends on the machine and is not an error
+//! in the configuration.
 
 use crate::ast::{BinaryOp, Block, Body, Expr, ExprKind, Stmt};
 use crate::diagnostics::Diagnostic;
@@ -10,8 +10,9 @@ use crate::value::Value;
 
 const NOT_SET: &str = "not set";
 
-/// A warning for each variable that a block reads and that is not set: what it has instead is the empty text.
-/// One that was set to nothing is meant so, and so is one in `coalesce` or in a comparison.
+/// Returns a warning for each unset variable that a block reads, which evaluates to an empty string.
+/// Variables that are set to an empty string, or used in `coalesce` or a comparison, are considered
+/// intentional.
 #[must_use]
 pub fn unset_variables(block: &Block, scope: &Scope) -> Vec<Diagnostic> {
     let mut search = Search { scope, is_meant_empty, found: Vec::new() };
@@ -20,7 +21,7 @@ pub fn unset_variables(block: &Block, scope: &Scope) -> Vec<Diagnostic> {
     search.found
 }
 
-/// Whether the author has thought of the case that a variable is not set.
+/// Returns whether the expression handles an unset variable explicitly.
 fn is_meant_empty(expr: &Expr, function: Option<&str>, _: &Scope) -> bool {
     matches!(&expr.kind, ExprKind::Binary(binary) if matches!(binary.operator, BinaryOp::Equal | BinaryOp::NotEqual))
         || function == Some("coalesce")
@@ -29,7 +30,7 @@ fn is_meant_empty(expr: &Expr, function: Option<&str>, _: &Scope) -> bool {
 /// A warning for each unset variable that the expression's value depends on.
 pub(super) fn variables(expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
     let has_another = |expr: &Expr, function: Option<&str>, scope: &Scope| {
-        // Something else was given for this case.
+        // A fallback provides a value.
         function == Some("coalesce") && evaluate(expr, scope).is_ok_and(|value| !is_empty(&value))
     };
     let mut search = Search { scope, is_meant_empty: has_another, found: Vec::new() };
@@ -37,7 +38,8 @@ pub(super) fn variables(expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
     search.found
 }
 
-/// The same for the attributes of a body and its blocks that a message about the whole names.
+/// Returns warnings for the unset variables in those attributes of a body and its blocks that a validation
+/// `message` mentions.
 pub(super) fn variables_behind(message: &str, body: &Body, scope: &Scope) -> Vec<Diagnostic> {
     let named = |name: &str| {
         message
@@ -54,7 +56,7 @@ pub(super) fn variables_behind(message: &str, body: &Body, scope: &Scope) -> Vec
     body.statements.iter().flat_map(of_statement).collect()
 }
 
-/// If the message names fields of an object, the others have no part in it.
+/// If the message mentions fields of an object, only those fields are searched.
 fn variables_of_fields(message: &str, expr: &Expr, scope: &Scope) -> Vec<Diagnostic> {
     let ExprKind::Object(fields) = &expr.kind else { return variables(expr, scope) };
     let mut named =
@@ -68,7 +70,8 @@ fn variables_of_fields(message: &str, expr: &Expr, scope: &Scope) -> Vec<Diagnos
 /// Looks for calls of `sys.env` whose variable is not set.
 struct Search<'a, F> {
     scope: &'a Scope,
-    /// Whether the empty text is meant in an expression, which calls this function if it is a call.
+    /// Returns whether an empty string is intentional in an expression. The second argument is the function
+    /// name if the expression is a call.
     is_meant_empty: F,
     found: Vec<Diagnostic>,
 }

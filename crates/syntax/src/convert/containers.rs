@@ -1,4 +1,4 @@
-//! Lists, maps and what may be absent.
+//! Conversions for lists, maps and optional values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ impl<T: FromValue> FromValue for Vec<T> {
         Shape::Array(TypeInfo::of::<T>)
     }
 
-    /// A list of one, as hooks may want at least that.
+    /// The placeholder has one element, because validation hooks may require a non-empty list.
     fn stand_in() -> Option<Self> {
         Some(vec![T::stand_in()?])
     }
@@ -123,7 +123,7 @@ impl<T: ToValue> ToValue for Box<T> {
     }
 }
 
-/// Shared lists: as `Vec<T>`.
+/// Converts like `Vec<T>`.
 impl<T: FromValue> FromValue for Arc<[T]> {
     fn from_value(value: &Value) -> Result<Self, ValueError> {
         Vec::from_value(value).map(Into::into)

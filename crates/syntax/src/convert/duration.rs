@@ -1,11 +1,11 @@
-//! Durations in Go's spelling: `1h30m`, `1.5s`, `500ms`.
+//! Durations in Go's format: `1h30m`, `1.5s`, `500ms`.
 
 use std::time::Duration;
 
 use super::{FromValue, Shape, ToValue, ValueError, text_from_value};
 use crate::value::Value;
 
-/// Units and their length in nanoseconds, as Go's `time.ParseDuration` knows them.
+/// The units of Go's `time.ParseDuration`, with their lengths in nanoseconds.
 const UNITS: [(&str, u64); 8] = [
     ("ns", 1),
     ("us", 1_000),
@@ -20,11 +20,11 @@ const UNITS: [(&str, u64); 8] = [
 /// Go's durations are nanoseconds in an `i64`: about 292 years.
 const MAX_NANOS: u128 = i64::MAX as u128;
 
-/// Reads a duration as Go does: a sequence of numbers, each with a unit of `ns us ms s m h`, or `0`.
+/// Parses a duration as Go does: `0`, or a sequence of numbers that each have a unit of `ns us ms s m h`.
 ///
 /// # Errors
-/// Go's own words: `time: missing unit in duration "5"`; days and weeks are not known. Negative durations are
-/// refused.
+/// Returns Go's error messages, such as `time: missing unit in duration "5"`. Days, weeks and negative
+/// durations are rejected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     if unsigned == "0" {
@@ -53,7 +53,7 @@ fn invalid(text: &str) -> String {
     format!("time: invalid duration {text:?}")
 }
 
-/// One number with its unit, in nanoseconds, and what follows it.
+/// Parses one number with its unit, and returns its nanoseconds and the remaining input.
 fn parse_part<'a>(part: &'a str, whole: &str) -> Result<(u128, &'a str), String> {
     let (integer, rest) = split_digits(part);
     let (fraction, rest) = rest.strip_prefix('.').map_or(("", rest), split_digits);

@@ -1,10 +1,10 @@
-//! Why a value does not fit a type.
+//! The error for a value that does not fit a type.
 
 use std::fmt;
 
 use crate::value::Value;
 
-/// One step from a value into its part.
+/// One step in the path to a nested value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PathSegment {
     /// `.name`
@@ -22,10 +22,10 @@ impl fmt::Display for PathSegment {
     }
 }
 
-/// Why a value does not fit a type, and which part of it. Never holds a secret's text.
+/// Describes which part of a value does not fit a type, and why. Never contains a secret.
 ///
-/// `Display` prints path and reason: `.field1[2] should be number, got string`; the evaluator puts the source
-/// expression in front.
+/// `Display` prints the path and the reason, as in `.field1[2] should be number, got string`. The evaluator
+/// prepends the source expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValueError {
     path: Vec<PathSegment>,
@@ -56,7 +56,7 @@ impl ValueError {
         Self::from_reason(Reason::MissingField(name.into()))
     }
 
-    /// Any other reason. Must not tell a secret's text.
+    /// Creates an error with any other reason, which must not contain a secret.
     pub fn custom(reason: impl Into<String>) -> Self {
         Self::from_reason(Reason::Custom(reason.into()))
     }
@@ -65,27 +65,27 @@ impl ValueError {
         Self { path: Vec::new(), reason }
     }
 
-    /// The same error, seen from the object that holds the part under `name`.
+    /// Prepends the field `name` to the error's path.
     #[must_use]
     pub fn in_field(mut self, name: impl Into<String>) -> Self {
         self.path.insert(0, PathSegment::Field(name.into()));
         self
     }
 
-    /// The same error, seen from the array that holds the part at `index`.
+    /// Prepends the array index to the error's path.
     #[must_use]
     pub fn at_index(mut self, index: usize) -> Self {
         self.path.insert(0, PathSegment::Index(index));
         self
     }
 
-    /// The way from the value to the part that does not fit.
+    /// Returns the path to the offending part.
     #[must_use]
     pub fn path(&self) -> &[PathSegment] {
         &self.path
     }
 
-    /// The reason alone, in the words of evaluation: `should be number, got string`.
+    /// Returns the reason in the wording of evaluation: `should be number, got string`.
     #[must_use]
     pub fn reason(&self) -> String {
         match &self.reason {
@@ -95,7 +95,7 @@ impl ValueError {
         }
     }
 
-    /// The reason alone, in the words of the static check: `expected number, got string`.
+    /// Returns the reason in the wording of the static check: `expected number, got string`.
     #[must_use]
     pub fn static_reason(&self) -> String {
         match &self.reason {

@@ -1,4 +1,4 @@
-//! Numbers, and texts that hold numbers.
+//! Conversions for numbers and numeric strings.
 
 use super::{FromValue, Shape, ToValue, ValueError, text_from_value};
 use crate::value::{Number, Value};
@@ -26,8 +26,8 @@ impl FromValue for Number {
     }
 }
 
-/// Texts convert in three ways: with a minus sign to a signed integer (so `-1.5` fails, as in Alloy), with a
-/// dot or exponent to a float, else to an unsigned integer.
+/// Parses a numeric string. With a minus sign it is a signed integer (so `-1.5` fails, as in Alloy), with a
+/// dot or an exponent it is a float, and otherwise it is an unsigned integer.
 fn parse_number(text: &str) -> Option<Number> {
     if text.starts_with('-') {
         text.parse().ok().map(Number::Int)
@@ -74,8 +74,8 @@ macro_rules! float {
 
 float!(f32, f64);
 
-/// Integers: floats lose their fraction, as in Alloy. What is out of range is refused, where Alloy wraps
-/// silently.
+/// Implements the conversions for integers. Floats are truncated, as in Alloy. Out-of-range values are
+/// rejected, whereas Alloy wraps them silently.
 macro_rules! integer {
     ($($type:ty),*) => {$(
         impl FromValue for $type {

@@ -1,10 +1,10 @@
-//! A number of bytes, as Alloy takes it: a number, or a text with units like `10MB` or `1.5MiB`, both of
-//! 1024.
+//! Byte sizes as in Alloy: a number, or a string with units such as `10MB` or `1.5MiB`. Both kinds of unit
+//! are powers of 1024.
 
 use super::{FromValue, Shape, ToValue, ValueError};
 use crate::value::Value;
 
-/// The letters of units in the order of their size.
+/// The unit prefixes in ascending order.
 const SCALES: &str = "KMGTPE";
 
 /// A number of bytes.
@@ -38,7 +38,7 @@ impl ToValue for ByteSize {
     }
 }
 
-/// Numbers with units, one after another; a number alone is bytes.
+/// Parses a sequence of numbers with units. A single number without a unit is in bytes.
 fn parse(text: &str) -> Option<u64> {
     if let Ok(bytes) = text.parse() {
         return Some(bytes);
@@ -55,7 +55,7 @@ fn parse(text: &str) -> Option<u64> {
             break;
         }
     }
-    // 2^63 is the first number that Go's type can't hold.
+    // 2^63 is the first number that overflows Go's type.
     (total < 9_223_372_036_854_775_808.0).then_some(total as u64)
 }
 

@@ -1,4 +1,4 @@
-//! Texts, secrets, and types that are read from a text.
+//! Conversions for strings, secrets, and types that are parsed from strings.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -6,14 +6,15 @@ use std::sync::Arc;
 use super::{FromValue, Shape, ToValue, ValueError};
 use crate::value::{OptionalSecret, Secret, Value};
 
-/// Alloy's words for the one conversion that secrets refuse, and what to write.
+/// Alloy's error for converting a secret to a string, with the remedy.
 const SECRET_TO_TEXT: &str =
     "secrets may not be converted into strings; convert.nonsensitive() makes a string of one";
 
-/// The text that a value converts to: strings, bytes that are UTF-8, numbers, and secrets that are none.
+/// Converts a string, UTF-8 bytes, a number or a non-sensitive optional secret to a string. Null is an empty
+/// string.
 ///
 /// # Errors
-/// Anything else.
+/// Returns an error for any other value.
 pub fn text_from_value(value: &Value) -> Result<Cow<'_, str>, ValueError> {
     match value {
         Value::String(text) => Ok(Cow::Borrowed(text)),
@@ -133,15 +134,20 @@ impl ToValue for OptionalSecret {
     }
 }
 
-/// Makes a type with `FromStr` and `Display` usable in attributes: it is written and shown as a string.
+/// Makes a type with `FromStr` and `Display` usable in attributes, where it is written as a string.
 ///
 /// ```
 /// # use std::{fmt, str::FromStr};
 /// # #[derive(Debug, PartialEq)] struct Size(u64);
-/// # impl FromStr for Size { type Err = std::num::ParseIntError; fn from_str(s: &str) -> Result<Self,
-/// Self::Err> { s.parse().map(Size) } }
-/// # impl fmt::Display for Size { fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result { self.0.fmt(f) }
-/// } syntax::impl_text_value!(Size, "size"); ```
+/// # impl FromStr for Size {
+/// #     type Err = std::num::ParseIntError;
+/// #     fn from_str(s: &str) -> Result<Self, Self::Err> { s.parse().map(Size) }
+/// # }
+/// # impl fmt::Display for Size {
+/// #     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result { fmt::Display::fmt(&self.0, f) }
+/// # }
+/// syntax::impl_text_value!(Size, "size");
+/// ```
 #[macro_export]
 macro_rules! impl_text_value {
     ($type:ty) => {
@@ -201,7 +207,7 @@ macro_rules! text_enum {
             /// All variants in order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
-            /// As configurations spell it.
+            /// Returns the name used in configurations.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$variant => $text),+ }

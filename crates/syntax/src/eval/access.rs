@@ -31,7 +31,7 @@ fn not_readable(expr: &Expr, value: &Value) -> Failure {
     fail_on(expr, &format!("{reason} {}", value.kind()))
 }
 
-/// Arrays by number, objects and what can be read as one by string: a missing name yields null.
+/// Indexes an array by number, or an object or object-like capsule by string. A missing key yields null.
 pub(super) fn index(
     (expr, value): (&Expr, &Value),
     (index_expr, index): (&Expr, &Value),

@@ -1,4 +1,4 @@
-//! `+ - * / % ^` on numbers: unsigned gives way to signed, signed to float; integers wrap on overflow.
+//! `+ - * / % ^` on numbers. Unsigned is promoted to signed, and signed to float. Integers wrap on overflow.
 
 use crate::ast::BinaryOp;
 use crate::value::Number;
@@ -39,7 +39,7 @@ fn unsigned(left: u64, operator: BinaryOp, right: u64) -> u64 {
     }
 }
 
-/// A negative exponent yields a fraction; Alloy returns the base, which no documentation promises.
+/// A negative exponent yields a float. Alloy returns the base instead, which is undocumented.
 fn signed(left: i64, operator: BinaryOp, right: i64) -> Number {
     Number::Int(match operator {
         BinaryOp::Add => left.wrapping_add(right),
@@ -60,7 +60,7 @@ fn signed(left: i64, operator: BinaryOp, right: i64) -> Number {
     })
 }
 
-/// By squaring, wrapping; in two's complement the same for signed numbers.
+/// Wrapping exponentiation by squaring. In two's complement, it also works for signed numbers.
 fn power(mut base: u64, mut exponent: u64) -> u64 {
     let mut result = 1_u64;
     while exponent > 0 {

@@ -1,4 +1,4 @@
-//! Errors about values, pointed at the part of the source that the value came from.
+//! Evaluation errors, located at the source of the offending value.
 
 use crate::ast::{Expr, ExprKind};
 use crate::convert::{PathSegment, ValueError};
@@ -7,42 +7,42 @@ use crate::format::expression_text;
 use crate::mask::masked;
 use crate::position::Span;
 
-/// Boxed, since results are passed up through deep recursion.
+/// The error is boxed, because results are returned through deep recursion.
 pub(crate) type Failure = Box<Diagnostic>;
 
-/// Expressions longer than this are cut in messages; the excerpt shows them whole.
+/// The maximum length of an expression in a message. The excerpt shows the whole expression.
 const MAX_SHOWN: usize = 120;
 
-/// `message` at a place.
+/// Creates an error at `span`.
 pub(crate) fn fail(expr: &Expr, span: Span, message: impl Into<String>) -> Failure {
     Box::new(Diagnostic::error(&expr.file, span, message))
 }
 
-/// The expression's text and what is wrong with it.
+/// Creates an error that quotes the expression, followed by `reason`.
 pub(crate) fn fail_on(expr: &Expr, reason: &str) -> Failure {
     fail(expr, expr.span, format!("{} {reason}", shown(expr)))
 }
 
-/// A conversion error: `key_value.object.field1[2] should be number, got string`. As far as the way to the
-/// wrong part leads through literals, the part itself is pointed at.
+/// Creates a conversion error, such as `key_value.object.field1[2] should be number, got string`. The span is
+/// narrowed to the offending part as far as the path leads through literals.
 pub(crate) fn conversion_error(expr: &Expr, error: &ValueError) -> Diagnostic {
     let (part, path) = narrowed(expr, error.path());
     let path: String = path.iter().map(ToString::to_string).collect();
     let value = shown(part);
-    // Texts that are none of a few say so themselves, also where nobody shows the value.
+    // Errors of enum types quote the value themselves, for callers that do not. Avoid repeating it.
     let reason = error.reason();
     let reason = reason.strip_prefix(&*value).and_then(|rest| rest.strip_prefix(' ')).unwrap_or(&reason);
     let message = format!("{value}{path} {reason}");
     Diagnostic::error(&part.file, part.span, message)
 }
 
-/// As [`conversion_error`], in the words of the static check.
+/// Like [`conversion_error`], in the wording of the static check.
 pub(crate) fn static_error(expr: &Expr, error: &ValueError) -> Diagnostic {
     let (part, _) = narrowed(expr, error.path());
     Diagnostic::error(&part.file, part.span, error.static_reason())
 }
 
-/// As [`conversion_error`] for a secret's expression, whose text is not shown.
+/// Like [`conversion_error`], but does not quote the expression, which is a secret.
 pub(crate) fn secret_error(name: &str, expr: &Expr, error: &ValueError) -> Diagnostic {
     let path: String = error.path().iter().map(ToString::to_string).collect();
     Diagnostic::error(&expr.file, expr.span, format!("{name}{path} {}", error.reason()))

@@ -1,4 +1,4 @@
-//! Operators between two operands.
+//! Binary operators.
 
 use std::cmp::Ordering;
 
@@ -44,7 +44,7 @@ pub(super) fn binary(expr: &BinaryExpr, left: Value, right: Value) -> Result<Val
     }
 }
 
-/// Brings secrets and the other operand to the same kind.
+/// Coerces the operands to a common kind if one of them is a secret.
 fn meet(left: Value, right: Value) -> (Value, Value) {
     use Value::{OptionalSecret as Optional, Secret as Hidden, String as Text};
     match (left, right) {
@@ -64,7 +64,7 @@ fn meet(left: Value, right: Value) -> (Value, Value) {
     }
 }
 
-/// The kinds that an operator takes.
+/// Returns the kinds that an operator accepts.
 const fn kinds(operator: BinaryOp) -> &'static [&'static str] {
     match operator {
         BinaryOp::Or | BinaryOp::And => &["bool"],

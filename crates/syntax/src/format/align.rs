@@ -1,20 +1,20 @@
-//! Elastic tab stops: a column is a run of adjacent rows that all have a terminated cell at that place; it is
-//! as wide as its widest cell.
+//! Elastic tab stops. A column is a run of adjacent rows that all have a terminated cell at the same index,
+//! and is as wide as its widest cell.
 
 use super::pieces::Row;
 
-/// Blanks between a cell and the next.
+/// The number of spaces between cells.
 const PADDING: usize = 1;
 
-/// How wide a tab counts, for cells of indentation that are wider than one tab.
+/// The width of a tab, for indentation cells that are wider than one tab.
 const TAB_WIDTH: usize = 8;
 
-/// The text of all rows.
+/// Renders the rows with aligned columns.
 pub(super) fn align(rows: Vec<Row>) -> String {
     let mut text = String::new();
     let mut section = Vec::new();
     for row in rows {
-        // A row without columns separates those above from those below.
+        // A row without columns ends the columns above it.
         let ends = row.ends_columns || row.cells.len() == 1;
         section.push(row);
         if ends {
@@ -32,8 +32,8 @@ fn write_section(rows: &[Row], text: &mut String) {
     }
 }
 
-/// The widths of each row's terminated cells. A list of runs to do instead of recursion: a row may have
-/// thousands of cells.
+/// Computes the widths of each row's terminated cells. It uses a work list instead of recursion, because a
+/// row may have thousands of cells.
 fn measured(rows: &[Row]) -> Vec<Vec<usize>> {
     let mut widths: Vec<Vec<usize>> = rows.iter().map(|row| Vec::with_capacity(row.cells.len())).collect();
     let mut todo = vec![(0..rows.len(), 0)];
@@ -53,7 +53,7 @@ fn measured(rows: &[Row]) -> Vec<Vec<usize>> {
     widths
 }
 
-/// A column in which no cell has text takes no space, unless one counts nevertheless.
+/// A column of empty cells has no width, unless a cell has `counts_if_empty` set.
 fn column_width(rows: &[Row], column: usize) -> usize {
     let cells = || rows.iter().filter_map(|row| row.cells.get(column));
     if cells().all(|cell| cell.text.is_empty() && !cell.counts_if_empty) {
@@ -82,7 +82,7 @@ fn write_row(row: &Row, widths: &[usize], text: &mut String) {
     text.push('\n');
 }
 
-/// In characters, as Go's tabwriter counts.
+/// Returns the width of the last line in characters, as Go's tabwriter counts it.
 fn last_line_width(text: &str) -> usize {
     text.rsplit('\n').next().unwrap_or_default().chars().count()
 }

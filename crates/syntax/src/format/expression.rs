@@ -1,4 +1,4 @@
-//! The tree to pieces: expressions. Lists keep their line breaks.
+//! Converts expressions to pieces. Lists keep their line breaks.
 
 use super::pieces::Space;
 use super::walk::{Walker, after, before};
@@ -64,7 +64,7 @@ impl Walker<'_> {
             let breaks = item.span.start.line != line;
             line = item.span.end.line;
             if breaks {
-                // The indentation comes first, so that comments in front of the line break have it.
+                // Indent first, so that comments before the line break are indented too.
                 self.pieces.space(Space::Indent);
                 self.pieces.space(Space::Break);
             } else if index > 0 {
@@ -95,7 +95,7 @@ impl Walker<'_> {
         for (index, field) in fields.iter().enumerate() {
             let key = field.key.span;
             if key.start.line != line {
-                // Columns do not reach over values that take several lines.
+                // Alignment does not continue past a multi-line value.
                 let short = previous.is_some_and(|previous| !self.takes_lines(&previous.value));
                 self.pieces.space(if short { Space::Line } else { Space::Break });
             } else if index > 0 {
@@ -152,7 +152,7 @@ impl Walker<'_> {
         self.closer(")", span);
     }
 
-    /// Whether the formatted expression takes several lines.
+    /// Returns whether the formatted expression spans several lines.
     pub(super) fn takes_lines(&self, expr: &Expr) -> bool {
         self.comment_breaks(expr.span) || breaks(expr)
     }
@@ -201,13 +201,14 @@ fn literal_text(literal: &Literal) -> String {
     }
 }
 
-/// A string literal as it is, except for single quotes; carriage returns mean nothing and go.
+/// Returns a string literal unchanged, except that single quotes are rewritten and carriage returns, which
+/// have no meaning, are removed.
 fn string_text(literal: &str) -> String {
     let portable = if literal.starts_with('\'') { portable_string(literal) } else { literal.to_owned() };
     portable.replace('\r', "")
 }
 
-/// A quoted key: in double quotes, unless something in it would then need escapes, which keys do not have.
+/// Rewrites a quoted key with double quotes, unless that would require escapes, which keys do not support.
 fn key_text(literal: &str) -> String {
     match literal.strip_prefix('`').and_then(|rest| rest.strip_suffix('`')) {
         Some(inner) if !inner.contains(['"', '\\', '\n', '\r']) => format!("\"{inner}\""),

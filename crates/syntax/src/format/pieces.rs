@@ -1,14 +1,14 @@
-//! What goes between the steps of the formatter.
+//! The intermediate representations of the formatter.
 
 use crate::position::Position;
 
-/// Space in front of a piece of text.
+/// Whitespace before a piece of text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Space {
     Blank,
     /// The end of a cell whose column is aligned.
     Cell,
-    /// A line feed after which columns go on.
+    /// A line feed that continues the columns.
     Line,
     /// A line feed that ends all columns.
     Break,
@@ -16,30 +16,30 @@ pub(super) enum Space {
     Unindent,
 }
 
-/// A piece of text with the space in front of it.
+/// A piece of text with its preceding whitespace.
 #[derive(Debug)]
 pub(super) struct Piece {
     pub space: Vec<Space>,
     pub text: String,
-    /// Where the source has it; decides which comments come before it.
+    /// The source position, which determines the comments that precede the piece.
     pub start: Position,
     pub end: Position,
 }
 
-/// A line of output, cut into cells.
+/// A line of output, split into cells.
 #[derive(Debug, Default)]
 pub(super) struct Row {
-    /// All cells but the last are terminated: their column is aligned.
+    /// The cells. All except the last are terminated, which means that their column is aligned.
     pub cells: Vec<Cell>,
-    /// Whether the columns above and below have nothing to do with each other.
+    /// Whether the columns below this row are independent of those above it.
     pub ends_columns: bool,
 }
 
-/// A stretch of a line.
+/// A segment of a line.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cell {
     pub text: String,
-    /// For a terminated cell without text: whether its column counts nevertheless (indentation).
+    /// Whether an empty terminated cell still gives its column a width, as indentation does.
     pub counts_if_empty: bool,
 }
 
@@ -55,12 +55,12 @@ impl Pieces {
         self.space.push(space);
     }
 
-    /// Text with a known place.
+    /// Adds text with a source position.
     pub fn text(&mut self, text: impl Into<String>, start: Position, end: Position) {
         self.list.push(Piece { space: std::mem::take(&mut self.space), text: text.into(), start, end });
     }
 
-    /// Text that follows immediately on the piece before.
+    /// Adds text that directly follows the previous piece.
     pub fn glued(&mut self, text: &str) {
         let end = self.list.last().map_or_else(Position::default, |piece| piece.end);
         self.text(text, end, end);

@@ -1,4 +1,4 @@
-//! The tree to pieces: statements. Expressions are in `expression`.
+//! Converts statements to pieces. Expressions are handled in `expression`.
 
 use super::pieces::{Piece, Pieces, Space};
 use crate::ast::{Attribute, Block, Body, Comment, Expr, File, Stmt};
@@ -35,13 +35,13 @@ impl<'a> Walker<'a> {
                 Stmt::Attribute(attribute) => self.attribute(attribute),
                 Stmt::Block(block) => self.block(block),
             };
-            // Columns do not reach over what takes several lines.
+            // Alignment does not continue past a multi-line statement.
             self.pieces.space(if long { Space::Break } else { Space::Line });
             previous = Some(statement);
         }
     }
 
-    /// Whether the attribute takes several lines.
+    /// Adds an attribute and returns whether it spans several lines.
     fn attribute(&mut self, attribute: &Attribute) -> bool {
         let name = &attribute.name;
         self.pieces.text(&*name.name, name.span.start, name.span.end);
@@ -52,7 +52,7 @@ impl<'a> Walker<'a> {
         self.takes_lines(&attribute.value)
     }
 
-    /// Whether the block takes several lines.
+    /// Adds a block and returns whether it spans several lines.
     fn block(&mut self, block: &Block) -> bool {
         for (index, part) in block.name.iter().enumerate() {
             if index > 0 {
@@ -80,12 +80,12 @@ impl<'a> Walker<'a> {
         !empty || self.comment_breaks(block.body.span)
     }
 
-    /// The last character of a span.
+    /// Adds the closing delimiter, which is the last character of `span`.
     pub fn closer(&mut self, text: &str, span: Span) {
         self.pieces.text(text, before(span.end), span.end);
     }
 
-    /// Whether a comment within the span makes it take several lines.
+    /// Returns whether a comment within the span forces a line break.
     pub fn comment_breaks(&self, span: Span) -> bool {
         let first = self.comments.partition_point(|comment| comment.span.start < span.start);
         self.comments
@@ -96,7 +96,7 @@ impl<'a> Walker<'a> {
     }
 }
 
-/// The line on which the last character is.
+/// Returns the line of the span's last character.
 pub(super) fn last_line(span: Span) -> u32 {
     span.end.line
 }

@@ -1,12 +1,12 @@
-//! Puts comments between the pieces and cuts the text into rows and cells.
+//! Inserts comments between the pieces, and splits the text into rows and cells.
 
 use super::pieces::{Cell, Piece, Row, Space};
 use crate::ast::Comment;
 
-/// One blank line at most.
+/// Allows at most one blank line.
 const MAX_LINE_FEEDS: u32 = 2;
 
-/// Rows of all pieces, with every comment where the source has it.
+/// Converts pieces to rows, with every comment at its source position.
 pub(super) fn weave(pieces: Vec<Piece>, comments: &[Comment]) -> Vec<Row> {
     let mut weaver = Weaver::default();
     let mut comments = comments.iter().peekable();
@@ -32,18 +32,18 @@ pub(super) fn weave(pieces: Vec<Piece>, comments: &[Comment]) -> Vec<Row> {
     weaver.finish()
 }
 
-/// The space between two pieces, into which comments fall.
+/// The whitespace between two pieces, into which comments are inserted.
 struct Gap {
     space: Vec<Space>,
-    /// Source line of the second piece; none at the end of the file.
+    /// The source line of the second piece, or `None` at the end of the file.
     next_line: Option<u32>,
-    /// Whether a comment on a line of its own was put in.
+    /// Whether a comment on its own line has been inserted.
     entered: bool,
 }
 
 impl Gap {
-    /// For the first comment on a line of its own: the indentation in front of the first blank or line break,
-    /// which holds for the comment as well. That blank or line break gives way to the comment's own.
+    /// For the first comment on its own line, takes the indentation that precedes the first space or line
+    /// break, because it also applies to the comment. The comment's own line break replaces that whitespace.
     fn enter(&mut self) -> Vec<Space> {
         let first = self.space.iter().position(|space| !is_indentation(*space));
         match first {
@@ -62,7 +62,7 @@ struct Weaver {
     rows: Vec<Row>,
     row: Row,
     cell: Cell,
-    /// Whether the row has nothing, not even its indentation.
+    /// Whether the row is empty, without even its indentation.
     fresh: bool,
     started: bool,
     indent: usize,
@@ -71,7 +71,7 @@ struct Weaver {
 }
 
 impl Weaver {
-    /// Space between the text before a comment and the comment.
+    /// Writes the whitespace before a comment.
     fn before_comment(&mut self, gap: &mut Gap, comment: &Comment) {
         if !self.started {
             return;
@@ -98,7 +98,7 @@ impl Weaver {
         self.text(&text, comment.span.end.line);
     }
 
-    /// Space between a comment and the piece after it.
+    /// Writes the whitespace between a comment and the next piece.
     fn after_comment(&mut self, gap: &Gap, comment: &Comment, next_line: u32) {
         if comment.text.starts_with("/*") && next_line == comment.span.end.line {
             self.space(Space::Blank);

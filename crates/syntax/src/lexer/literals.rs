@@ -1,4 +1,4 @@
-//! Numbers and strings: how far they reach, and what they mean.
+//! Lexes and decodes number and string literals.
 
 use super::{Lexer, described};
 use crate::diagnostics::Diagnostic;
@@ -72,7 +72,7 @@ impl Lexer<'_> {
         );
     }
 
-    /// Checks what follows a backslash; stops in front of what does not belong there.
+    /// Validates the escape after a backslash, stopping before the first invalid character.
     fn check_escape(&mut self) {
         let start = self.position();
         let (digits, radix, max) = match self.peek() {
@@ -106,8 +106,8 @@ impl Lexer<'_> {
     }
 }
 
-/// A single-quoted literal in a spelling that Alloy knows: plain if nothing in it needs care, raw if it can
-/// be. Between single quotes nothing is escaped, as between backticks.
+/// Rewrites a single-quoted literal in syntax that Alloy accepts: double quotes if it has no special
+/// characters, otherwise a raw string if possible. Like raw strings, single-quoted strings have no escapes.
 pub(crate) fn portable_string(literal: &str) -> String {
     let inner = literal.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')).unwrap_or(literal);
     if !inner.contains(['"', '\\']) {
@@ -119,8 +119,8 @@ pub(crate) fn portable_string(literal: &str) -> String {
     }
 }
 
-/// What a number literal means: digits are octal after a leading zero where they can be, and become a float
-/// where they fit no integer. `None` if the number is too large for a float.
+/// Decodes a number literal. A leading zero means octal if the digits allow it, and a number that fits no
+/// integer type becomes a float. Returns `None` if it is too large for a float.
 pub(crate) fn number_value(text: &str) -> Option<Number> {
     let octal = text.strip_prefix('0').filter(|rest| !rest.is_empty());
     let (digits, radix) = octal.map_or((text, 10), |rest| (rest, 8));
@@ -133,8 +133,8 @@ pub(crate) fn number_value(text: &str) -> Option<Number> {
     text.parse().ok().filter(|value: &f64| value.is_finite()).map(Number::Float)
 }
 
-/// What a string literal means, quotes included; bytes, since escapes can spell any. An escape that there is
-/// not stays as it is.
+/// Decodes a string literal, which includes its quotes. The result is bytes, because escapes can produce
+/// invalid UTF-8. Unknown escapes are not decoded.
 #[must_use]
 pub fn string_value(literal: &str) -> Vec<u8> {
     let mut characters = literal.chars();
@@ -144,7 +144,7 @@ pub fn string_value(literal: &str) -> Vec<u8> {
     if quote == Some('"') {
         unescape(inner)
     } else {
-        // Raw strings lose their carriage returns.
+        // Carriage returns are removed from raw strings.
         inner.bytes().filter(|byte| *byte != b'\r').collect()
     }
 }
@@ -160,7 +160,7 @@ fn unescape(inner: &str) -> Vec<u8> {
     bytes
 }
 
-/// Takes one escape off the beginning of `text`, without its backslash.
+/// Decodes the escape at the start of `text`, after its backslash, and returns the remaining input.
 fn unescape_one<'a>(text: &'a str, bytes: &mut Vec<u8>) -> &'a str {
     let Some(first) = text.chars().next() else { return text };
     let after_letter = text.get(first.len_utf8()..).unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Expressions by precedence climbing. Every tree is returned with its height, which is bounded: chains like
-//! `a + b + …` nest to the left without any recursion of the parser.
+//! Parses expressions by precedence climbing. Every tree is returned with its height, which is limited
+//! separately, because chains such as `a + b + …` nest to the left without recursion in the parser.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::ast::{BinaryExpr, BinaryOp, Expr, ExprKind, Ident, Literal, LiteralKi
 use crate::position::Span;
 use crate::token::TokenKind;
 
-/// A tree and how many levels it has.
+/// An expression and the height of its tree.
 pub(super) struct Tree {
     pub expr: Expr,
     pub height: usize,
@@ -23,7 +23,7 @@ impl Parser<'_> {
         self.nested(Self::placeholder, |parser| parser.binary(1))
     }
 
-    /// What stands for an expression that could not be read.
+    /// Returns a placeholder for an invalid expression.
     fn placeholder(&self) -> Tree {
         let literal = Literal { kind: LiteralKind::Null, text: "null".into() };
         let start = self.token.span.start;
@@ -41,7 +41,7 @@ impl Parser<'_> {
         Tree { expr: Expr { file: self.file.clone(), span, kind }, height }
     }
 
-    /// Operators of at least this precedence, left to right.
+    /// Parses left-associative operators of at least this precedence.
     fn binary(&mut self, minimum: u8) -> Tree {
         let mut left = self.power();
         loop {
@@ -56,7 +56,7 @@ impl Parser<'_> {
         }
     }
 
-    /// `^` right to left.
+    /// Parses the right-associative `^`.
     fn power(&mut self) -> Tree {
         let left = self.unary();
         if !self.at(TokenKind::Binary(BinaryOp::Power)) {
@@ -126,8 +126,8 @@ impl Parser<'_> {
         }
     }
 
-    /// `name "label" { … }` where a value belongs: reads it all to tell about it once. False if it is
-    /// something else.
+    /// Consumes a `name "label" { … }` in place of a value, so that it is reported only once. Returns false
+    /// if the input is not a block.
     fn block_as_value(&mut self, start: Span) -> bool {
         if self.at(TokenKind::String) {
             self.advance();

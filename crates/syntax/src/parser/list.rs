@@ -5,7 +5,8 @@ use crate::ast::{Expr, Ident, ObjectField};
 use crate::token::TokenKind;
 
 impl Parser<'_> {
-    /// `[ Expr {"," Expr} [","] ]` up to `until`, which is not taken; and the greatest height among them.
+    /// Parses `[ Expr {"," Expr} [","] ]` up to but excluding `until`. Returns the expressions and their
+    /// maximum height.
     pub(super) fn expressions(&mut self, until: TokenKind) -> (Vec<Expr>, usize) {
         let mut height = 0;
         let expressions = self.list(until, "missing ',' in expression list", None, |parser| {
@@ -16,8 +17,8 @@ impl Parser<'_> {
         (expressions, height)
     }
 
-    /// `[ Key "=" Expr {"," …} [","] ]` up to `}`, which is not taken; and the greatest height among the
-    /// values.
+    /// Parses `[ Key "=" Expr {"," …} [","] ]` up to but excluding `}`. Returns the fields and the maximum
+    /// height of their values.
     pub(super) fn fields(&mut self) -> (Vec<ObjectField>, usize) {
         let mut height = 0;
         let help = "the fields of an object end with commas; if this is meant as a block, leave out the `=` before its `{`";
@@ -52,7 +53,7 @@ impl Parser<'_> {
         items
     }
 
-    /// A key and, if it is quoted, its literal. What is between the quotes is taken as it is.
+    /// Parses a key and, if it is quoted, its literal. The text between the quotes is not unescaped.
     fn key(&mut self) -> (Ident, Option<std::sync::Arc<str>>) {
         match self.token.kind {
             TokenKind::Identifier => (self.ident(), None),

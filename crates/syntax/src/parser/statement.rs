@@ -6,16 +6,16 @@ use crate::lexer::is_identifier;
 use crate::position::Span;
 use crate::token::TokenKind;
 
-/// What a statement begins with: `name.of.block "label"`, or the name of an attribute.
+/// The start of a statement: `name.of.block "label"`, or the name of an attribute.
 struct Header {
     name: Vec<Ident>,
     label: Option<Ident>,
-    /// Where a label is written, even an empty one.
+    /// The span of the label, even if it is empty.
     label_span: Option<Span>,
 }
 
 impl Parser<'_> {
-    /// The statements up to `until` or the end of the file, neither of which is taken.
+    /// Parses statements up to but excluding `until` or the end of the file.
     pub(super) fn statements(&mut self, until: TokenKind) -> Vec<Stmt> {
         let mut statements = Vec::new();
         while !self.at(until) && !self.at(TokenKind::Eof) {
@@ -32,7 +32,7 @@ impl Parser<'_> {
         statements
     }
 
-    /// Skips the rest of a statement with all brackets that it opens.
+    /// Skips the rest of a statement, including any brackets that it opens.
     fn skip_statement(&mut self) {
         let mut open = 0_isize;
         while !self.at(TokenKind::Eof) {
@@ -92,7 +92,7 @@ impl Parser<'_> {
         Some(header)
     }
 
-    /// Takes the next token as an identifier, whatever it is.
+    /// Consumes the next token as an identifier, regardless of its kind.
     pub(super) fn ident(&mut self) -> Ident {
         let token = self.advance();
         Ident { name: self.text(token).into(), span: token.span }

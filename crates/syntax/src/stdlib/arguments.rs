@@ -1,4 +1,4 @@
-//! Arguments of a call, taken as Rust types.
+//! Converts the arguments of a call to Rust types.
 
 use crate::convert::{FromValue, ValueError};
 use crate::value::{CallError, Value};
@@ -8,12 +8,12 @@ use crate::value::{CallError, Value};
 pub(super) struct Arguments<'a>(pub &'a [Value]);
 
 impl<'a> Arguments<'a> {
-    /// Exactly `N` values as they are.
+    /// Returns exactly `N` unconverted values.
     pub fn values<const N: usize>(self) -> Result<&'a [Value; N], CallError> {
         self.0.try_into().map_err(|_| CallError::Arity { expected: N, got: self.0.len() })
     }
 
-    /// Exactly `N` texts.
+    /// Returns exactly `N` strings.
     pub fn texts<const N: usize>(self) -> Result<[String; N], CallError> {
         self.values::<N>()?;
         let mut texts = [const { String::new() }; N];
@@ -23,18 +23,18 @@ impl<'a> Arguments<'a> {
         Ok(texts)
     }
 
-    /// All arguments as texts.
+    /// Returns all arguments as strings.
     pub fn all_texts(self) -> Result<Vec<String>, CallError> {
         (0..self.0.len()).map(|index| self.get(index)).collect()
     }
 
-    /// The argument at `index`, converted; its zero value if there is none.
+    /// Converts the argument at `index`. A missing argument yields the type's zero value.
     pub fn get<T: FromValue>(self, index: usize) -> Result<T, CallError> {
         T::from_value(self.0.get(index).unwrap_or(&Value::Null))
             .map_err(|error| CallError::Argument { index, error })
     }
 
-    /// The items of the array at `index`; unlike [`Arguments::get`], null is none.
+    /// Returns the array at `index`. Unlike [`Arguments::get`], this rejects null.
     pub fn array(self, index: usize) -> Result<&'a [Value], CallError> {
         match self.0.get(index) {
             Some(Value::Array(items)) => Ok(items),
@@ -42,7 +42,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The bool at `index`; unlike [`Arguments::get`], null is none.
+    /// Returns the bool at `index`. Unlike [`Arguments::get`], this rejects null.
     pub fn flag(self, index: usize) -> Result<bool, CallError> {
         match self.0.get(index) {
             Some(Value::Bool(flag)) => Ok(*flag),

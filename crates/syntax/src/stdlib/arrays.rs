@@ -8,7 +8,7 @@ use super::{Arguments, object_from};
 use crate::convert::ValueError;
 use crate::value::{CallError, Number, Object, Value};
 
-/// Most items that a function yields: pairs of two lists multiply.
+/// The maximum number of items in a result. Combining two lists multiplies their sizes.
 const MAX_ITEMS: usize = 4_000_000;
 
 /// `concat(arrays…)`
@@ -23,7 +23,7 @@ pub(super) fn concat(arguments: Arguments<'_>) -> Result<Value, CallError> {
     Ok(Value::array(all))
 }
 
-/// The items of an argument as objects; targets can be read as such.
+/// Converts the items of an argument to objects. Targets can be read as objects.
 fn objects(arguments: Arguments<'_>, index: usize) -> Result<Vec<Arc<Object>>, CallError> {
     let object = |(at, item): (usize, &Value)| {
         item.to_object().ok_or_else(|| {
@@ -34,8 +34,9 @@ fn objects(arguments: Arguments<'_>, index: usize) -> Result<Vec<Arc<Object>>, C
     arguments.array(index)?.iter().enumerate().map(object).collect()
 }
 
-/// `combine_maps(left, right, keys, [passthrough])`: for every pair whose values are equal under all keys,
-/// both objects in one, where the right one wins. With `passthrough`, the left object for every other pair.
+/// `combine_maps(left, right, keys, [passthrough])`: merges every pair of objects whose values are equal for
+/// all `keys`, with the right object taking precedence. With `passthrough`, every other pair yields the left
+/// object.
 pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError> {
     if !(3..=4).contains(&arguments.0.len()) {
         return Err(CallError::Other(format!("expected 3 or 4 args, got {}", arguments.0.len())));
@@ -64,7 +65,7 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
     Ok(Value::array(combined))
 }
 
-/// Unlike `==`, numbers of different kinds differ.
+/// Compares like `==`, except that numbers of different kinds are unequal.
 fn same(left: &Value, right: &Value) -> bool {
     match (left, right) {
         (Value::Number(Number::Int(left)), Value::Number(Number::Int(right))) => left == right,

@@ -25,7 +25,7 @@ fn is_zero(value: &Value) -> bool {
     }
 }
 
-/// The text of a secret, in the open. Plain strings are accepted.
+/// Converts a secret to a plain string. Plain strings are also accepted.
 pub(super) fn nonsensitive(arguments: Arguments<'_>) -> Result<Value, CallError> {
     arguments.values::<1>()?;
     let secret: Secret = arguments.get(0)?;

@@ -1,4 +1,4 @@
-//! `encoding.*` for base64 and URLs. JSON and YAML have files of their own.
+//! `encoding.*` for base64 and URLs. JSON and YAML are in separate modules.
 
 use base64::Engine as _;
 use base64::alphabet;
@@ -9,7 +9,7 @@ use super::arguments::bad_argument;
 use crate::eval::text;
 use crate::value::{CallError, Value};
 
-/// Go's decoder does not look at the bits that padding leaves over.
+/// Go's decoder ignores the trailing bits before the padding.
 const CONFIG: GeneralPurposeConfig = GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true);
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, CONFIG);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, CONFIG);
@@ -26,7 +26,7 @@ pub(super) fn from_url_base64(arguments: Arguments<'_>) -> Result<Value, CallErr
 
 fn decoded(engine: &GeneralPurpose, arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [encoded] = arguments.texts()?;
-    // Line feeds are not part of the text, as in Go.
+    // Line breaks are ignored, as in Go.
     let encoded: String = encoded.chars().filter(|character| !matches!(character, '\r' | '\n')).collect();
     match engine.decode(encoded) {
         Ok(bytes) => Ok(Value::Bytes(bytes.into())),

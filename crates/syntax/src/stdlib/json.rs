@@ -14,12 +14,12 @@ pub(super) fn from_json(arguments: Arguments<'_>) -> Result<Value, CallError> {
     Ok(value(json, &|number| Number::Float(number.as_f64().unwrap_or_default())))
 }
 
-/// A text as JSON, at most 128 levels deep.
+/// Parses JSON, at most 128 levels deep.
 pub(super) fn parsed(text: &str) -> Result<Json, CallError> {
     serde_json::from_str(text).map_err(|error| bad_argument(0, format!("is not valid JSON: {error}")))
 }
 
-/// JSON as a value.
+/// Converts JSON to a value.
 pub(super) fn value(json: Json, number: &dyn Fn(&serde_json::Number) -> Number) -> Value {
     match json {
         Json::Null => Value::Null,
@@ -33,7 +33,7 @@ pub(super) fn value(json: Json, number: &dyn Fn(&serde_json::Number) -> Number) 
     }
 }
 
-/// Integers stay integers.
+/// Converts a JSON number, preserving integers.
 #[cfg(feature = "all")]
 pub(super) fn natural(number: &serde_json::Number) -> Number {
     match (number.as_i64(), number.as_u64()) {
@@ -43,7 +43,7 @@ pub(super) fn natural(number: &serde_json::Number) -> Number {
     }
 }
 
-/// `to_json(object)`: keys sorted; secrets are refused.
+/// `to_json(object)`: sorts keys and rejects secrets.
 pub(super) fn to_json(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [value] = arguments.values()?;
     let Value::Object(_) = value else {
@@ -87,7 +87,7 @@ fn write(out: &mut String, value: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// As Go writes floats to JSON: with an exponent only outside of 1e-6 to 1e21.
+/// Formats a float like Go's JSON encoder, which uses an exponent only outside the range from 1e-6 to 1e21.
 fn float(number: f64) -> Result<String, String> {
     if !number.is_finite() {
         return Err(format!("JSON cannot hold {number}"));
@@ -99,7 +99,7 @@ fn float(number: f64) -> Result<String, String> {
     Ok(if text.contains("e-") { text } else { text.replace('e', "e+") })
 }
 
-/// A text in quotes. Go escapes what could be taken for markup.
+/// Quotes a string. Like Go, this escapes characters that are special in HTML.
 fn string(text: &str) -> String {
     let quoted = Json::from(text).to_string();
     let mut escaped = String::with_capacity(quoted.len());

@@ -1,4 +1,4 @@
-//! `json_path`: what a path finds in a JSON text.
+//! `json_path`: queries a JSON string with a JSONPath expression.
 
 use std::borrow::Cow;
 
@@ -9,11 +9,11 @@ use super::arguments::bad_argument;
 use super::json::{natural, parsed, value};
 use crate::value::{CallError, Value};
 
-/// Longest path that is parsed: the parser recurses.
+/// The maximum length of a path, because the parser is recursive.
 const MAX_PATH: usize = 2048;
 
-/// `json_path(json, path)`: always an array. A leading `$` can be left out, names after a dot may hold dashes
-/// and the like, and filters know `=~`, as in Alloy's dialect.
+/// `json_path(json, path)`: always returns an array. As in Alloy's dialect, the leading `$` is optional,
+/// names after a dot may contain characters such as dashes, and filters support `=~`.
 pub(super) fn json_path(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [json, path] = arguments.texts()?;
     if path.len() > MAX_PATH {
@@ -32,7 +32,7 @@ pub(super) fn json_path(arguments: Arguments<'_>) -> Result<Value, CallError> {
     Ok(Value::array(items.collect()))
 }
 
-/// The path in the spelling of RFC 9535: begins with `$`, unusual names in brackets.
+/// Rewrites a path in RFC 9535 syntax, with a leading `$` and unusual names in brackets.
 fn portable(path: &str) -> String {
     let mut rest = path.strip_prefix(['$', '@']).unwrap_or(path);
     let mut portable = "$".to_owned();
@@ -56,7 +56,7 @@ fn portable(path: &str) -> String {
     portable
 }
 
-/// Takes the name at the beginning of `rest`, and writes it as `.name` or `['name']`.
+/// Consumes the name at the start of `rest` and writes it as `.name` or `['name']`.
 fn push_name<'a>(portable: &mut String, dots: &str, rest: &'a str) -> &'a str {
     let (name, after) = rest.split_at(rest.find(['.', '[']).unwrap_or(rest.len()));
     let plain = name.chars().all(|character| character == '_' || character.is_alphanumeric())
@@ -73,7 +73,7 @@ fn push_name<'a>(portable: &mut String, dots: &str, rest: &'a str) -> &'a str {
     after
 }
 
-/// A filter with `search(@.a, "b")` in place of `@.a =~ /b/`.
+/// Rewrites `@.a =~ /b/` in a filter as `search(@.a, "b")`.
 fn with_searches(filter: &str) -> Cow<'_, str> {
     let Some((at, _)) = outside_quotes(filter)
         .find(|(at, _)| filter[*at..].starts_with("=~") || filter[*at..].starts_with("~="))
@@ -94,7 +94,7 @@ fn with_searches(filter: &str) -> Cow<'_, str> {
     ))
 }
 
-/// The text of `/pattern/` or `"pattern"` at the beginning, and what follows.
+/// Parses a leading `/pattern/` or `"pattern"`, and returns it with the remaining input.
 fn pattern(text: &str) -> Option<(String, &str)> {
     let quote = text.chars().next().filter(|quote| matches!(quote, '/' | '"' | '\''))?;
     let mut pattern = String::new();
@@ -104,7 +104,7 @@ fn pattern(text: &str) -> Option<(String, &str)> {
             '\\' if !escaped => escaped = true,
             end if end == quote && !escaped => return Some((pattern, &text[at + 1..])),
             other => {
-                // Only the quote need not stay escaped.
+                // Only the delimiter is unescaped.
                 pattern.push_str(if escaped && other != quote { "\\" } else { "" });
                 pattern.push(other);
                 escaped = false;
@@ -129,7 +129,7 @@ fn outside_quotes(text: &str) -> impl Iterator<Item = (usize, char)> {
     })
 }
 
-/// How far a bracket reaches: to its partner, whatever quotes and brackets are inside.
+/// Returns the offset after the matching closing bracket, skipping quoted text and nested brackets.
 fn bracket_end(text: &str) -> usize {
     let (mut depth, mut quote, mut escaped) = (0_usize, None, false);
     for (index, character) in text.char_indices() {

@@ -1,5 +1,5 @@
-//! Go's `fmt.Sprintf` for the values of the language. It never fails: what is wrong with a format is told in
-//! its result, as in `%!d(string=x)`.
+//! Go's `fmt.Sprintf` for the values of the language. It never fails; format errors appear in the result, as
+//! in `%!d(string=x)`.
 
 mod directive;
 mod float;
@@ -20,7 +20,7 @@ pub(super) fn holds_secret(value: &Value) -> bool {
     }
 }
 
-/// The format with its directives replaced by the arguments.
+/// Substitutes the arguments for the directives in `format`.
 pub(super) fn sprintf(format: &str, arguments: &[Value]) -> String {
     let mut out = String::new();
     let mut reader = Reader::new(format, arguments);
@@ -53,7 +53,7 @@ fn write_directive(out: &mut String, directive: &Directive, arguments: &[Value])
     }
 }
 
-/// Arguments that no directive asked for.
+/// Writes the arguments that no directive used.
 fn write_surplus(out: &mut String, surplus: &[Value]) {
     if surplus.is_empty() {
         return;

@@ -1,22 +1,22 @@
-//! How settled features are, and the gate that keeps unsettled ones out.
+//! Stability levels, and the check that rejects features below the configured level.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// How settled a feature is. A process runs features of its minimum level and above.
+/// The stability of a feature. A process allows features at or above its minimum level.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Stability {
-    /// May change or vanish at any time.
+    /// The feature may change or be removed at any time.
     Experimental,
-    /// Mostly settled.
+    /// The feature is mostly stable.
     PublicPreview,
-    /// Settled.
+    /// The feature is stable.
     #[default]
     GenerallyAvailable,
 }
 
 impl Stability {
-    /// As the command line spells it: `generally-available`.
+    /// Returns the name used on the command line, such as `generally-available`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -26,8 +26,8 @@ impl Stability {
         }
     }
 
-    /// Why something of this level may not run below `minimum`, in Alloy's words; `what` is like `component
-    /// "x.y"`.
+    /// Returns Alloy's error message if this level is below `minimum`. `what` describes the feature, as in
+    /// `component "x.y"`.
     #[must_use]
     pub fn gate(self, what: &str, minimum: Self) -> Option<String> {
         (self < minimum).then(|| {

@@ -1,4 +1,4 @@
-//! `string.*`: Go's functions on texts.
+//! `string.*`: string functions with Go's semantics.
 
 use super::{Arguments, sprintf};
 use crate::eval::MAX_TEXT_BYTES;
@@ -8,7 +8,7 @@ fn text(text: impl AsRef<str>) -> Value {
     Value::String(text.as_ref().into())
 }
 
-/// A text of a known length, unless it would be too long.
+/// Builds a string of a known length, unless it would exceed the size limit.
 fn bounded(length: usize, build: impl FnOnce() -> String) -> Result<Value, CallError> {
     if length > MAX_TEXT_BYTES {
         return Err(CallError::Other(format!("yields more than {MAX_TEXT_BYTES} bytes")));
@@ -16,8 +16,8 @@ fn bounded(length: usize, build: impl FnOnce() -> String) -> Result<Value, CallE
     Ok(text(build()))
 }
 
-/// `format(format, arguments…)`: Go's `Sprintf`, which never fails. With secrets among the arguments, the
-/// result is a secret (Alloy would tell them).
+/// `format(format, arguments…)`: Go's `Sprintf`, which never fails. If an argument contains a secret, the
+/// result is a secret, whereas Alloy would reveal it.
 pub(super) fn format(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let Some((_, rest)) = arguments.0.split_first() else {
         return Err(CallError::ArityAtLeast { expected: 1, got: 0 });
@@ -40,7 +40,7 @@ pub(super) fn join(arguments: Arguments<'_>) -> Result<Value, CallError> {
     bounded(length, || parts.join(&separator))
 }
 
-/// `replace(text, old, new)`: all occurrences; an empty `old` is found around every character.
+/// `replace(text, old, new)`: replaces all occurrences. An empty `old` matches around every character.
 pub(super) fn replace(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [whole, old, new] = arguments.texts()?;
     let occurrences = whole.matches(&*old).count();
@@ -71,7 +71,8 @@ pub(super) fn to_lower(arguments: Arguments<'_>) -> Result<Value, CallError> {
     ))
 }
 
-/// `to_upper(text)`: character by character, as Go does; those that would become several stay.
+/// `to_upper(text)`: character by character, as Go does. A character that would expand to several is
+/// unchanged.
 pub(super) fn to_upper(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [whole] = arguments.texts()?;
     let upper = |character: char| {
@@ -81,19 +82,19 @@ pub(super) fn to_upper(arguments: Arguments<'_>) -> Result<Value, CallError> {
     Ok(text(whole.chars().map(upper).collect::<String>()))
 }
 
-/// `trim(text, cutset)`: takes all characters of the cutset off both ends.
+/// `trim(text, cutset)`: removes all characters in `cutset` from both ends.
 pub(super) fn trim(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [whole, cutset] = arguments.texts()?;
     Ok(text(whole.trim_matches(|character| cutset.contains(character))))
 }
 
-/// `trim_prefix(text, prefix)`: once.
+/// `trim_prefix(text, prefix)`: removes the prefix once.
 pub(super) fn trim_prefix(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [whole, prefix] = arguments.texts()?;
     Ok(text(whole.strip_prefix(&*prefix).unwrap_or(&whole)))
 }
 
-/// `trim_suffix(text, suffix)`: once.
+/// `trim_suffix(text, suffix)`: removes the suffix once.
 pub(super) fn trim_suffix(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [whole, suffix] = arguments.texts()?;
     Ok(text(whole.strip_suffix(&*suffix).unwrap_or(&whole)))

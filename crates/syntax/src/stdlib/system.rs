@@ -1,4 +1,4 @@
-//! What comes from the surrounding system: `constants`, `sys.env`, `file.path_join`.
+//! Functions and constants related to the host: `constants`, `sys.env` and `file.path_join`.
 
 use std::env::consts;
 
@@ -17,7 +17,7 @@ pub(super) fn constants(version: &str) -> Object {
     ])
 }
 
-/// `1.2.3` and `v1.2.3` become `v1.2.3`, nothing becomes `v0.0.0`.
+/// `1.2.3` and `v1.2.3` become `v1.2.3`, and an empty version becomes `v0.0.0`.
 fn normalised(version: &str) -> String {
     match version.strip_prefix('v').unwrap_or(version) {
         "" => "v0.0.0".to_owned(),
@@ -44,7 +44,8 @@ fn go_arch(arch: &str) -> &str {
     }
 }
 
-/// Without a system call of our own: Linux shows the name in `/proc`, shells and Windows in the environment.
+/// Reads the hostname without a direct system call: from `/proc` on Linux, or from the environment that
+/// shells and Windows set.
 fn hostname() -> String {
     std::fs::read_to_string("/proc/sys/kernel/hostname")
         .ok()
@@ -62,12 +63,12 @@ pub(super) fn env(arguments: Arguments<'_>) -> Result<Value, CallError> {
 
 /// An environment variable, if it is set.
 pub(crate) fn variable(name: &str) -> Option<std::ffi::OsString> {
-    // Such names cannot be set, and asking for them may panic.
+    // Such names cannot be set, and looking them up may panic.
     let possible = !name.is_empty() && !name.contains(['=', '\0']);
     possible.then(|| std::env::var_os(name)).flatten()
 }
 
-/// The parts joined with `/`, empty ones left out, `.` and `..` resolved where the text allows.
+/// Joins the non-empty parts with `/`, and resolves `.` and `..` lexically.
 pub(super) fn path_join(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let parts = arguments.all_texts()?;
     let parts: Vec<&str> = parts.iter().map(String::as_str).filter(|part| !part.is_empty()).collect();

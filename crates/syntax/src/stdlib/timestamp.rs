@@ -1,11 +1,11 @@
-//! Dates in YAML: Go's decoder makes a time of `2020-01-01` that is not quoted, and Alloy a text of it again,
-//! `2020-01-01T00:00:00Z`.
+//! Normalizes dates in YAML. Go's decoder parses an unquoted `2020-01-01` as a time, which Alloy then formats
+//! as `2020-01-01T00:00:00Z`.
 
 use std::borrow::Cow;
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
-/// The YAML with each unquoted date written as Alloy shows it.
+/// Rewrites each unquoted date in the format that Alloy produces.
 pub(super) fn with_full_dates(yaml: &str) -> Cow<'_, str> {
     let mut dates = Vec::new();
     for event in Parser::new_from_str(yaml) {
@@ -13,7 +13,7 @@ pub(super) fn with_full_dates(yaml: &str) -> Cow<'_, str> {
             Ok((Event::Scalar(value, ScalarStyle::Plain, _, None), span)) => {
                 dates.extend(span.byte_range().zip(full(&value)))
             }
-            // What follows is not read, and errors are told by whoever reads the rest.
+            // Later documents are ignored, and the caller's parser reports syntax errors.
             Ok((Event::DocumentEnd, _)) | Err(_) => break,
             Ok(_) => {}
         }

@@ -10,7 +10,7 @@ use crate::yaml::with_options;
 /// `from_yaml(text)`: the first document; integers stay integers, unlike those of JSON.
 pub(super) fn from_yaml(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [text] = arguments.texts()?;
-    // YAML 1.2 booleans, leading zeros as octal, as the Go library of Alloy reads them.
+    // Like the Go library that Alloy uses, read YAML 1.2 booleans and treat leading zeros as octal.
     let options = serde_saphyr::options! {
         strict_booleans: true,
         legacy_octal_numbers: true,

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use super::{Object, Value};
 
-/// A value that the language carries but does not look into: a receiver, a target, relabel rules.
+/// A value that is opaque to the language, such as a receiver, a target or relabel rules.
 ///
-/// A capsule that answers [`Capsule::to_object`] can be read with `.name` and `["name"]` and assigned where a
-/// map is expected.
+/// A capsule that implements [`Capsule::to_object`] can be read with `.name` and `["name"]`, and can be
+/// assigned where a map is expected.
 pub trait Capsule: Any + Debug + Send + Sync {
     /// The name in messages: `expected capsule("prometheus.Interceptor"), got …`.
     fn type_name(&self) -> &str;
@@ -17,13 +17,13 @@ pub trait Capsule: Any + Debug + Send + Sync {
     /// Deep equality; decides whether changed exports are propagated.
     fn equals(&self, other: &dyn Capsule) -> bool;
 
-    /// Whether data goes to whoever exports it, rather than to whoever refers to it: the direction in which a
-    /// graph is drawn.
+    /// Returns whether data flows to the component that exports the capsule, rather than to the one that
+    /// refers to it. This determines the direction of edges in the graph.
     fn is_sink(&self) -> bool {
         false
     }
 
-    /// A field by name. The default looks into [`Capsule::to_object`].
+    /// Returns a field by name. The default implementation uses [`Capsule::to_object`].
     fn field(&self, name: &str) -> Option<Value> {
         self.to_object()?.get(name).cloned()
     }
@@ -36,13 +36,13 @@ pub trait Capsule: Any + Debug + Send + Sync {
     /// The capsule as `Any`, always `self`.
     fn as_any(&self) -> &dyn Any;
 
-    /// What the UI shows in place of the value. Must not tell secrets.
+    /// Returns the text that the UI shows for the value. It must not reveal secrets.
     fn display(&self) -> String {
         format!("capsule({:?})", self.type_name())
     }
 }
 
-/// The capsule as its own type.
+/// Downcasts a capsule to its concrete type.
 pub(super) fn downcast<T: Capsule>(capsule: Arc<dyn Capsule>) -> Option<Arc<T>> {
     let any: Arc<dyn Any + Send + Sync> = capsule;
     any.downcast().ok()

@@ -30,10 +30,10 @@ impl Function {
         &self.name
     }
 
-    /// Calls it.
+    /// Calls the function.
     ///
     /// # Errors
-    /// What the function says against its arguments.
+    /// Returns the function's error, such as for invalid arguments.
     pub fn call(&self, arguments: &[Value]) -> Result<Value, CallError> {
         (self.body)(arguments)
     }
@@ -51,28 +51,28 @@ pub enum CallError {
     /// Wrong number of arguments.
     #[error("expected {expected} args, got {got}")]
     Arity {
-        /// How many there should be.
+        /// The expected number of arguments.
         expected: usize,
-        /// How many there are.
+        /// The actual number of arguments.
         got: usize,
     },
-    /// Too few arguments for a function that takes any number above.
+    /// Too few arguments for a variadic function.
     #[error("expected at least {expected} args, got {got}")]
     ArityAtLeast {
-        /// How many there should be at least.
+        /// The minimum number of arguments.
         expected: usize,
-        /// How many there are.
+        /// The actual number of arguments.
         got: usize,
     },
-    /// The argument at `index` (from 0) does not fit.
+    /// An argument is invalid.
     #[error("argument {}: {error}", index + 1)]
     Argument {
-        /// Which argument, from 0.
+        /// The 0-based index of the argument.
         index: usize,
-        /// Why it does not fit.
+        /// The reason why the argument is invalid.
         error: ValueError,
     },
-    /// Anything else.
+    /// Any other error.
     #[error("{0}")]
     Other(String),
 }

@@ -1,4 +1,4 @@
-//! Numbers: one type to the language, three kinds inside.
+//! Numbers, which are one type in the language and have three internal representations.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -15,7 +15,7 @@ pub enum Number {
 }
 
 impl Number {
-    /// As a float, rounded to the nearest.
+    /// Converts to the nearest float.
     #[must_use]
     #[expect(clippy::cast_precision_loss, reason = "the language's own conversion")]
     pub const fn to_f64(self) -> f64 {
@@ -26,7 +26,7 @@ impl Number {
         }
     }
 
-    /// As a signed integer: floats are truncated towards zero and capped, unsigned ones wrap.
+    /// Converts to a signed integer. Floats truncate toward zero and saturate; unsigned integers wrap.
     #[must_use]
     pub const fn to_i64(self) -> i64 {
         match self {
@@ -37,7 +37,7 @@ impl Number {
         }
     }
 
-    /// As an unsigned integer: floats are truncated towards zero and capped, signed ones wrap.
+    /// Converts to an unsigned integer. Floats truncate toward zero and saturate; signed integers wrap.
     #[must_use]
     pub const fn to_u64(self) -> u64 {
         match self {
@@ -59,7 +59,7 @@ impl Number {
     }
 }
 
-/// By value, across kinds: the arithmetic kind is that of the promotion.
+/// Compares by value across kinds. If either number is a float, both are compared as floats.
 impl PartialOrd for Number {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         match (*self, *other) {
@@ -78,7 +78,7 @@ impl PartialEq for Number {
     }
 }
 
-/// Floats in the shortest form without exponent that reads back as the same number.
+/// Floats use the shortest form without an exponent that round-trips.
 impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,4 +1,4 @@
-//! Values by name.
+//! Objects, which map names to values.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::{IntoIter, Iter};
@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use super::Value;
 
-/// Values by name, sorted by it.
+/// A map from names to values, sorted by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Object(BTreeMap<Arc<str>, Value>);
 
 impl Object {
-    /// No fields.
+    /// Creates an empty object.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())
@@ -23,12 +23,12 @@ impl Object {
         self.0.get(name)
     }
 
-    /// Sets a field; the last one set wins.
+    /// Sets a field and returns its previous value.
     pub fn insert(&mut self, name: impl Into<Arc<str>>, value: Value) -> Option<Value> {
         self.0.insert(name.into(), value)
     }
 
-    /// Takes a field out.
+    /// Removes a field.
     pub fn remove(&mut self, name: &str) -> Option<Value> {
         self.0.remove(name)
     }
@@ -38,7 +38,7 @@ impl Object {
         self.0.get_mut(name)
     }
 
-    /// How many fields there are.
+    /// Returns the number of fields.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.len()

@@ -1,9 +1,9 @@
-//! Text that is never shown: it prints as `(secret)` wherever it goes.
+//! Secret strings, which always print as `(secret)`.
 
 use std::fmt;
 use std::sync::Arc;
 
-/// What a secret prints as.
+/// The text that is printed instead of a secret.
 pub(crate) const HIDDEN: &str = "(secret)";
 
 /// A password, token or key. `Debug` and `Display` print `(secret)`.
@@ -11,18 +11,18 @@ pub(crate) const HIDDEN: &str = "(secret)";
 pub struct Secret(Arc<str>);
 
 impl Secret {
-    /// Hides a text.
+    /// Wraps a string as a secret.
     pub fn new(text: impl Into<Arc<str>>) -> Self {
         Self(text.into())
     }
 
-    /// The text itself, for the one place that sends it.
+    /// Returns the secret text, for the code that must send it.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.0
     }
 
-    /// Whether there is no text at all: the zero value.
+    /// Returns whether the text is empty, which is the zero value.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -47,7 +47,7 @@ impl fmt::Display for Secret {
     }
 }
 
-/// A text that may be a secret: prints as itself only if it is not.
+/// A string that may be a secret. It prints as itself only if it is not.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct OptionalSecret {
     secret: bool,
@@ -55,12 +55,12 @@ pub struct OptionalSecret {
 }
 
 impl OptionalSecret {
-    /// A text that may be shown.
+    /// Creates a non-secret string.
     pub fn plain(text: impl Into<Arc<str>>) -> Self {
         Self { secret: false, text: text.into() }
     }
 
-    /// A text that may not be shown.
+    /// Creates a secret string.
     pub fn hidden(text: impl Into<Arc<str>>) -> Self {
         Self { secret: true, text: text.into() }
     }
@@ -71,7 +71,7 @@ impl OptionalSecret {
         self.secret
     }
 
-    /// The text itself.
+    /// Returns the text, even if it is secret.
     #[must_use]
     pub fn expose(&self) -> &str {
         &self.text
@@ -83,7 +83,7 @@ impl OptionalSecret {
         (!self.secret).then_some(&*self.text)
     }
 
-    /// Whether there is no text at all: the zero value.
+    /// Returns whether the text is empty, which is the zero value.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.text.is_empty()

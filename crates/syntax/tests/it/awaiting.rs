@@ -4,7 +4,7 @@ use std::any::Any;
 
 use syntax::{Block, Capsule, Diagnostics, FromValue, Scope, ToValue as _, Value, ValueError, decode_str};
 
-/// Comes from a component only.
+/// A type whose values come only from components.
 #[derive(Clone, Debug, PartialEq)]
 struct Wire(&'static str);
 
@@ -131,7 +131,7 @@ fn only_whole_names_are_awaited() {
     assert_eq!(errors, ["2:7: identifier \"later\" does not exist", "3:8: identifier \"a\" does not exist"]);
 }
 
-/// A scope as the runtime makes it: with an example of what each component exports.
+/// Builds a scope as the runtime does, with a placeholder for each component's exports.
 fn with_exports() -> Scope {
     #[derive(Block)]
     struct Exports {
@@ -154,7 +154,7 @@ struct Typed {
     secret: syntax::Secret,
 }
 
-/// What is wrong with an attribute, and what would help.
+/// Returns an attribute's error message and help.
 fn wrong(body: &str) -> Option<(String, Option<String>)> {
     let errors = decode_str::<Typed>(body, &with_exports()).map(drop).err()?;
     errors.iter().next().map(|error| (error.message.clone(), error.help.clone()))

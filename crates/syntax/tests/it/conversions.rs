@@ -1,4 +1,4 @@
-//! Conversions on assignment: what fits what, and how it is told.
+//! Tests conversions on assignment and their error messages.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -302,7 +302,7 @@ impl Capsule for Target {
     }
 }
 
-/// A capsule that can be read as nothing.
+/// A capsule that cannot be read as an object.
 #[derive(Debug)]
 struct Receiver;
 

@@ -1,4 +1,4 @@
-//! What decoding and the static check say about wrong bodies.
+//! Tests the errors that decoding and the static check report for invalid bodies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -83,7 +83,7 @@ fn validation_runs_last_on_squashed_and_nested_blocks_too() {
     assert_eq!(messages(&errors), ["f:1:1: insecure excludes ca_file"]);
     let errors = decode("url = \"x\"\nbasic_auth {\n\tusername = \"\"\n\tpassword = \"\"\n}").unwrap_err();
     assert_eq!(messages(&errors), ["f:2:1: username must not be empty"]);
-    // Not on top of other errors.
+    // Validation does not run if there are other errors.
     let errors = decode("insecure = true\nca_file = \"c\"").unwrap_err();
     assert_eq!(messages(&errors), ["f:1:1: missing required attribute \"url\""]);
 }

@@ -1,4 +1,4 @@
-//! How diagnostics print and are drawn.
+//! Tests how diagnostics are formatted and rendered.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ fn diagnostic(file: &str, start: (u32, u32), end: (u32, u32), message: &str) -> 
     Diagnostic::error(&file, Span::new(position(start), position(end)), message)
 }
 
-/// Draws one error in the file `t`.
+/// Renders one error in the file `t`.
 fn drawn(source: &str, start: (u32, u32), end: (u32, u32)) -> String {
     let sources: Sources = [("t", source)].into_iter().collect();
     Diagnostics::from(diagnostic("t", start, end, "msg")).render(&sources, false)

@@ -1,10 +1,11 @@
-//! What fails for want of an environment variable: a warning that names it, in place of the error.
+//! Tests that a failure caused by an unset environment variable is reported as a warning that names the
+//! variable.
 
 use std::collections::BTreeMap;
 
 use syntax::{Block, Severity, StdlibOptions, decode_str, stdlib};
 
-/// Nobody sets it.
+/// A variable that is never set.
 const UNSET: &str = "SYNTAX_TEST_NEVER_SET";
 
 #[derive(Block)]

@@ -1,15 +1,15 @@
-//! What expressions mean, as tables: the facts of the language that were checked against Alloy.
+//! Table-driven tests of expression semantics, which were checked against Alloy.
 
 use crate::expressions::{error, value};
 
-/// Expressions and their values as the language spells them.
+/// Asserts the value of each expression, in source syntax.
 fn assert_values(table: &[(&str, &str)]) {
     for (expression, expected) in table {
         assert_eq!(value(expression), *expected, "{expression}");
     }
 }
 
-/// Expressions and the messages of their errors.
+/// Asserts the error message of each expression.
 fn assert_errors(table: &[(&str, &str)]) {
     for (expression, expected) in table {
         assert_eq!(error(expression), *expected, "{expression}");
@@ -67,7 +67,7 @@ fn arithmetic_truncates_wraps_and_promotes() {
         ("0 ^ 5", "0"),
         ("2 ^ 63", "-9223372036854775808"),
         ("2 ^ 0.5 > 1.41", "true"),
-        // Alloy returns the base, which nobody was promised.
+        // Alloy returns the base, which is undocumented.
         ("2 ^ -1", "0.5"),
     ]);
     assert_errors(&[

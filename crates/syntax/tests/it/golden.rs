@@ -1,5 +1,6 @@
-//! Golden files: `golden/format/*.alloy` beside their formatted text, `golden/diagnostics/*.alloy` beside the
-//! drawn diagnostics. `UPDATE_GOLDEN=1 cargo test -p syntax --test golden` renews the answers.
+//! Golden file tests. Each `golden/format/*.alloy` is stored next to its formatted text, and each
+//! `golden/diagnostics/*.alloy` next to its rendered diagnostics. `UPDATE_GOLDEN=1 cargo test -p syntax
+//! --test it golden` regenerates the expected output.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +17,7 @@ fn inputs(folder: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Compares with the answer beside the input, or renews it.
+/// Compares with the expected output next to the input, or regenerates it.
 fn compare(input: &Path, extension: &str, actual: &str) {
     let answer = input.with_extension(extension);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {

@@ -1,10 +1,11 @@
-//! What no input may do: panic, overflow the stack, grow without bound, or change when formatted twice.
+//! Tests that no input causes a panic, a stack overflow or unbounded growth, and that formatting is
+//! idempotent.
 
 use proptest::prelude::*;
 use syntax::{MAX_SOURCE_BYTES, Scope, StdlibOptions, stdlib};
 
-/// Parses, formats, evaluates, compares and drops, as deep as it goes, on a thread with as little stack as
-/// any of ours.
+/// Parses, formats, evaluates, compares and drops `source` at full depth, on a thread with the smallest stack
+/// that the collector uses.
 fn exercise(source: String) -> Vec<String> {
     let run = move || {
         let (file, diagnostics) = syntax::parse("f", &source);
@@ -72,7 +73,7 @@ fn nesting_below_the_bound_works() {
 
 #[test]
 fn a_tree_may_not_be_higher_than_its_bound_however_it_is_built() {
-    // Each level of brackets holds a chain whose far end holds the next level.
+    // Each bracket level holds a chain whose deepest operand is the next level.
     let mut source = "1".to_owned();
     for _ in 0..60 {
         source = format!("({source}{})", " + 1".repeat(400));
@@ -99,7 +100,7 @@ fn the_size_of_a_source_has_a_bound() {
     assert!(syntax::source_from_bytes("f", source.as_bytes()).is_err());
 }
 
-/// Texts that look like configurations: pieces of the language in any order.
+/// Generates configuration-like text from language fragments in any order.
 fn pieces() -> impl Strategy<Value = String> {
     let piece = prop::sample::select(vec![
         "a",
@@ -152,7 +153,7 @@ fn pieces() -> impl Strategy<Value = String> {
     prop::collection::vec(piece, 0..40).prop_map(|pieces| pieces.concat())
 }
 
-/// Configurations that parse, with comments and line breaks in odd places.
+/// Generates valid configurations with comments and line breaks in unusual positions.
 fn statements() -> impl Strategy<Value = String> {
     let before = prop::sample::select(vec!["", " ", "/* c */"]);
     let after = prop::sample::select(vec!["", " ", "/* c */", " /* d\ne */ ", "\n", " // c\n"]);
@@ -182,7 +183,7 @@ fn statements() -> impl Strategy<Value = String> {
     prop::collection::vec(statement, 0..8).prop_map(|statements| statements.concat())
 }
 
-/// Formats; what comes out must parse without any warning, mean the same, and stay as it is.
+/// Formats `source` and checks that the result parses without warnings, has the same meaning, and is stable.
 fn check_format(source: &str) -> Result<bool, TestCaseError> {
     let Ok(formatted) = syntax::format("f", source) else { return Ok(false) };
     let (file, diagnostics) = syntax::parse("f", &formatted);

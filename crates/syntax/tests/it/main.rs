@@ -1,6 +1,6 @@
-//! The language through its public interface.
+//! Tests of the language through its public interface.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod awaiting;
 mod blocks;

@@ -1,4 +1,4 @@
-//! The standard library, as tables.
+//! Table-driven tests of the standard library.
 
 use crate::expressions::{error, evaluate, evaluate_in, value, warnings};
 use syntax::{Severity, Stability, StdlibOptions, stdlib};
@@ -101,7 +101,7 @@ fn maps_are_combined_where_all_keys_agree_and_the_right_one_wins() {
         (r#"array.combine_maps([{a = 1}], [{b = 1}], ["a"])"#, "[]"),
         // Numbers of different kinds differ.
         (r#"array.combine_maps([{a = 1}], [{a = 1.0}], ["a"])"#, "[]"),
-        // Once per pair that does not match: that is how Alloy has it.
+        // As in Alloy, the left object is emitted once per non-matching pair.
         (
             r#"array.combine_maps([{a = "1"}], [{a = "2"}, {a = "1"}, {a = "3"}], ["a"], true)"#,
             r#"[{a = "1"}, {a = "1"}, {a = "1"}]"#,
@@ -195,7 +195,7 @@ fn base64_is_padded_and_decodes_to_bytes() {
         (r#"encoding.to_URLbase64("hello?>")"#, "\"aGVsbG8_Pg==\""),
         (r#"encoding.from_URLbase64("aGVsbG8_Pg==")"#, "\"hello?>\""),
         (r#"encoding.to_base64(encoding.from_base64("//8="))"#, "\"//8=\""),
-        // An argument is an assignment: bytes become a text there.
+        // Passing an argument is an assignment, so bytes are converted to a string.
         (r#"string.join([encoding.from_base64("YQ==")], "")"#, "\"a\""),
     ]);
     assert!(error(r#"encoding.from_base64("aGVsbG8")"#).contains("is not valid base64"));

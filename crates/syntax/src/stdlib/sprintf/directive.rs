@@ -2,10 +2,10 @@
 
 use crate::value::{Number, Value};
 
-/// Go takes larger widths and precisions for mistakes.
+/// The maximum width and precision. Go treats larger values as errors.
 const MAX_SIZE: usize = 1_000_000;
 
-/// A directive and which argument it takes.
+/// A directive and its operand.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "Go's flags")]
 pub(super) struct Directive {
@@ -22,23 +22,23 @@ pub(super) struct Directive {
     pub bad_precision: bool,
 }
 
-/// What a directive stands for.
+/// The operand of a directive.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Operand {
     /// The format ends within the directive.
     NoVerb,
     /// `%%`
     Percent,
-    /// The index in brackets is none.
+    /// The index in brackets is invalid.
     BadIndex,
-    /// There are not that many arguments.
+    /// There are too few arguments.
     Missing,
     /// The argument at this index.
     Argument(usize),
 }
 
 impl Directive {
-    /// A verb without anything.
+    /// Creates a directive without flags, width or precision.
     pub const fn plain(verb: char) -> Self {
         Self {
             verb,
@@ -56,16 +56,16 @@ impl Directive {
     }
 }
 
-/// Walks through a format.
+/// A parser for a format string.
 pub(super) struct Reader<'a> {
     rest: &'a str,
     arguments: &'a [Value],
     next: usize,
-    /// Whether any directive named its argument: then surplus arguments are no mistake.
+    /// Whether any directive has an explicit index, in which case unused arguments are not an error.
     reordered: bool,
-    /// Whether the index in the current directive is usable.
+    /// Whether the index of the current directive is valid.
     good_index: bool,
-    /// Whether an index was read last, which the verb must not follow after a `.`.
+    /// Whether the last parsed element was an index, which must not be followed by a width or a `.`.
     after_index: bool,
 }
 
@@ -74,7 +74,7 @@ impl<'a> Reader<'a> {
         Self { rest: format, arguments, next: 0, reordered: false, good_index: true, after_index: false }
     }
 
-    /// Text and the directive behind it; the last text has none.
+    /// Returns the next literal text and the directive after it. Trailing text has no directive.
     pub fn next_directive(&mut self) -> Option<(&'a str, Option<Directive>)> {
         if self.rest.is_empty() {
             return None;
@@ -86,7 +86,7 @@ impl<'a> Reader<'a> {
         Some((text, Some(self.directive())))
     }
 
-    /// Arguments behind the last one that was asked for, unless arguments were asked for by index.
+    /// Returns the arguments after the last used one, or none if any directive has an explicit index.
     pub fn surplus(&self) -> &'a [Value] {
         if self.reordered { &[] } else { self.arguments.get(self.next..).unwrap_or_default() }
     }
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// `[n]`, counted from 1.
+    /// Parses a 1-based `[n]`.
     fn index(&mut self) {
         let Some(inner) = self.rest.strip_prefix('[') else { return };
         self.reordered = true;
@@ -169,7 +169,7 @@ impl<'a> Reader<'a> {
             self.after_index = false;
         } else if let Some(width) = self.number() {
             directive.width = Some(width);
-            // "%[3]2d" names an argument that it then does not take.
+            // An index before a width, as in "%[3]2d", is invalid.
             self.good_index &= !self.after_index;
         }
     }
@@ -192,7 +192,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Digits; nothing if there are none or too many, in which case they are skipped nevertheless.
+    /// Consumes digits. Returns `None` if there are none or the number is too large.
     fn number(&mut self) -> Option<usize> {
         let end = self.rest.find(|character: char| !character.is_ascii_digit()).unwrap_or(self.rest.len());
         let (digits, rest) = self.rest.split_at(end);

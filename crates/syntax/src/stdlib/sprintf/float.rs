@@ -1,10 +1,10 @@
 //! Floats in Go's `%e`, `%f`, `%g`, `%x` and `%b`.
 
-/// Digits that `%g` shows before it turns to an exponent, if no precision is given.
+/// The exponent from which `%g` without a precision uses scientific notation.
 const SHORTEST_LIMIT: usize = 6;
 
-/// The digits of a finite float without its sign. Without precision: as many digits as are needed. `sharp`
-/// keeps the decimal point and the zeros behind it.
+/// Formats a finite float without its sign. Without a precision, it uses as many digits as needed. `sharp`
+/// keeps the decimal point and trailing zeros.
 pub(super) fn digits(number: f64, verb: char, precision: Option<usize>, sharp: bool) -> String {
     let number = number.abs();
     let text = match verb {
@@ -25,7 +25,7 @@ pub(super) fn digits(number: f64, verb: char, precision: Option<usize>, sharp: b
     with_point(&text, significant)
 }
 
-/// `1.5e+06`: Rust's exponents have neither sign nor leading zero.
+/// Formats as `1.5e+06`. Rust's own exponents have no plus sign or leading zero.
 fn exponent(number: f64, precision: Option<usize>, letter: char) -> String {
     let rust = match precision {
         Some(precision) => format!("{number:.precision$e}"),
@@ -36,7 +36,8 @@ fn exponent(number: f64, precision: Option<usize>, letter: char) -> String {
     format!("{mantissa}{letter}{sign}{exponent:0>2}")
 }
 
-/// Decimal or with exponent, whichever is usual for the size. The precision counts all digits.
+/// Formats as `%g`, which chooses decimal or scientific notation by magnitude. The precision is the number of
+/// significant digits.
 fn general(number: f64, precision: Option<usize>, letter: char) -> String {
     let significant = precision.map(|precision| precision.max(1));
     let scientific = match significant {
@@ -64,7 +65,7 @@ fn general(number: f64, precision: Option<usize>, letter: char) -> String {
     }
 }
 
-/// Without zeros at the end of the fraction.
+/// Removes trailing zeros from the fraction.
 fn trimmed(text: &str, letter: char) -> String {
     let (mantissa, exponent) = text.find(letter).map_or((text, ""), |at| text.split_at(at));
     if !mantissa.contains('.') {
@@ -73,11 +74,11 @@ fn trimmed(text: &str, letter: char) -> String {
     format!("{}{exponent}", mantissa.trim_end_matches('0').trim_end_matches('.'))
 }
 
-/// With a decimal point in any case, and with zeros up to so many significant digits.
+/// Adds a decimal point if there is none, and pads with zeros to `significant` digits.
 fn with_point(text: &str, significant: usize) -> String {
     let (mantissa, exponent) = text.find(['e', 'E']).map_or((text, ""), |at| text.split_at(at));
     let digits = mantissa.bytes().filter(u8::is_ascii_digit);
-    // A zero before the point counts only if it is all there is.
+    // A zero before the point is significant only if it is the only digit.
     let shown = if mantissa == "0" { 1 } else { digits.skip_while(|digit| *digit == b'0').count() };
     let point = if mantissa.contains('.') { "" } else { "." };
     let zeros = "0".repeat(significant.saturating_sub(shown));
@@ -88,7 +89,7 @@ const MANTISSA_BITS: i32 = 52;
 const MANTISSA_MASK: u64 = (1 << MANTISSA_BITS) - 1;
 const EXPONENT_BIAS: i32 = 1023;
 
-/// Mantissa and power of two, as the bits have them: the number is `mantissa · 2^power`.
+/// Splits a float into its mantissa and exponent, such that it equals `mantissa · 2^power`.
 fn parts(number: f64) -> (u64, i32) {
     let bits = number.to_bits();
     let exponent = i32::try_from(bits >> MANTISSA_BITS & 0x7ff).unwrap_or(0);
@@ -114,7 +115,7 @@ fn hexadecimal(number: f64, precision: Option<usize>, sharp: bool) -> String {
             .map_or(String::new(), |n| format!(".{}", "0".repeat(n)));
         return format!("0x0{zeros}p+00");
     }
-    // The leading one to bit 60, so that fifteen whole digits follow it.
+    // Shift the leading one to bit 60, so that exactly fifteen hexadecimal digits follow it.
     let shift = mantissa.leading_zeros().saturating_sub(3);
     mantissa <<= shift;
     power += 60 - i32::try_from(shift).unwrap_or(0);

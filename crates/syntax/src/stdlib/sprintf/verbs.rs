@@ -1,4 +1,4 @@
-//! One argument in one verb.
+//! Formats one argument with one verb.
 
 use std::fmt::Write;
 
@@ -6,7 +6,7 @@ use super::directive::Directive;
 use super::float;
 use crate::value::{Number, Value};
 
-/// The name of the Go type that a value has there.
+/// Returns the name of the Go type that the value has in Alloy.
 pub(super) const fn go_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "<nil>",
@@ -28,9 +28,10 @@ pub(super) const fn go_type(value: &Value) -> &'static str {
 pub(super) struct Printer<'a> {
     out: &'a mut String,
     directive: &'a Directive,
-    /// `v` while a value is shown that the directive's verb does not fit.
+    /// The active verb. It is `v` while printing a value that the directive's verb does not support.
     verb: char,
-    /// With `v`, `#` asks for Go syntax and `+` for field names, which there are none of.
+    /// The `#` and `+` flags. They are false for `v`, where they instead select Go syntax and field names,
+    /// which these values do not have.
     sharp: bool,
     plus: bool,
 }
@@ -156,8 +157,7 @@ impl<'a> Printer<'a> {
         self.padded_with(&format!("{sign}{}{digits}", if shown { prefix } else { "" }), ' ');
     }
 
-    /// As many digits as the precision asks for; without one, as many as the width does if zeros are to fill
-    /// it.
+    /// Pads the digits with zeros to the precision, or else to the width if the `0` flag is set.
     fn filled(&self, digits: String, sign: &str) -> String {
         let wanted = match (self.directive.precision, self.directive.width) {
             (Some(precision), _) => precision,
@@ -202,7 +202,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// As many characters as the precision allows.
+    /// Truncates a string to the precision, in characters.
     fn cut(&self, text: &str) -> String {
         match self.directive.precision {
             Some(precision) => text.chars().take(precision).collect(),
@@ -229,7 +229,7 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// Text padded to the width, with zeros on the left if the flag asks for them.
+    /// Writes a string padded to the width, with leading zeros if the `0` flag is set.
     fn padded(&mut self, text: &str) {
         let fill = if self.fills_with_zeros() { '0' } else { ' ' };
         self.padded_with(text, fill);
@@ -261,7 +261,7 @@ fn hexadecimal(text: &str, directive: &Directive, byte: fn(u8) -> String, prefix
     }
 }
 
-/// A text as Go would write it in source; `ascii` escapes everything else.
+/// Quotes a string in Go syntax. `ascii` also escapes non-ASCII characters.
 fn go_quoted(text: &str, ascii: bool) -> String {
     let mut quoted = String::from("\"");
     for character in text.chars() {

@@ -2,7 +2,7 @@
 
 use syntax::{Diagnostics, Scope, Secret, Stability, StdlibOptions, Value, Warnings, stdlib};
 
-/// The standard library with everything enabled, and some names of our own.
+/// Returns the standard library with all features enabled, plus some test values.
 pub fn scope() -> Scope {
     let options = StdlibOptions { stability: Stability::Experimental, version: "1.2.3".to_owned() };
     stdlib::root(&options)
@@ -25,7 +25,7 @@ pub fn evaluate(expression: &str) -> Result<Value, Diagnostics> {
     evaluate_in(expression, &scope())
 }
 
-/// The value as the language spells it.
+/// Evaluates an expression and formats its value in source syntax.
 pub fn value(expression: &str) -> String {
     match evaluate(expression) {
         Ok(value) => value.to_string(),
@@ -33,7 +33,7 @@ pub fn value(expression: &str) -> String {
     }
 }
 
-/// The message of the error.
+/// Returns the error message of an expression.
 pub fn error(expression: &str) -> String {
     match evaluate(expression) {
         Ok(value) => panic!("{expression} is {value}"),
@@ -41,7 +41,7 @@ pub fn error(expression: &str) -> String {
     }
 }
 
-/// The warnings that evaluation leaves.
+/// Returns the warnings from evaluating an expression.
 pub fn warnings(expression: &str) -> Diagnostics {
     let warnings = Warnings::new();
     let scope = scope().collecting(&warnings);
