@@ -7,7 +7,7 @@ use syn::{
     Attribute, Data, DeriveInput, Error, Expr, ExprLit, Field, Fields, Ident, Lit, LitStr, Path, Result, Type,
 };
 
-/// What a field is.
+/// The kind of a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// `name = value`
@@ -125,7 +125,7 @@ impl<'a> FieldSpec<'a> {
         Ok(self)
     }
 
-    /// The default as an expression of the field's type. A string literal is converted with `Into`.
+    /// Returns the default as an expression of the field's type. A string literal is converted with `Into`.
     pub fn default_value(&self) -> TokenStream {
         match &self.default {
             None => quote!(::core::default::Default::default()),
@@ -160,7 +160,7 @@ pub fn each_option(
         .try_for_each(|attribute| attribute.parse_nested_meta(&mut visit))
 }
 
-/// `T` of `Wrapper<T>`, told by the written name.
+/// Returns the `T` of `Wrapper<T>`, matching the wrapper by its written name.
 pub fn inner<'a>(ty: &'a Type, wrapper: &str) -> Option<&'a Type> {
     let Type::Path(path) = ty else { return None };
     let segment = path.path.segments.last().filter(|segment| segment.ident == wrapper)?;

@@ -59,17 +59,17 @@ pub fn expand(input: &DeriveInput) -> Result<TokenStream> {
 
 /// The code that one field contributes.
 struct Part {
-    /// Adds to `fields`.
+    /// Code that adds the field to `fields`.
     schema: TokenStream,
-    /// `Option` of what `build` takes, from `decoder`.
+    /// An expression that reads the input of `build` from `decoder`, as an `Option`.
     decode: TokenStream,
-    /// The field from the decoded variable, inside of a function that returns an `Option`.
+    /// An expression that builds the field from the decoded variable, in a function that returns an `Option`.
     build: TokenStream,
-    /// The field of an absent block; nothing if it cannot be absent.
+    /// The field's value in an absent block, or `None` if the block cannot be absent.
     default: Option<TokenStream>,
-    /// Adds to `body`.
+    /// Code that adds the field to `body`.
     statements: TokenStream,
-    /// Adds to `object`.
+    /// Code that adds the field to `object`.
     object: TokenStream,
 }
 
@@ -235,7 +235,8 @@ fn variable(spec: &FieldSpec<'_>) -> syn::Ident {
     format_ident!("field_{}", spec.name.replace('.', "_"))
 }
 
-/// All fields are decoded before the first failure returns, so that every error is noted.
+/// Generates the decoder. All fields are decoded before the first failure returns, so that every error is
+/// recorded.
 fn decode(container: &Container, specs: &[FieldSpec<'_>], parts: &[Part]) -> TokenStream {
     let variables = specs.iter().map(variable);
     let decoded = parts.iter().map(|part| &part.decode);

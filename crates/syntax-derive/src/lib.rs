@@ -1,5 +1,5 @@
-//! The derives of the `syntax` crate: `Block`, `BlockEnum` and `Object`. Their meaning and attributes are
-//! documented there; this crate only writes the code that calls into it.
+//! The derives of the `syntax` crate: `Block`, `BlockEnum` and `Object`. That crate documents their behavior
+//! and attributes; this one only generates the code that calls into it.
 
 mod attributes;
 mod block;
