@@ -1,26 +1,26 @@
-//! The log of a container, as the engine sends it: each write with a head that names the stream and the
-//! length (<https://docs.docker.com/reference/api/engine/version/v1.47/#tag/Container/operation/ContainerAttach>),
-//! or, of a container with a terminal, as it is.
+//! Decodes a container's log stream. Each write has a header with its stream and length
+//! (<https://docs.docker.com/reference/api/engine/version/v1.47/#tag/Container/operation/ContainerAttach>),
+//! except that the log of a container with a terminal is unframed.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use http_body_util::BodyExt as _;
 use net::AnswerBody;
 
-/// Bytes of a head.
+/// The size of a frame header.
 const HEAD: usize = 8;
-/// Longer frames are none: the engine splits lines into pieces of 16 KiB.
+/// The maximum size of a valid frame. The engine splits lines into pieces of 16 KiB.
 const MAX_FRAME: usize = 4 << 20;
 
 /// A piece of a log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// Whether it was written to the standard error.
+    /// Whether the piece was written to standard error.
     pub is_error: bool,
-    /// The text; of a container without a terminal a line, or a part of a long one.
+    /// The text. For a container without a terminal, this is one line or part of a long line.
     pub text: Bytes,
 }
 
-/// The pieces of a log.
+/// A reader for the pieces of a log stream.
 pub struct Frames {
     body: AnswerBody,
     unread: BytesMut,
@@ -32,10 +32,10 @@ impl Frames {
         Self { body, unread: BytesMut::new(), has_terminal }
     }
 
-    /// Waits for more of the log, and gives all that has come. None at its end. Cancel-safe.
+    /// Waits for more data and returns all available pieces, or `None` at the end of the log. Cancel-safe.
     ///
     /// # Errors
-    /// The connection broke, or what came is no log.
+    /// Returns an error if the connection fails or the data is not a log stream.
     pub async fn next(&mut self) -> Result<Option<Vec<Piece>>, String> {
         loop {
             let pieces = take(&mut self.unread, self.has_terminal)?;
@@ -56,7 +56,7 @@ impl Frames {
     }
 }
 
-/// The whole pieces of what has come.
+/// Removes the complete pieces from the buffer and returns them.
 fn take(unread: &mut BytesMut, has_terminal: bool) -> Result<Vec<Piece>, String> {
     let mut pieces = Vec::new();
     if has_terminal {
@@ -78,7 +78,8 @@ fn take(unread: &mut BytesMut, has_terminal: bool) -> Result<Vec<Piece>, String>
         }
         unread.advance(HEAD);
         if stream == 3 {
-            // The engine itself, such as "error from daemon in stream: Error grabbing logs".
+            // Stream 3 carries errors of the engine, such as "error from daemon in stream: Error grabbing
+            // logs".
             return Err(String::from_utf8_lossy(&unread.split_to(length)).trim().to_owned());
         }
         pieces.push(Piece { is_error: stream == 2, text: unread.split_to(length).freeze() });

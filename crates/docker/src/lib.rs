@@ -1,6 +1,8 @@
-//! The API of Docker Engine, as far as discovery and logs need it
-//! (<https://docs.docker.com/reference/api/engine/>). Requests name no version, so the engine answers in its
-//! own; all fields below are there since 1.24.
+//! A client for the parts of the Docker Engine API that discovery and log collection need
+//! (<https://docs.docker.com/reference/api/engine/>).
+//!
+//! Requests are unversioned, so the engine responds in its own API version. All fields used here exist since
+//! 1.24.
 
 mod frames;
 mod objects;
@@ -25,27 +27,27 @@ pub use objects::{
     Port, State,
 };
 
-/// Until the head of an answer is there.
+/// The timeout for the response headers, and separately for reading a non-streaming body.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Of a list: some ten thousand containers.
+/// The maximum size of a response, which fits a list of tens of thousands of containers.
 const MAX_ANSWER: usize = 256 << 20;
-/// Characters that are shown of a refusal.
+/// The maximum number of characters of an error response to include in a message.
 const MAX_SHOWN: usize = 300;
 
-/// An engine.
+/// A client for one Docker Engine.
 #[derive(Clone, Debug)]
 pub struct Engine {
     client: Client,
-    /// How it is called in messages.
+    /// The engine's address in messages.
     host: Box<str>,
     url: Url,
 }
 
 impl Engine {
-    /// The engine at `unix:///var/run/docker.sock`, `tcp://host:2375`, or a URL. Asks nobody yet.
+    /// Creates a client for `unix:///var/run/docker.sock`, `tcp://host:2375` or a URL, without connecting.
     ///
     /// # Errors
-    /// The host or the client's configuration can't work.
+    /// Returns an error if the host or the client configuration is invalid.
     pub fn new(host: &str, config: &HttpClientConfig) -> Result<Self, String> {
         let wrong = || format!("host {host:?} is none: write unix:///var/run/docker.sock or tcp://host:2375");
         let mut options = ClientOptions { http2: Http2Use::Never, ..ClientOptions::default() };
@@ -62,34 +64,34 @@ impl Engine {
         Ok(Self { client, host: host.into(), url: Url::parse(&url).map_err(|_| wrong())? })
     }
 
-    /// All containers that run, if `filters` are none; values by the filter's name.
+    /// Lists the running containers, or those that match `filters`, which maps filter names to values.
     ///
     /// # Errors
-    /// The engine does not answer, or refuses.
+    /// Returns an error if the engine does not respond or rejects the request.
     pub fn containers<'a>(
         &'a self,
         filters: &BTreeMap<String, Vec<String>>,
     ) -> BoxFuture<'a, Result<Vec<Container>, String>> {
-        let filters = serde_json::to_string(filters).unwrap_or_default(); // texts are always JSON
+        let filters = serde_json::to_string(filters).unwrap_or_default(); // strings always serialize
         Box::pin(
             async move { self.get(&["containers", "json"], &[("filters", &filters)]).await.and_then(found) },
         )
     }
 
-    /// A list of a swarm: `nodes`, `services` or `tasks`.
+    /// Lists the `nodes`, `services` or `tasks` of a swarm.
     ///
     /// # Errors
-    /// See [`Engine::containers`]; the engine may belong to no swarm, or not manage it.
+    /// See [`Engine::containers`]. The request also fails if the engine is not a swarm manager.
     pub fn swarm<'a>(
         &'a self,
         list: &'a str,
         filters: &BTreeMap<String, Vec<String>>,
     ) -> BoxFuture<'a, Result<Vec<Value>, String>> {
-        let filters = serde_json::to_string(filters).unwrap_or_default(); // texts are always JSON
+        let filters = serde_json::to_string(filters).unwrap_or_default(); // strings always serialize
         Box::pin(async move { self.get(&[list], &[("filters", &filters)]).await.and_then(found) })
     }
 
-    /// The machine that the engine runs on.
+    /// Returns information about the engine's host.
     ///
     /// # Errors
     /// See [`Engine::containers`].
@@ -97,7 +99,7 @@ impl Engine {
         Box::pin(async move { self.get(&["info"], &[]).await.and_then(found) })
     }
 
-    /// All networks.
+    /// Lists all networks.
     ///
     /// # Errors
     /// See [`Engine::containers`].
@@ -105,7 +107,7 @@ impl Engine {
         Box::pin(async move { self.get(&["networks"], &[]).await.and_then(found) })
     }
 
-    /// A container; none if it is gone.
+    /// Inspects a container. Returns `None` if it no longer exists.
     ///
     /// # Errors
     /// See [`Engine::containers`].
@@ -113,7 +115,8 @@ impl Engine {
         Box::pin(async move { self.get(&["containers", id, "json"], &[]).await })
     }
 
-    /// The log of a container from a second on, and what comes. None if the container is gone.
+    /// Follows a container's log from `since`, in seconds since the epoch. Returns `None` if the container no
+    /// longer exists.
     ///
     /// # Errors
     /// See [`Engine::containers`].
@@ -161,7 +164,7 @@ impl Engine {
         answer.map(Some).map_err(|error| format!("{}: the answer of {}: {error}", self.host, path.join("/")))
     }
 
-    /// None if what is asked for does not exist.
+    /// Sends a GET request. Returns `None` if the resource does not exist.
     async fn ask(
         &self,
         path: &[&str],

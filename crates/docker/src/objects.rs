@@ -1,21 +1,21 @@
-//! What the API tells.
+//! The response types of the API.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
 
-/// A null is as good as nothing.
+/// Deserializes null as the default value.
 fn nullable<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// What an engine says of its machine.
+/// Information about the engine's host.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Info {
-    /// The machine's name.
+    /// The hostname.
     #[serde(rename = "Name")]
     pub name: String,
     /// `linux` or `windows`.
@@ -26,33 +26,33 @@ pub struct Info {
     pub server_version: String,
 }
 
-/// Networks that a container is in, by their names.
+/// A container's networks by name.
 pub type Networks = BTreeMap<String, Option<Address>>;
 
-/// A container of a list.
+/// An entry of the container list.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Container {
-    /// Its ID.
+    /// The container ID.
     pub id: String,
-    /// Its names, each after a `/`.
+    /// The container's names, each with a leading `/`.
     #[serde(deserialize_with = "nullable")]
     pub names: Vec<String>,
-    /// Its labels.
+    /// The container's labels.
     #[serde(deserialize_with = "nullable")]
     pub labels: BTreeMap<String, String>,
-    /// Its ports.
+    /// The container's ports.
     #[serde(deserialize_with = "nullable")]
     pub ports: Vec<Port>,
-    /// How it runs.
+    /// The container's host configuration.
     #[serde(deserialize_with = "nullable")]
     pub host_config: HostConfig,
-    /// Where it is reached.
+    /// The container's network settings.
     #[serde(deserialize_with = "nullable")]
     pub network_settings: NetworkSettings,
 }
 
-/// How a container runs.
+/// The container's host configuration.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct HostConfig {
@@ -61,11 +61,11 @@ pub struct HostConfig {
     pub network_mode: String,
 }
 
-/// Where a container is reached.
+/// The container's network settings.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct NetworkSettings {
-    /// Its networks.
+    /// The networks that the container is attached to.
     #[serde(deserialize_with = "nullable")]
     pub networks: Networks,
 }
@@ -74,10 +74,10 @@ pub struct NetworkSettings {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Address {
-    /// The network.
+    /// The network ID.
     #[serde(rename = "NetworkID", deserialize_with = "nullable")]
     pub network_id: String,
-    /// The address.
+    /// The IP address.
     #[serde(rename = "IPAddress", deserialize_with = "nullable")]
     pub ip_address: String,
 }
@@ -86,12 +86,12 @@ pub struct Address {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Port {
-    /// The address of the machine at which it is published.
+    /// The host address on which the port is published.
     #[serde(rename = "IP", deserialize_with = "nullable")]
     pub ip: String,
-    /// The port of the container.
+    /// The port inside the container.
     pub private_port: u16,
-    /// That of the machine; 0 if it is not published.
+    /// The port on the host, or 0 if the port is not published.
     pub public_port: u16,
     /// `tcp`, `udp` or `sctp`.
     #[serde(rename = "Type", deserialize_with = "nullable")]
@@ -102,87 +102,87 @@ pub struct Port {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Network {
-    /// Its ID.
+    /// The network ID.
     pub id: String,
-    /// Its name.
+    /// The network's name.
     pub name: String,
     /// `local`, `swarm` or `global`.
     pub scope: String,
-    /// Whether it leads nowhere else.
+    /// Whether the network is isolated from external networks.
     pub internal: bool,
-    /// Whether it is that of a swarm's published ports.
+    /// Whether this is the swarm's ingress network for published ports.
     pub ingress: bool,
-    /// Its labels.
+    /// The network's labels.
     #[serde(deserialize_with = "nullable")]
     pub labels: BTreeMap<String, String>,
 }
 
-/// A container by itself.
+/// The result of inspecting a container.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Details {
-    /// Its name, after a `/`.
+    /// The container's name, with a leading `/`.
     pub name: String,
-    /// When it was made (RFC 3339).
+    /// The creation time in RFC 3339 format.
     pub created: String,
-    /// How often it was started again by itself.
+    /// The number of automatic restarts.
     pub restart_count: i64,
-    /// The file that its log is written to, if there is one.
+    /// The path of the log file, if there is one.
     pub log_path: String,
-    /// What it was made with.
+    /// The configuration that the container was created with.
     #[serde(deserialize_with = "nullable")]
     pub config: Config,
-    /// How it runs.
+    /// The container's host configuration.
     #[serde(deserialize_with = "nullable")]
     pub host_config: HostConfig,
-    /// Where its files are.
+    /// The container's storage driver information.
     #[serde(deserialize_with = "nullable")]
     pub graph_driver: GraphDriver,
-    /// How it is doing.
+    /// The container's runtime state.
     pub state: State,
 }
 
-/// Where a container's files are.
+/// The container's storage driver information.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct GraphDriver {
-    /// Folders by their role: `UpperDir` has what the container has written.
+    /// Directories by role. `UpperDir` is the container's writable layer.
     #[serde(deserialize_with = "nullable")]
     pub data: BTreeMap<String, String>,
 }
 
-/// What a container was made with.
+/// The configuration that the container was created with.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Config {
-    /// Whether it has a terminal: then its log is one stream.
+    /// Whether the container has a terminal, in which case its log is a single stream.
     pub tty: bool,
-    /// The image as it was asked for.
+    /// The image reference as it was requested.
     pub image: String,
-    /// Its labels.
+    /// The container's labels.
     #[serde(deserialize_with = "nullable")]
     pub labels: BTreeMap<String, String>,
-    /// Its variables, as `NAME=value`.
+    /// The environment variables, as `NAME=value`.
     #[serde(deserialize_with = "nullable")]
     pub env: Vec<String>,
 }
 
-/// How a container is doing.
+/// The container's runtime state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct State {
-    /// Whether it runs.
+    /// Whether the container is running.
     pub running: bool,
-    /// When it began.
+    /// The start time.
     pub started_at: String,
-    /// Its first process; 0 if it does not run.
+    /// The ID of the main process, or 0 if the container is not running.
     pub pid: u32,
-    /// What its health check says, if it has one.
+    /// The result of the health check, if there is one.
     #[serde(deserialize_with = "nullable")]
     pub health: Health,
 }
 
-/// What a health check says.
+/// The result of a health check.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub struct Health {
