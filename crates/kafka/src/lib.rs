@@ -1,4 +1,4 @@
-//! Questions to the brokers of Kafka, one after the other (<https://kafka.apache.org/protocol>).
+//! A minimal Kafka client that sends one request at a time (<https://kafka.apache.org/protocol>).
 
 use std::fmt::Display;
 
@@ -19,47 +19,48 @@ pub use kafka_protocol::messages;
 pub use kafka_protocol::protocol;
 pub use net::scram::Hash;
 
-/// The longest answer, as brokers limit requests (`socket.request.max.bytes`).
+/// The maximum size of a response, which matches the brokers' default request limit
+/// (`socket.request.max.bytes`).
 const MAX_ANSWER: usize = 100 << 20;
 
-/// How a client says who it is.
+/// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {
-    /// The password itself.
+    /// PLAIN, which sends the password.
     Plain,
-    /// A proof of it.
+    /// SCRAM, which sends a proof of the password.
     Scram(Hash),
 }
 
-/// User name and password.
+/// SASL credentials.
 #[derive(Clone, Debug)]
 pub struct Login {
-    /// How they are shown.
+    /// The authentication mechanism.
     pub mechanism: Mechanism,
-    /// The name.
+    /// The user name.
     pub user: String,
     /// The password.
     pub password: Secret,
 }
 
-/// How brokers are reached.
+/// The settings for connecting to brokers.
 #[derive(Debug)]
 pub struct Client {
-    /// For the broker's log.
+    /// The client ID, which appears in the broker's log.
     pub id: &'static str,
     /// Opens connections.
     pub dialer: Dialer,
-    /// Whether they are secured.
+    /// Whether connections use TLS.
     pub has_tls: bool,
-    /// Who we are, if the brokers want to know.
+    /// The credentials, if the brokers require authentication.
     pub login: Option<Login>,
 }
 
 impl Client {
-    /// Connects to a broker and logs in.
+    /// Connects to a broker and authenticates.
     ///
     /// # Errors
-    /// Names the broker and the step that failed.
+    /// Returns an error that names the broker and the failed step.
     pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Broker, String> {
         let mut wire = self.dialer.connect(host, port, deadline).await.map_err(|error| error.to_string())?;
         if self.has_tls {
@@ -85,10 +86,10 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Asks in that version of the question and waits for the answer.
+    /// Sends a request with the given API version and waits for the response.
     ///
     /// # Errors
-    /// Names the broker. After an error, nothing more can be asked.
+    /// Returns an error that names the broker. The connection is unusable afterwards.
     pub async fn ask<R: Request>(&mut self, version: i16, question: &R) -> Result<R::Response, String> {
         self.asked += 1;
         let asked = self.encoded(version, question).map_err(|error| self.failed(error))?;
@@ -167,7 +168,7 @@ impl Broker {
     }
 }
 
-/// Kafka's name for an error code; none for 0.
+/// Returns Kafka's name for an error code, or `None` for 0.
 #[must_use]
 pub fn error(code: i16) -> Option<String> {
     ResponseError::try_from_code(code).map(|error| format!("{error:?}"))
