@@ -1,18 +1,18 @@
-//! How well the machine keeps its clock: `adjtimex(2)`, which only reads here.
-//! <https://man7.org/linux/man-pages/man2/adjtimex.2.html>
+//! Reads the kernel's clock synchronization state with `adjtimex(2)`, without changing it
+//! (<https://man7.org/linux/man-pages/man2/adjtimex.2.html>).
 
 use std::io;
 
-/// The result of a clock that follows no other.
+/// The return value for an unsynchronized clock.
 const TIME_ERROR: i32 = 5;
-/// The bit that says that times are in nanoseconds.
+/// The status bit that indicates that times are in nanoseconds.
 const STA_NANO: i32 = 0x2000;
-/// Frequencies are in millionths, with 16 bits after the point.
+/// Frequencies are in parts per million, with 16 fractional bits.
 const FREQUENCY: f64 = 1e6 * 65536.0;
 
-/// What the kernel says of its clock, in seconds and hertz.
+/// The state of the kernel clock, in seconds and hertz.
 #[derive(Clone, Copy, Debug)]
-#[allow(missing_docs)] // the names of the manual page, spelled out
+#[allow(missing_docs)] // the fields of the manual page, spelled out
 pub struct State {
     pub is_synchronized: bool,
     pub offset: f64,
@@ -33,10 +33,10 @@ pub struct State {
     pub atomic_offset: f64,
 }
 
-/// Asks the kernel.
+/// Reads the clock state from the kernel.
 ///
 /// # Errors
-/// It may not be asked, as in some containers.
+/// Returns an error if the system call is not permitted, as in some containers.
 pub fn state() -> io::Result<State> {
     let (status, clock) = adjtimex()?;
     let fraction = if clock.status & STA_NANO == 0 { 1e6 } else { 1e9 };
@@ -63,7 +63,7 @@ pub fn state() -> io::Result<State> {
 
 #[allow(unsafe_code)]
 fn adjtimex() -> io::Result<(i32, libc::timex)> {
-    // SAFETY: all fields are numbers, for which zero is a value. `modes` 0 asks for nothing to be changed.
+    // SAFETY: all fields are integers, for which zero is valid. With `modes` 0, the call changes nothing.
     let mut clock: libc::timex = unsafe { std::mem::zeroed() };
     // SAFETY: the kernel writes into the struct that is passed, which lives until the call ends.
     match unsafe { libc::adjtimex(&raw mut clock) } {
