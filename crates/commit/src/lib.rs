@@ -1,5 +1,5 @@
-//! Tells a program at compile time which commit it is built from. A macro rather than a build script, because
-//! a new commit then compiles only the one target that asks, and not the tests beside it.
+//! Provides the source commit at compile time. It is a macro instead of a build script, so that a new commit
+//! recompiles only the target that uses it and not the package's tests.
 
 use std::env::var_os;
 use std::fmt::Write as _;
@@ -8,9 +8,10 @@ use std::process::Command;
 
 use proc_macro::TokenStream;
 
-/// `(commit, date)` of the sources as `(&str, &str)`, the date as `2026-12-19`. Both are empty where nothing
-/// tells: then the build works all the same. Asked are git, if the sources are a clone, and the file
-/// `SOURCE`, which `git archive` fills in.
+/// Expands to the `(commit, date)` of the sources as `(&str, &str)`, with a date such as `2026-12-19`.
+///
+/// The values come from git if the sources are a clone, or else from the file `SOURCE`, which `git archive`
+/// fills in. If neither is available, both are empty and the build still succeeds.
 #[proc_macro]
 pub fn of_sources(_: TokenStream) -> TokenStream {
     let root = var_os("CARGO_MANIFEST_DIR").unwrap_or_default();
@@ -22,16 +23,16 @@ pub fn of_sources(_: TokenStream) -> TokenStream {
     let (commit, date) = found.unwrap_or_default();
     let mut code = String::from("{");
     if let Some(log) = log {
-        // Named in the code, it is among the files whose change compiles the target again. Writing to a
-        // string never fails.
+        // Including the file makes it a dependency, so a change recompiles the target. Writing to a string
+        // never fails.
         let _ = write!(code, "const _: &[u8] = include_bytes!({log:?});");
     }
     let _ = write!(code, "({commit:?}, {date:?})}}");
     code.parse().unwrap_or_default()
 }
 
-/// From the clone that `root` is the top of, and the file there that changes with every commit. A folder
-/// further up may belong to another project.
+/// Returns the commit of the clone at `root`, and the file in it that changes with every commit. Parent
+/// directories are not searched, because they may belong to another project.
 fn cloned(root: &Path) -> Option<((String, String), Option<String>)> {
     if !root.join(".git").exists() {
         return None;
@@ -54,7 +55,7 @@ fn archived(root: &Path) -> Option<(String, String)> {
     words(&std::fs::read_to_string(root.join("crates/commit/SOURCE")).ok()?)
 }
 
-/// `096c73c… 2026-12-19`; the place of a commit that was not filled in is none.
+/// Parses `096c73c… 2026-12-19`. Returns `None` for a placeholder that was not filled in.
 fn words(text: &str) -> Option<(String, String)> {
     let (commit, date) = text.trim().split_once(' ')?;
     let is_commit = commit.len() >= 40 && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
