@@ -1,5 +1,5 @@
-//! A component's own metrics, asked for by name. Who asks again, as after new arguments, gets the same
-//! metric:
+//! A component's own metrics, registered by name. Registering a name again, as after a reload, returns the
+//! same metric:
 //!
 //! ```
 //! let metrics = metrics::Metrics::detached();
@@ -27,7 +27,8 @@ use prometheus::{
     Opts, Registry, TextEncoder,
 };
 
-/// Metrics with the same labels. Clones share them; with the last clone they vanish.
+/// A set of metrics with common labels. Clones share the set, and dropping the last clone unregisters its
+/// metrics.
 #[derive(Clone)]
 pub struct Metrics(Arc<Set>);
 
@@ -43,19 +44,20 @@ struct Known {
 }
 
 impl Metrics {
-    /// Metrics that are shown by `registry`.
+    /// Creates a set that registers its metrics in `registry`.
     #[must_use]
     pub fn new(registry: Registry) -> Self {
         Self(Arc::new(Set { registry, labels: HashMap::new(), known: Mutex::default() }))
     }
 
-    /// Metrics that nobody shows: for tests.
+    /// Creates a set with a private registry, for tests.
     #[must_use]
     pub fn detached() -> Self {
         Self::new(Registry::new())
     }
 
-    /// Metrics of a part, such as an endpoint, which bear these labels too and vanish with the part.
+    /// Creates a set with additional labels for a part of the component, such as an endpoint. Its metrics are
+    /// unregistered when it is dropped.
     #[must_use]
     pub fn with_labels<'a>(&self, labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let own = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -63,16 +65,16 @@ impl Metrics {
         Self(Arc::new(Set { registry: self.0.registry.clone(), labels, known: Mutex::default() }))
     }
 
-    /// What shows them.
+    /// Returns the registry that exposes the metrics.
     #[must_use]
     pub fn registry(&self) -> &Registry {
         &self.0.registry
     }
 
-    /// A counter.
+    /// Returns a counter, registering it if necessary.
     ///
     /// # Errors
-    /// The name is no name, or is that of another metric. So for all below.
+    /// Returns an error if the name is invalid or belongs to a different metric.
     pub fn counter(&self, name: &str, help: &str) -> Result<IntCounter, Error> {
         self.custom(name, help, IntCounter::with_opts)
     }
@@ -101,7 +103,7 @@ impl Metrics {
         self.custom(name, help, |opts| GaugeVec::new(opts, labels))
     }
 
-    /// A histogram of seconds, with Prometheus' usual buckets.
+    /// A histogram of seconds, with the default buckets of Prometheus.
     ///
     /// # Errors
     /// See [`Metrics::counter`].
@@ -125,8 +127,8 @@ impl Metrics {
         })
     }
 
-    /// A counter whose value is kept elsewhere and read when somebody looks. Asked for again with another
-    /// place that counts from zero, it goes on from where it was.
+    /// Registers a counter whose value is obtained from `read` at collection time. If it is registered again
+    /// with a source that counts from zero, it continues from its previous value.
     ///
     /// # Errors
     /// See [`Metrics::counter`].
@@ -146,7 +148,7 @@ impl Metrics {
         Ok(())
     }
 
-    /// The same for a gauge.
+    /// Registers a gauge whose value is obtained from `read` at collection time.
     ///
     /// # Errors
     /// See [`Metrics::counter`].
@@ -161,7 +163,7 @@ impl Metrics {
         Ok(())
     }
 
-    /// The metrics as Prometheus reads them.
+    /// Renders the metrics in the Prometheus text format.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = Vec::new();
@@ -171,7 +173,7 @@ impl Metrics {
         }
     }
 
-    /// A metric of another kind, made by `make` unless there is one of this name.
+    /// Returns a metric of any type, creating it with `make` unless one with this name exists.
     ///
     /// # Errors
     /// See [`Metrics::counter`].
@@ -202,10 +204,10 @@ impl Drop for Set {
     }
 }
 
-/// Brings a metric up to date.
+/// A callback that updates a metric.
 type Update<M> = Box<dyn FnMut(&M) + Send>;
 
-/// A metric that is brought up to date when somebody looks.
+/// A metric that is updated at collection time.
 #[derive(Clone)]
 struct Read<M> {
     metric: M,
@@ -219,7 +221,7 @@ impl<M: Collector> Read<M> {
 
     fn change(&self, update: Update<M>) {
         let mut present = self.update.lock();
-        present(&self.metric); // what came since somebody looked
+        present(&self.metric); // apply changes since the last collection
         *present = update;
     }
 }
