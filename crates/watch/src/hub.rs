@@ -1,4 +1,4 @@
-//! The one connection to the system's facility, and who wants to know of which folder.
+//! The process-wide file system watcher, and its subscribers by directory.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use notify::{Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Who is told.
+/// A recipient of change notifications.
 #[derive(Debug, Default)]
 pub(crate) struct Subscriber(Notify);
 
@@ -19,14 +19,15 @@ impl Subscriber {
     }
 }
 
-/// By folder. Locked by the thread that brings events: nobody may hold it while calling into the facility,
-/// which waits for that thread.
+/// The subscribers by directory. The event thread takes this lock, so it must not be held while calling the
+/// watcher, which waits for that thread.
 static SUBSCRIBERS: LazyLock<Mutex<HashMap<PathBuf, Vec<Arc<Subscriber>>>>> = LazyLock::new(Mutex::default);
 
-/// Made when it is first needed, and tried again after a failure, as limits may have been raised.
+/// The watcher. It is created on first use, and creation is retried after a failure because limits may have
+/// been raised.
 static FACILITY: LazyLock<Mutex<Option<RecommendedWatcher>>> = LazyLock::new(Mutex::default);
 
-/// Tells `subscriber` of changes in `folder` from now on.
+/// Subscribes to changes in `folder`.
 pub(crate) fn subscribe(folder: &Path, subscriber: &Arc<Subscriber>) -> Result<(), String> {
     {
         let mut all = SUBSCRIBERS.lock();
@@ -43,9 +44,10 @@ pub(crate) fn subscribe(folder: &Path, subscriber: &Arc<Subscriber>) -> Result<(
     watcher.watch(folder, RecursiveMode::NonRecursive).map_err(|error| error.to_string())
 }
 
-/// No longer tells `subscriber` of changes in `folder`.
+/// Unsubscribes from changes in `folder`.
 pub(crate) fn unsubscribe(folder: &Path, subscriber: &Arc<Subscriber>) {
-    // Held throughout, lest the folder be taken up by another between the two steps and then dropped.
+    // Hold the lock throughout. Otherwise another subscriber could add the directory between the two steps
+    // and then lose its watch.
     let mut facility = FACILITY.lock();
     let is_last = {
         let mut all = SUBSCRIBERS.lock();
@@ -58,7 +60,7 @@ pub(crate) fn unsubscribe(folder: &Path, subscriber: &Arc<Subscriber>) {
         is_last
     };
     if let Some(watcher) = facility.as_mut().filter(|_| is_last) {
-        // It is not watched any more if it was removed; then there is nothing to do.
+        // A removed directory is no longer watched, so the error can be ignored.
         let _ = watcher.unwatch(folder);
     }
 }
@@ -67,7 +69,7 @@ fn on_event(event: notify::Result<Event>) {
     let all = SUBSCRIBERS.lock();
     let event = match event {
         Ok(event) if !event.need_rescan() => event,
-        // Something was lost, nobody knows what: all have to look.
+        // Unknown events were lost, so notify all subscribers.
         _ => return all.values().flatten().for_each(|subscriber| subscriber.0.notify_one()),
     };
     if is_reading(event.kind) {
@@ -80,7 +82,8 @@ fn on_event(event: notify::Result<Event>) {
     }
 }
 
-/// Looking at a file must not count as a change, or whoever looks would never rest.
+/// Returns whether the event is only a read. Reads must not count as changes, or a subscriber that reads the
+/// file would loop forever.
 fn is_reading(kind: EventKind) -> bool {
     matches!(kind, EventKind::Access(access) if access != AccessKind::Close(AccessMode::Write))
 }

@@ -1,9 +1,12 @@
-//! Says that something in a folder has changed; what it was, the caller finds out by looking. Folders are
-//! watched rather than files, as files are replaced by renaming, and Kubernetes swaps links beside them.
+//! Notifies callers that something in a directory has changed. The caller then reads the directory to find
+//! out what.
 //!
-//! All watchers of a process share one instance of the system's facility, of which Linux grants a user 128.
-//! Events may be missing (network file systems, limits, folders that come later), so callers also look at
-//! intervals of their own and call [`Watcher::watch`] again then.
+//! Directories are watched instead of files, because files are replaced by renaming, and Kubernetes swaps
+//! symlinks next to them.
+//!
+//! All watchers of a process share one instance of the system's notification facility, because Linux limits a
+//! user to 128. Events can be missed (network file systems, limits, directories that are created later), so
+//! callers also poll at their own interval and then call [`Watcher::watch`] again.
 
 mod hub;
 
@@ -13,16 +16,16 @@ use std::sync::Arc;
 
 use hub::Subscriber;
 
-/// A folder for which no events will come.
+/// A directory that could not be watched.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blind {
-    /// The folder.
+    /// The directory.
     pub folder: PathBuf,
-    /// Why.
+    /// The cause of the failure.
     pub cause: String,
 }
 
-/// Watches a set of folders until it is dropped.
+/// Watches a set of directories until it is dropped.
 #[derive(Debug)]
 pub struct Watcher {
     subscriber: Arc<Subscriber>,
@@ -42,11 +45,10 @@ impl Watcher {
         Self { subscriber: Arc::default(), folders: BTreeSet::new() }
     }
 
-    /// Watches exactly these folders, not what is below them. Folders that were watched before are taken up
-    /// again, as they may have been removed and made anew in the meantime. Gives those for which no events
-    /// will come.
+    /// Watches exactly these directories, non-recursively, and returns those that could not be watched.
+    /// Existing watches are renewed, because a directory may have been removed and recreated.
     pub fn watch(&mut self, folders: impl IntoIterator<Item = PathBuf>) -> Vec<Blind> {
-        // Events tell whole paths. One that can't be made whole is refused below.
+        // Events contain absolute paths. A path that cannot be made absolute is rejected below.
         let whole = |folder: PathBuf| std::path::absolute(&folder).unwrap_or(folder);
         let folders: BTreeSet<PathBuf> = folders.into_iter().map(whole).collect();
         for gone in self.folders.difference(&folders) {
@@ -60,7 +62,7 @@ impl Watcher {
         blind
     }
 
-    /// Waits until something has changed since the last call. Many changes may be told at once. Cancel-safe.
+    /// Waits until something has changed since the last call. Several changes may be coalesced. Cancel-safe.
     pub async fn changed(&self) {
         self.subscriber.changed().await;
     }
@@ -74,7 +76,7 @@ impl Drop for Watcher {
     }
 }
 
-/// The folder to watch for changes of a file.
+/// Returns the directory to watch for changes to a file.
 #[must_use]
 pub fn folder_of(file: &Path) -> PathBuf {
     match file.parent() {

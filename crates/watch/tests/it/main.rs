@@ -1,5 +1,5 @@
-//! Folders on disk, watched.
+//! Integration tests with directories on disk.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic fails the test
 
 mod watch;

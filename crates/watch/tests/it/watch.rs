@@ -1,4 +1,4 @@
-//! Watching real folders.
+//! Tests that watch real directories.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,14 +7,14 @@ use std::time::Duration;
 use watch::{Watcher, folder_of};
 
 const SOON: Duration = Duration::from_secs(60);
-/// Long enough for an event that should not come; the tests do not rely on it to pass.
+/// The time to wait for an unexpected event. The tests do not rely on it to pass.
 const QUIET: Duration = Duration::from_millis(50);
 
 async fn told(watcher: &Watcher) -> bool {
     tokio::time::timeout(SOON, watcher.changed()).await.is_ok()
 }
 
-/// Waits until nothing more comes.
+/// Waits until no more events arrive.
 async fn settle(watcher: &Watcher) {
     while tokio::time::timeout(QUIET, watcher.changed()).await.is_ok() {}
 }
@@ -120,7 +120,7 @@ fn a_bare_file_name_lies_in_the_working_folder() {
 
 #[tokio::test]
 async fn relative_folders_are_told_of_too() {
-    // Tests share their working folder, so nothing is written into it but a folder of this test.
+    // Tests share their working directory, so this test writes only into its own subdirectory.
     let folder = tempfile::tempdir_in(".").unwrap();
     let relative = Path::new(".").join(folder.path().file_name().unwrap());
     let watcher = watching(&relative);
