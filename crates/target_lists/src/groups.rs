@@ -1,5 +1,5 @@
-//! Target groups as Prometheus reads them from files and servers: `[{"targets": ["host:port"], "labels":
-//! {"name": "value"}}]`.
+//! Parses target groups in the format of Prometheus file and HTTP discovery: `[{"targets": ["host:port"],
+//! "labels": {"name": "value"}}]`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,17 +9,17 @@ use component::Target;
 use model::LabelsBuilder;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, Visitor};
 
-/// Groups as they are written; Go's decoders take null for each of these.
+/// The groups as written. Go's decoders accept null for the list and for each group.
 type Written = Option<Vec<Option<Group>>>;
 
-/// A group. Null in place of a text is an empty one, and an empty label is the same as none.
+/// A target group. A null string is empty, and an empty label is treated as absent.
 #[derive(Default)]
 struct Group {
     targets: Vec<Option<String>>,
     labels: BTreeMap<String, Option<String>>,
 }
 
-/// What a group may hold; in any case of letters, as Go reads JSON.
+/// The keys of a group. They are case-insensitive, as in Go's JSON decoder.
 const KEYS: &[&str] = &["targets", "labels"];
 
 impl<'de> Deserialize<'de> for Group {
@@ -50,18 +50,18 @@ impl<'de> Visitor<'de> for Keys {
     }
 }
 
-/// Reads JSON. Each target gets the label `meta` besides those of its group.
+/// Parses JSON. Each target gets the label `meta` in addition to those of its group.
 ///
 /// # Errors
-/// Names the place, and what is wrong there.
+/// Returns the location and cause of the error.
 pub fn from_json(text: &[u8], meta: (&str, &str)) -> Result<Vec<Target>, String> {
     targets(serde_json::from_str(&decoded(text)?).map_err(|error| error.to_string())?, meta)
 }
 
-/// Reads YAML, of several documents the first. Each target gets the label `meta` besides those of its group.
+/// Parses the first YAML document. Each target gets the label `meta` in addition to those of its group.
 ///
 /// # Errors
-/// Names the place, and what is wrong there.
+/// Returns the location and cause of the error.
 #[cfg(feature = "all")]
 pub fn from_yaml(text: &[u8], meta: (&str, &str)) -> Result<Vec<Target>, String> {
     targets(syntax::from_yaml(&decoded(text)?)?, meta)

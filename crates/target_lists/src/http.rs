@@ -1,4 +1,4 @@
-//! Lists that a server tells over HTTP, as Prometheus' HTTP service discovery asks for them.
+//! Fetches target lists with the protocol of Prometheus HTTP service discovery.
 
 use std::time::Duration;
 
@@ -10,31 +10,31 @@ use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
 
 use crate::from_json;
 
-/// The largest answer that is read, decoded: about half a million targets.
+/// The maximum decoded size of a response, which fits about half a million targets.
 const MAX_ANSWER: usize = 64 << 20;
 
-/// A server with a list of targets.
+/// A client for an HTTP service discovery endpoint.
 pub struct HttpList {
     url: HttpUrl,
-    /// How often it is asked; an answer may take so long.
+    /// The refresh interval, which is also the request timeout.
     interval: Duration,
     client: Client,
 }
 
 impl HttpList {
-    /// Asks nobody yet.
+    /// Creates a client without sending a request.
     ///
     /// # Errors
-    /// The client's arguments can't work.
+    /// Returns an error if the client configuration is invalid.
     pub fn new(url: HttpUrl, interval: Duration, client: &HttpClientConfig) -> Result<Self, String> {
         let client = Client::new(client, ClientOptions::default()).map_err(|error| error.to_string())?;
         Ok(Self { url, interval, client })
     }
 
-    /// The targets.
+    /// Fetches the targets.
     ///
     /// # Errors
-    /// Names the URL and what is wrong with the answer.
+    /// Returns an error that names the URL and the cause.
     pub async fn fetch(&self) -> Result<Vec<Target>, String> {
         let limit = self.interval;
         let fetched = tokio::time::timeout(limit, self.answer()).await;
@@ -61,7 +61,7 @@ impl HttpList {
     }
 }
 
-/// `application/json`, with the charset UTF-8 or none.
+/// Checks that the content type is `application/json`, with the charset UTF-8 or none.
 fn check_content_type(headers: &HeaderMap) -> Result<(), String> {
     let given = headers.get(header::CONTENT_TYPE).map_or("", |value| value.to_str().unwrap_or("?")).trim();
     let (kind, charset) =
