@@ -1,6 +1,8 @@
-//! `discovery.azure`: the virtual machines of an Azure subscription, with the labels of Prometheus. Network
-//! interfaces and public addresses are asked for as whole lists, not one by one, as Azure limits the number
-//! of questions.
+//! `discovery.azure`: discovers the virtual machines of an Azure subscription, with the same labels as
+//! Prometheus.
+//!
+//! Network interfaces and public addresses are listed in bulk rather than fetched individually, because Azure
+//! rate-limits requests.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -18,55 +20,57 @@ use syntax::Block;
 use crate::found::{Found, at};
 use crate::polled::{Answered, Polled, all, cloud_api, patience};
 
-/// Versions of the APIs (<https://learn.microsoft.com/en-us/rest/api/azure/>).
+/// API versions (<https://learn.microsoft.com/en-us/rest/api/azure/>).
 const COMPUTE: &str = "api-version=2024-07-01";
 const NETWORK: &str = "api-version=2024-05-01";
-/// The one version in which the networks of scale sets can be listed.
+/// The only API version that can list the network resources of scale sets.
 const SCALE_SET_NETWORK: &str = "api-version=2018-10-01";
 
-/// Discovers virtual machines at Azure, those of scale sets too. Who asks needs the role `Reader`. One block
-/// says who that is.
+/// Discovers Azure virtual machines, including those in scale sets. Exactly one of the `oauth`,
+/// `managed_identity`, `sdk_auth` and `workload_identity` blocks must be set, and that identity needs the
+/// `Reader` role.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The cloud: `AzurePublicCloud`, `AzureUSGovernmentCloud` or `AzureChinaCloud`.
+    /// Azure cloud to query: `AzurePublicCloud`, `AzureUSGovernmentCloud` or `AzureChinaCloud`.
     #[syntax(default = "AzurePublicCloud")]
     pub environment: String,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// The subscription.
+    /// ID of the subscription whose machines are discovered.
     pub subscription_id: String,
-    /// Finds the machines of this resource group only.
+    /// Restricts discovery to this resource group. If empty, the whole subscription is searched.
     pub resource_group: String,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(300))]
     pub refresh_interval: Duration,
-    /// An application with its secret.
+    /// Authenticates as an application with a client secret.
     #[syntax(block)]
     pub oauth: Option<AzureOAuth>,
-    /// The managed identity of the machine.
+    /// Authenticates with the machine's managed identity.
     #[syntax(block)]
     pub managed_identity: Option<ManagedIdentity>,
-    /// Whatever Azure's tools find.
+    /// Authenticates like the Azure SDK: with environment variables, a workload identity or a managed
+    /// identity.
     #[syntax(block)]
     pub sdk_auth: Option<SdkAuth>,
-    /// The workload identity of the pod.
+    /// Authenticates with the pod's workload identity.
     #[syntax(block)]
     pub workload_identity: Option<PodIdentity>,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
 
-/// Whatever Azure's tools find: environment variables, workload identity, managed identity.
+/// Authenticates like the Azure SDK: with environment variables, a workload identity or a managed identity.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct SdkAuth {
     /// Tenant ID of the application.
     pub tenant_id: String,
 }
 
-/// What Azure's webhook has put into the pod's environment.
+/// Authenticates with the variables that Azure's workload identity webhook injects into the pod.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct PodIdentity {}
 
@@ -87,7 +91,7 @@ impl Arguments {
         check_interval(self.refresh_interval)
     }
 
-    /// The cloud and its API
+    /// Returns the configured cloud and the URL of its API
     /// (<https://learn.microsoft.com/en-us/azure/azure-government/compare-azure-government-global-azure>).
     fn cloud(&self) -> Result<(AzureCloud, &'static str), String> {
         match &*self.environment.to_uppercase() {
@@ -118,7 +122,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.azure` implementation.
 pub struct Azure {
     arguments: Arguments,
     api: Api,
@@ -155,7 +159,7 @@ impl Polled for Azure {
         networks.add_public(&if_allowed(self.network("publicIPAddresses").await)?);
         let mut targets: Vec<Target> =
             machines.iter().filter_map(|machine| self.target(machine, None, &networks)).collect();
-        // The machines of flexible sets are in the first list already.
+        // The machines of flexible scale sets are already in the list of virtual machines.
         for set in sets.iter().filter(|set| at(set, "/properties/orchestrationMode") != "Flexible") {
             let id = at(set, "/id");
             let mut networks = Networks::default();
@@ -170,8 +174,8 @@ impl Polled for Azure {
     }
 }
 
-/// Network interfaces and public addresses, by their IDs in small letters, as Azure writes them in either
-/// way.
+/// Network interfaces and public addresses by ID. The keys are lowercase because Azure's casing is
+/// inconsistent.
 #[derive(Default)]
 struct Networks {
     interfaces: HashMap<String, Value>,
@@ -192,26 +196,26 @@ fn id(resource: &Value) -> String {
     at(resource, "/id").to_lowercase()
 }
 
-/// The items of a list, or why there are none to be had.
+/// The result of a list request.
 type Listed = Result<Vec<Value>, Missing>;
 
 fn is_forbidden(list: &Listed) -> bool {
     matches!(list, Err(Missing::NoAnswer(NoAnswer::Refused { status: StatusCode::FORBIDDEN, .. })))
 }
 
-/// Public addresses are only a label, and the permissions that Prometheus asks for (`azure_sd_config` in its
-/// manual) do not allow to list them.
+/// Treats a 403 response as an empty list. Public addresses only provide a label, and the permissions that
+/// Prometheus documents for `azure_sd_config` do not allow listing them.
 fn if_allowed(list: Listed) -> Listed {
     if is_forbidden(&list) { Ok(Vec::new()) } else { list }
 }
 
 impl Azure {
-    /// The path of a list of the whole subscription.
+    /// Returns the path that lists a resource type across the subscription.
     fn all(&self, provider: &str, what: &str) -> String {
         format!("/subscriptions/{}/providers/{provider}/{what}", self.arguments.subscription_id)
     }
 
-    /// A list of the resource group, if one is given.
+    /// Lists resources in the configured resource group, or in the subscription if no group is set.
     async fn group(&self, provider: &str, what: &str, version: &str) -> Listed {
         let Arguments { subscription_id, resource_group, .. } = &self.arguments;
         let path = match &**resource_group {
@@ -223,7 +227,8 @@ impl Azure {
         self.list(&path, version).await
     }
 
-    /// Interfaces and addresses may be in other groups than their machines, but a role may be for one only.
+    /// Lists network resources across the subscription, because they may be in a different resource group
+    /// than their machines. Falls back to the configured group if the role is limited to it.
     async fn network(&self, what: &str) -> Listed {
         let provider = "Microsoft.Network";
         let everywhere = self.list(&self.all(provider, what), NETWORK).await;
@@ -240,7 +245,7 @@ impl Azure {
         Ok(all(&pages, "value").map_err(Missing::NoJson)?.into_iter().cloned().collect())
     }
 
-    /// Nothing while a machine is off, when its interface is the primary one no longer.
+    /// Builds the target for a machine. Returns `None` for a stopped machine, which has no primary interface.
     fn target(&self, machine: &Value, scale_set: Option<&str>, networks: &Networks) -> Option<Target> {
         let references = machine.pointer("/properties/networkProfile/networkInterfaces")?.as_array()?;
         let interface = references
@@ -311,7 +316,7 @@ mod tests {
         .await;
         let text = "subscription_id = \"s\"\nresource_group = \"g\"\noauth {\n client_id = \"00000000-0000-0000-0000-000000000000\"\n client_secret = \"s\"\n tenant_id = \"t\"\n}";
         let mut azure = Azure::new(arguments(text)).unwrap();
-        // Without credentials, for which Azure would be asked.
+        // Use a client without credentials, so that the test does not request a token from Azure.
         azure.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
         assert_eq!(
             shown(azure.find().await),

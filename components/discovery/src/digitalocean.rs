@@ -1,4 +1,4 @@
-//! `discovery.digitalocean`: the droplets of an account, with the labels of Prometheus.
+//! `discovery.digitalocean`: discovers the droplets of an account, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use syntax::Block;
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, all, api, patience};
 
-/// Discovers droplets at DigitalOcean. A personal access token authenticates: `bearer_token`.
+/// Discovers DigitalOcean droplets. To authenticate, set `bearer_token` to a personal access token.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -32,7 +32,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.digitalocean` implementation.
 pub struct DigitalOcean {
     arguments: Arguments,
     api: Api,
@@ -55,7 +55,8 @@ impl Polled for DigitalOcean {
         "DigitalOcean".to_owned()
     }
 
-    /// <https://docs.digitalocean.com/reference/api/reference/droplets/>: 200 droplets a page at most.
+    /// Lists droplets at the maximum page size of 200
+    /// (<https://docs.digitalocean.com/reference/api/reference/droplets/>).
     async fn find(&mut self) -> Answered {
         let first = self.api.below(&["v2", "droplets"], "per_page=200");
         let next = |_: &_, _: &_, page: &Value| at(page, "/links/pages/next").parse().ok();
@@ -65,7 +66,7 @@ impl Polled for DigitalOcean {
 }
 
 impl DigitalOcean {
-    /// Nothing while a droplet has no address.
+    /// Builds the target for a droplet. Returns `None` if the droplet has no address yet.
     fn target(&self, droplet: &Value) -> Option<Target> {
         let address = |version: &str, kind: &str| {
             let networks = droplet.pointer(version).and_then(Value::as_array).into_iter().flatten();

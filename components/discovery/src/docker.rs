@@ -1,5 +1,5 @@
-//! `discovery.docker`: the containers of a Docker Engine, with the labels of Prometheus' Docker service
-//! discovery (`discovery/moby/docker.go`).
+//! `discovery.docker`: discovers the containers of a Docker Engine, with the same labels as Prometheus
+//! (`discovery/moby/docker.go`).
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -15,41 +15,41 @@ use syntax::Block;
 
 use crate::found::joined;
 
-/// Discovers the containers of a Docker Engine: a target for each TCP port in each network.
+/// Discovers the containers of a Docker Engine. Each TCP port in each network produces one target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Where the engine is: `unix:///var/run/docker.sock` or `tcp://host:2375`.
+    /// Address of the Docker Engine, such as `unix:///var/run/docker.sock` or `tcp://host:2375`.
     #[syntax(required)]
     pub host: String,
-    /// The port of containers that expose none.
+    /// Port to use for containers that expose no TCP port.
     #[syntax(default = 80)]
     pub port: u16,
-    /// The address of containers that use the machine's network.
+    /// Address to use for containers that run in the host network and expose no TCP port.
     #[syntax(default = "localhost".to_owned())]
     pub host_networking_host: String,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// Whether a container has targets in the first of its networks only.
+    /// Whether to create targets only for a container's first network instead of for all of its networks.
     #[syntax(default = true)]
     pub match_first_network: bool,
-    /// Finds some containers only.
+    /// Restricts discovery to matching containers.
     #[syntax(block)]
     pub filter: Vec<Filter>,
-    /// How to reach the engine, unless that is by a socket.
+    /// HTTP client settings for requests to the engine. Ignored for Unix sockets.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
 
-/// Finds some containers only, by what the engine can filter
-/// (<https://docs.docker.com/reference/api/engine/version/v1.47/#tag/Container/operation/ContainerList>).
+/// A filter that the Docker Engine evaluates. For the names that apply to containers, see
+/// <https://docs.docker.com/reference/api/engine/version/v1.47/#tag/Container/operation/ContainerList>.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Filter {
-    /// What is compared: `label`, `name`, `network` …
+    /// Name of the filter, such as `label`, `name` or `network`.
     #[syntax(required)]
     pub name: String,
-    /// The values, of which one has to fit.
+    /// Values to match against the named property.
     #[syntax(required)]
     pub values: Vec<String>,
 }
@@ -61,7 +61,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.docker` implementation.
 pub struct Docker {
     arguments: Arguments,
     engine: Engine,
@@ -134,7 +134,7 @@ impl Docker {
         targets
     }
 
-    /// A target for each port, or one if there are none.
+    /// Adds a target for each TCP port, or a single target if the container has none.
     fn add_ports(
         &self,
         container: &Container,
@@ -165,7 +165,7 @@ impl Docker {
     }
 }
 
-/// The networks of a container, or of the one whose networks it shares.
+/// Returns a container's networks, or those of the container whose network stack it shares.
 fn networks_of<'a>(container: &'a Container, by_id: &HashMap<&str, &'a Container>) -> &'a Networks {
     let mut container = container;
     for _ in 0..by_id.len() {
@@ -189,7 +189,7 @@ fn add_network(network: &Network, labels: &mut LabelsBuilder) {
     }
 }
 
-/// Filters as the engine takes them: all values of a name together.
+/// Groups filter values by name, as the engine's API expects.
 pub fn filters(given: &[Filter]) -> BTreeMap<String, Vec<String>> {
     let mut filters: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for Filter { name, values } in given {

@@ -1,4 +1,5 @@
-//! `discovery.dockerswarm`: the nodes, services or tasks of a Docker Swarm, with the labels of Prometheus.
+//! `discovery.dockerswarm`: discovers the nodes, services or tasks of a Docker Swarm, with the same labels as
+//! Prometheus.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -15,37 +16,37 @@ use crate::found::{Found, at};
 use crate::polled::{Answered, Polled};
 
 syntax::text_enum! {
-    /// What is found.
+    /// The kind of resource to discover.
     pub enum Role {
-        /// The machines.
+        /// The machines in the swarm.
         Nodes = "nodes",
-        /// The services, by their virtual addresses.
+        /// Services, at their virtual IP addresses.
         Services = "services",
-        /// The tasks of services, which are containers.
+        /// The tasks (containers) of services.
         Tasks = "tasks",
     }
 }
 
-/// Discovers the nodes, services or tasks of a Docker Swarm. Only managers know them.
+/// Discovers the nodes, services or tasks of a Docker Swarm by querying a manager node.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// A manager: `unix:///var/run/docker.sock` or `tcp://host:2375`.
+    /// Address of a manager node, such as `unix:///var/run/docker.sock` or `tcp://host:2375`.
     #[syntax(required)]
     pub host: String,
-    /// `nodes`, `services` or `tasks`.
+    /// Kind of resource to discover: `nodes`, `services` or `tasks`.
     #[syntax(required)]
     pub role: Role,
-    /// The port of nodes, and of what publishes none.
+    /// Port to use for nodes, and for services and tasks that publish no TCP port.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// Finds some of them only.
+    /// Restricts discovery to matching nodes, services or tasks.
     #[syntax(block)]
     pub filter: Vec<Filter>,
-    /// How to reach the engine, unless that is by a socket.
+    /// HTTP client settings for requests to the engine. Ignored for Unix sockets.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -57,7 +58,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.dockerswarm` implementation.
 pub struct DockerSwarm {
     arguments: Arguments,
     engine: Engine,
@@ -108,7 +109,7 @@ impl Polled for DockerSwarm {
 
 type Networks = HashMap<String, Found>;
 
-/// What tasks belong to.
+/// The nodes, services and networks that tasks refer to.
 struct Swarm {
     nodes: HashMap<String, Value>,
     services: HashMap<String, Value>,
@@ -119,7 +120,7 @@ fn by_id(all: Vec<Value>) -> HashMap<String, Value> {
     all.into_iter().map(|one| (at(&one, "/ID"), one)).collect()
 }
 
-/// The labels of each network by its ID.
+/// Returns the labels of each network, keyed by network ID.
 fn networks(all: &[Network]) -> Networks {
     let labels = |network: &Network| {
         let mut found = Found::new("__meta_dockerswarm_network_");
@@ -133,7 +134,7 @@ fn networks(all: &[Network]) -> Networks {
     all.iter().map(labels).collect()
 }
 
-/// `in_full`: with what only nodes themselves show, not their tasks.
+/// Returns a node's labels. `in_full` adds the labels that node targets have but task targets do not.
 fn node_labels(node: &Value, in_full: bool) -> Found {
     let mut found = Found::new("__meta_dockerswarm_node_");
     found.take(
@@ -152,7 +153,7 @@ fn node_labels(node: &Value, in_full: bool) -> Found {
     found.map("label_", node.pointer("/Spec/Labels"));
     if in_full {
         found.set("engine_version", &at(node, "/Description/Engine/EngineVersion"));
-        // The engine leaves out what is false.
+        // The engine omits fields whose value is false.
         if let Some(manager) = node.get("ManagerStatus").filter(|manager| manager.is_object()) {
             found.set("manager_leader", if manager["Leader"] == true { "true" } else { "false" });
             found.take(manager, &[("manager_reachability", "/Reachability"), ("manager_address", "/Addr")]);
@@ -170,7 +171,7 @@ fn service_labels(service: &Value) -> Found {
     found
 }
 
-/// The published TCP ports of a service or a task.
+/// Returns the published TCP ports of a service or task.
 fn ports<'a>(owner: &'a Value, place: &str) -> Vec<&'a Value> {
     let ports = owner.pointer(place).and_then(Value::as_array).into_iter().flatten();
     ports.filter(|port| port["Protocol"] == "tcp").collect()
@@ -180,12 +181,12 @@ fn published(port: &Value) -> u64 {
     port["PublishedPort"].as_u64().unwrap_or_default()
 }
 
-/// `10.0.0.2/24` without what follows.
+/// Strips the prefix length from an address such as `10.0.0.2/24`.
 fn ip(address: &str) -> &str {
     address.split('/').next().unwrap_or_default()
 }
 
-/// A target for each port at each virtual address, or one if there are none.
+/// Builds a target for each published port at each virtual IP, or one per virtual IP if no port is published.
 fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
     let mut common = service_labels(service);
     common.take(
@@ -218,8 +219,8 @@ fn services(service: &Value, networks: &Networks, port: u16) -> Vec<Target> {
 }
 
 impl Swarm {
-    /// A target for each port that a task publishes on its node, and for each port of its service in each of
-    /// its networks.
+    /// Builds a target for each port that a task publishes on its node, and for each port of its service in
+    /// each of its networks.
     fn tasks(&self, task: &Value, port: u16) -> Vec<Target> {
         let mut common = Found::new("__meta_dockerswarm_");
         common.take(

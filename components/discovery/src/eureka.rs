@@ -1,4 +1,4 @@
-//! `discovery.eureka`: the instances of applications that are registered at Eureka, with the labels of
+//! `discovery.eureka`: discovers application instances registered with Eureka, with the same labels as
 //! Prometheus.
 
 use std::time::Duration;
@@ -15,17 +15,17 @@ use crate::found::Found;
 use crate::polled::{Answered, Polled, api, patience};
 use net::xml::{self, Node};
 
-/// Discovers instances of applications at Eureka.
+/// Discovers the application instances that are registered with a Eureka server.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The server, with the path of its API: `http://localhost:8761/eureka`.
+    /// URL of the Eureka server, including the API path, such as `http://localhost:8761/eureka`.
     #[syntax(required)]
     pub server: HttpUrl,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub refresh_interval: Duration,
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -36,7 +36,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.eureka` implementation.
 pub struct Eureka {
     arguments: Arguments,
     api: Api,

@@ -1,11 +1,11 @@
-//! The labels of a target, taken from what a service says about a machine.
+//! Builds a target's labels from a service's API response.
 
 use component::Target;
 use model::labels::sanitized;
 use model::{Labels, LabelsBuilder};
 use serde_json::Value;
 
-/// Labels under the prefix of a discovery.
+/// A label builder that adds a discovery mechanism's prefix to label names.
 #[derive(Clone)]
 pub struct Found {
     prefix: &'static str,
@@ -13,24 +13,24 @@ pub struct Found {
 }
 
 impl Found {
-    /// None yet. `prefix` is `__meta_ec2_`, say.
+    /// Creates an empty builder with a prefix such as `__meta_ec2_`.
     pub fn new(prefix: &'static str) -> Self {
         Self { prefix, labels: LabelsBuilder::default() }
     }
 
-    /// A label under the prefix. An empty value is none.
+    /// Sets a prefixed label. An empty value leaves the label unset.
     pub fn set(&mut self, name: &str, value: &str) -> &mut Self {
         self.labels.set(&format!("{}{name}", self.prefix), value);
         self
     }
 
-    /// A label without the prefix.
+    /// Sets a label without the prefix.
     pub fn own(&mut self, name: &str, value: &str) -> &mut Self {
         self.labels.set(name, value);
         self
     }
 
-    /// Labels by where their values are in an answer (RFC 6901).
+    /// Sets labels from pairs of a label name and a JSON pointer (RFC 6901) into the response.
     pub fn take(&mut self, answer: &Value, places: &[(&str, &str)]) -> &mut Self {
         for (name, place) in places {
             self.set(name, &at(answer, place));
@@ -38,7 +38,7 @@ impl Found {
         self
     }
 
-    /// A label for each key of an object: the service's own labels, tags or metadata.
+    /// Sets a label for each key of an object, such as a resource's labels, tags or metadata.
     pub fn map(&mut self, prefix: &str, object: Option<&Value>) -> &mut Self {
         for (key, value) in object.and_then(Value::as_object).into_iter().flatten() {
             self.set(&format!("{prefix}{}", sanitized(key)), &text(value));
@@ -46,7 +46,7 @@ impl Found {
         self
     }
 
-    /// The labels of something that the target belongs to, under their own prefix.
+    /// Adds the labels of a related resource, which keep their own prefix.
     pub fn add(&mut self, other: Option<&Self>) -> &mut Self {
         for (name, value) in other.map(|other| other.labels.clone().build()).iter().flat_map(Labels::iter) {
             self.labels.set(name, value);
@@ -54,7 +54,7 @@ impl Found {
         self
     }
 
-    /// A label for each item with a key and a value.
+    /// Sets a label for each item in an array of key-value objects.
     pub fn pairs(&mut self, prefix: &str, items: Option<&Value>, key: &str, value: &str) -> &mut Self {
         for item in items.and_then(Value::as_array).into_iter().flatten() {
             self.set(&format!("{prefix}{}", sanitized(&at(item, key))), &at(item, value));
@@ -62,8 +62,8 @@ impl Found {
         self
     }
 
-    /// A list with separators around each item, so that an expression finds any item by them. An empty list
-    /// is no label.
+    /// Sets a label to a list with a separator around each item, so that a regular expression can match an
+    /// item in any position. An empty list sets no label.
     pub fn join<S: AsRef<str>>(
         &mut self,
         name: &str,
@@ -77,35 +77,35 @@ impl Found {
         self
     }
 
-    /// The target, reached at a host and a port.
+    /// Builds the target with `host:port` as its address.
     pub fn at(self, host: &str, port: impl Into<u64>) -> Target {
         self.reached(&joined(host, port))
     }
 
-    /// The target, reached at an address that the service has written itself.
+    /// Builds the target with `address` as its address, unchanged.
     pub fn reached(mut self, address: &str) -> Target {
         self.labels.set("__address__", address);
         Target(self.labels.build())
     }
 }
 
-/// Host and port, with brackets around IPv6 addresses.
+/// Joins host and port, enclosing IPv6 addresses in brackets.
 pub fn joined(host: &str, port: impl Into<u64>) -> String {
     let port = port.into();
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// What is at a place of an answer, as text; empty if nothing is.
+/// Returns the value at a JSON pointer as a string, or an empty string if it is missing.
 pub fn at(answer: &Value, place: &str) -> String {
     answer.pointer(place).map(text).unwrap_or_default()
 }
 
-/// A list of texts at a place of an answer.
+/// Returns the array at a JSON pointer as strings.
 pub fn texts(answer: &Value, place: &str) -> Vec<String> {
     answer.pointer(place).and_then(Value::as_array).into_iter().flatten().map(text).collect()
 }
 
-/// A value as Go writes it. Whole numbers have no point, however the service writes them.
+/// Formats a value as Go does. Whole numbers have no decimal point, even if the JSON has one.
 pub fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

@@ -1,4 +1,4 @@
-//! `discovery.gce`: the instances of Google Compute Engine, with the labels of Prometheus.
+//! `discovery.gce`: discovers Google Compute Engine instances, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -11,29 +11,30 @@ use syntax::Block;
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, cloud_api, patience, query};
 
-/// What the token is good for.
+/// The OAuth scope of the access token.
 const SCOPE: &str = "https://www.googleapis.com/auth/compute.readonly";
 
-/// Discovers instances at Google Compute Engine, with the application default credentials: the file that
-/// `GOOGLE_APPLICATION_CREDENTIALS` names, that of `gcloud`, or the account of the machine.
+/// Discovers Google Compute Engine instances. The component uses Application Default Credentials: the file
+/// named by `GOOGLE_APPLICATION_CREDENTIALS`, the `gcloud` credentials or the machine's service account.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The project.
+    /// ID of the Google Cloud project to query.
     #[syntax(required)]
     pub project: String,
-    /// The zone. For several zones, use several components.
+    /// Zone to query. Use one component per zone.
     #[syntax(required)]
     pub zone: String,
-    /// Finds some instances only (<https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>).
+    /// Filter expression that restricts the discovered instances. For the syntax, see
+    /// <https://cloud.google.com/compute/docs/reference/rest/v1/instances/list>.
     pub filter: String,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// What stands around each tag in `__meta_gce_tags`.
+    /// Separator that surrounds each tag in `__meta_gce_tags`.
     #[syntax(default = ",")]
     pub tag_separator: String,
 }
@@ -44,7 +45,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.gce` implementation.
 pub struct Gce {
     arguments: Arguments,
     api: Api,
@@ -79,7 +80,7 @@ impl Polled for Gce {
             (!token.is_empty()).then(|| with_parameter(url, "pageToken", &token))
         };
         let pages = self.api.pages(first, patience(self.interval()), next).await?;
-        // An empty list is left out of the answer, whose kind tells that it is one.
+        // The API omits an empty list, so validate the response by its `kind`.
         if pages.iter().any(|page| at(page, "/kind") != "compute#instanceList") {
             return Err("the answer is no list of instances".into());
         }
@@ -89,7 +90,7 @@ impl Polled for Gce {
 }
 
 impl Gce {
-    /// Nothing without a network.
+    /// Builds the target for an instance. Returns `None` if the instance has no network interface.
     fn target(&self, instance: &Value) -> Option<Target> {
         let interfaces =
             instance["networkInterfaces"].as_array().filter(|interfaces| !interfaces.is_empty())?;
@@ -142,7 +143,7 @@ mod tests {
         })
         .await;
         let mut gce = Gce::new(arguments("project = \"p\"\nzone = \"z\"\nfilter = \"labels.a=1\"")).unwrap();
-        // Without credentials, which would be looked for on this machine.
+        // Use a client without credentials, so that the test does not search the machine for them.
         gce.api = crate::polled::api(&HttpClientConfig::default(), &server.url("")).unwrap();
         assert_eq!(
             shown(gce.find().await),

@@ -1,4 +1,4 @@
-//! `discovery.hetzner`: the servers of Hetzner Cloud or Robot, with the labels of Prometheus.
+//! `discovery.hetzner`: discovers Hetzner Cloud or Robot servers, with the same labels as Prometheus.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::found::{Found, at};
 use crate::polled::{Answered, Polled, all, api, patience};
 
 syntax::text_enum! {
-    /// Which of Hetzner's products.
+    /// The Hetzner product to query.
     pub enum Role {
         /// Hetzner Cloud.
         Cloud = "hcloud",
@@ -22,21 +22,21 @@ syntax::text_enum! {
     }
 }
 
-/// Discovers servers at Hetzner. Cloud takes a token (`bearer_token`), Robot a name and password
-/// (`basic_auth`).
+/// Discovers Hetzner servers. Hetzner Cloud requires a token (`bearer_token`), and Robot requires a user name
+/// and password (`basic_auth`).
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// `hcloud` or `robot`.
+    /// Product to query: `hcloud` for Hetzner Cloud or `robot` for dedicated servers.
     #[syntax(required)]
     pub role: Role,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -47,7 +47,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.hetzner` implementation.
 pub struct Hetzner {
     arguments: Arguments,
     api: Api,
@@ -82,7 +82,7 @@ impl Polled for Hetzner {
 }
 
 impl Hetzner {
-    /// <https://docs.hetzner.cloud/reference/cloud>: 50 a page at most.
+    /// Lists cloud servers at the maximum page size of 50 (<https://docs.hetzner.cloud/reference/cloud>).
     async fn of_cloud(&self) -> Answered {
         let pages = async |path: &str| {
             let next = |url: &_, _: &_, page: &Value| {
@@ -100,7 +100,7 @@ impl Hetzner {
     }
 
     fn cloud_target(&self, server: &Value, networks: &HashMap<String, String>) -> Target {
-        // The place is in `datacenter` no longer, where it was until 2026.
+        // Until 2026, the API nested the location in `datacenter`.
         let location = server.get("location").or_else(|| server.pointer("/datacenter/location"));
         let location = location.unwrap_or(&Value::Null);
         let mut found = Found::new("__meta_hetzner_");
@@ -143,7 +143,8 @@ impl Hetzner {
         found.at(&at(server, "/public_net/ipv4/ip"), self.arguments.port)
     }
 
-    /// <https://robot.hetzner.com/doc/webservice/en.html#get-server>: all in one answer.
+    /// Lists dedicated servers in a single request
+    /// (<https://robot.hetzner.com/doc/webservice/en.html#get-server>).
     async fn of_robot(&self) -> Answered {
         let servers = self.api.get(&["server"], "", patience(self.interval())).await?;
         let servers = servers.as_array().ok_or("the answer is no list of servers")?;

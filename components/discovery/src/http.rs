@@ -1,4 +1,4 @@
-//! `discovery.http`: asks an HTTP server for target groups in JSON (Prometheus' HTTP service discovery).
+//! `discovery.http`: fetches JSON target groups from an HTTP server, like Prometheus' HTTP service discovery.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use target_lists::HttpList;
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
-    /// How often to fetch them. An answer has to come within this time.
+    /// How often to fetch the targets. Also used as the request timeout. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
     /// URL to fetch the targets from.
@@ -29,7 +29,7 @@ impl Arguments {
     }
 }
 
-/// `discovery.http`.
+/// The `discovery.http` implementation.
 pub struct Http {
     arguments: Arguments,
     list: HttpList,

@@ -1,4 +1,5 @@
-//! `discovery.ionos`: the servers of a data center of IONOS Cloud, with the labels of Prometheus.
+//! `discovery.ionos`: discovers the servers of an IONOS Cloud data center, with the same labels as
+//! Prometheus.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,21 +13,21 @@ use syntax::Block;
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, api, patience, sparse};
 
-/// Discovers the servers of a virtual data center at IONOS Cloud. They take a name and password
-/// (`basic_auth`) or a token (`bearer_token`).
+/// Discovers the servers of an IONOS Cloud virtual data center. Authenticate with a user name and password
+/// (`basic_auth`) or with a token (`bearer_token`).
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The ID of the data center.
+    /// ID of the data center to query. Must not be empty.
     #[syntax(required)]
     pub datacenter_id: String,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -40,7 +41,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.ionos` implementation.
 pub struct Ionos {
     arguments: Arguments,
     api: Api,
@@ -62,8 +63,9 @@ impl Polled for Ionos {
         format!("the data center {}", self.arguments.datacenter_id)
     }
 
-    /// <https://api.ionos.com/docs/cloud/v6/>: with a depth of 3, servers come with their interfaces. Pages
-    /// name the next one with its offset and limit (`PaginationLinks` of IONOS' sdk-go).
+    /// Lists servers at a depth of 3, which includes their interfaces
+    /// (<https://api.ionos.com/docs/cloud/v6/>). Each page links to the next by offset and limit
+    /// (`PaginationLinks` in IONOS' sdk-go).
     async fn find(&mut self) -> Answered {
         let path = ["datacenters", &self.arguments.datacenter_id, "servers"];
         let next = |_: &_, _: &_, page: &Value| {
@@ -81,9 +83,9 @@ impl Polled for Ionos {
 }
 
 impl Ionos {
-    /// Nothing while a server has no address.
+    /// Builds the target for a server. Returns `None` if the server has no address yet.
     fn target(&self, server: &Value, servers: &str) -> Option<Target> {
-        // The last interface counts first, as in Prometheus.
+        // As in Prometheus, the addresses of the last interface come first.
         let interfaces = server.pointer("/entities/nics/items").and_then(Value::as_array);
         let (mut all, mut by_name) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
         for interface in interfaces.into_iter().flatten().rev() {

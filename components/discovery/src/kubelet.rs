@@ -1,4 +1,4 @@
-//! `discovery.kubelet`: asks a kubelet for the pods of its node, which costs the API server nothing.
+//! `discovery.kubelet`: lists the pods of a node through its kubelet instead of through the API server.
 
 use std::time::Duration;
 
@@ -15,24 +15,24 @@ use syntax::Block;
 
 use crate::polled::constant;
 
-/// For an answer, as in Alloy.
+/// The request timeout, which is the same as in Alloy.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Bytes of an answer. A node runs at most some hundred pods of 5 to 30 KiB.
+/// The maximum response size in bytes. A node runs at most a few hundred pods of 5 to 30 KiB each.
 const MAX_ANSWER: usize = 64 << 20;
 
-/// Discovers the pods that a kubelet runs.
+/// Discovers the pods on a node by querying its kubelet.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// URL of the kubelet. `/pods` is added to it.
+    /// Base URL of the kubelet. The path `/pods` is appended.
     #[syntax(default = constant("https://localhost:10250"))]
     pub url: HttpUrl,
-    /// How often to ask for the pods.
+    /// How often to list the pods. Must be greater than 0.
     #[syntax(default = Duration::from_secs(5))]
     pub refresh_interval: Duration,
-    /// The namespaces whose pods count; without it, those of all.
+    /// Namespaces whose pods are discovered. If empty, pods in all namespaces are discovered.
     pub namespaces: Vec<String>,
-    /// How to reach the kubelet.
+    /// HTTP client settings for requests to the kubelet.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -43,7 +43,7 @@ impl Arguments {
     }
 }
 
-/// `discovery.kubelet`.
+/// The `discovery.kubelet` implementation.
 pub struct Kubelet {
     arguments: Arguments,
     client: Client,
@@ -58,8 +58,8 @@ impl Discovery for Kubelet {
         Ok(())
     }
 
-    /// What a kubelet asks the API server about whoever asks it (the Kubernetes documentation, "Kubelet
-    /// authentication/authorization", and KEP 2862).
+    /// Returns the permission that the kubelet checks for its clients (see "Kubelet
+    /// authentication/authorization" in the Kubernetes documentation, and KEP 2862).
     fn permissions(_: Option<&Arguments>) -> Vec<Permission> {
         let note = "before Kubernetes 1.33 it is nodes/proxy, which allows commands in containers too";
         let pods = Permission::watch("", "nodes/pods", Place::Everywhere);

@@ -1,4 +1,4 @@
-//! `discovery.kuma`: the data planes of a Kuma service mesh, with the labels of Prometheus.
+//! `discovery.kuma`: discovers the data planes of a Kuma service mesh, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -13,25 +13,25 @@ use syntax::Block;
 use crate::found::{Found, at};
 use crate::polled::{Answered, Polled, api, sparse};
 
-/// What is asked for (Kuma's `observability/v1/mads.proto`).
+/// The requested resource type (from Kuma's `observability/v1/mads.proto`).
 const KIND: &str = "type.googleapis.com/kuma.observability.v1.MonitoringAssignment";
-/// For the way to the server and back, besides the time that it waits for news.
+/// The round-trip allowance that is added to the long-poll timeout.
 const ON_THE_WAY: Duration = Duration::from_secs(15);
 
-/// Discovers data planes at Kuma's control plane.
+/// Discovers data plane proxies from a Kuma control plane.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The control plane: `http://localhost:5676`.
+    /// URL of the control plane, such as `http://localhost:5676`.
     #[syntax(required)]
     pub server: HttpUrl,
-    /// How long the server may wait for news before it answers that there are none.
+    /// How long the server may hold a request open while it waits for changes.
     #[syntax(default = Duration::from_secs(120))]
     pub fetch_timeout: Duration,
-    /// How far questions are apart at least.
+    /// Minimum time between requests. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub refresh_interval: Duration,
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -42,11 +42,11 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.kuma` implementation.
 pub struct Kuma {
     arguments: Arguments,
     api: Api,
-    /// What the last answer was called.
+    /// The version of the last response.
     version: String,
     nonce: String,
     last: Vec<Target>,
@@ -70,8 +70,8 @@ impl Polled for Kuma {
         self.arguments.server.to_string()
     }
 
-    /// xDS over HTTP: the server answers when there is another version than ours, or with 304 when its time
-    /// is over (<https://kuma.io/docs/latest/explore/observability/>).
+    /// Long-polls with xDS over HTTP. The server responds when it has a different version, or with 304 when
+    /// the timeout expires (<https://kuma.io/docs/latest/explore/observability/>).
     async fn find(&mut self) -> Answered {
         let wait = self.arguments.fetch_timeout;
         let query = format!("fetch-timeout={}ms", wait.as_millis());
@@ -86,7 +86,7 @@ impl Polled for Kuma {
             Err(NoAnswer::Refused { status: StatusCode::NOT_MODIFIED, .. }) => return Ok(self.last.clone()),
             answer => serde_json::from_slice::<Value>(&answer?.body)?,
         };
-        // Protobuf's JSON has either spelling, and no empty lists.
+        // Protobuf JSON allows both camelCase and snake_case field names, and omits empty lists.
         let mark = if answer.get("versionInfo").is_some() { "versionInfo" } else { "version_info" };
         self.last = sparse(&answer, "resources", mark)?.iter().flat_map(targets).collect();
         self.version = at(&answer, &format!("/{mark}"));
@@ -95,7 +95,7 @@ impl Polled for Kuma {
     }
 }
 
-/// Protobuf's JSON has either spelling.
+/// Reads a field by either of its names, since Protobuf JSON allows both camelCase and snake_case.
 fn of_either(value: &Value, name: &str, other: &str) -> String {
     value.get(name).or_else(|| value.get(other)).map(crate::found::text).unwrap_or_default()
 }

@@ -1,7 +1,8 @@
-//! The family `discovery.*`: where targets come from. Each component is a file or folder and one line in
-//! [`COMPONENTS`]. A component that asks somebody at intervals is a [`component::discovery::Discovery`]:
-//! arguments plus one `refresh`; one that asks
-//! a service for its machines is [`polled::Polled`].
+//! The `discovery.*` components, which find targets.
+//!
+//! Each component is one module and one entry in [`COMPONENTS`]. A component that refreshes periodically
+//! implements [`component::discovery::Discovery`], which consists of arguments and a `refresh` method. One
+//! that lists resources from a service's API implements [`polled::Polled`].
 
 #[cfg(feature = "all")]
 pub mod aws;
@@ -108,7 +109,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Discoverer<Poll<uyuni::Uyuni>>>(),
 ];
 
-/// Those that `collector demo` needs.
+/// The components that `collector demo` needs.
 #[cfg(not(feature = "all"))]
 pub static COMPONENTS: &[Registration] =
     &[Registration::of::<Discoverer<http::Http>>(), Registration::of::<relabel::Relabel>()];

@@ -1,4 +1,4 @@
-//! `discovery.linode`: the instances of an account at Linode, with the labels of Prometheus.
+//! `discovery.linode`: discovers the instances of a Linode account, with the same labels as Prometheus.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,23 +13,24 @@ use syntax::Block;
 use crate::found::{Found, at, text, texts};
 use crate::polled::{Answered, Polled, all, api, patience};
 
-/// Discovers instances at Linode. A personal access token with the scopes `linodes:read_only`,
-/// `ips:read_only` authenticates: `bearer_token`.
+/// Discovers Linode instances. To authenticate, set `bearer_token` to a personal access token with the
+/// `linodes:read_only` and `ips:read_only` scopes.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// Finds the instances of this region only.
+    /// Restricts discovery to this region. If empty, all regions are included.
     pub region: String,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// What stands around each tag in `__meta_linode_tags`, and around each address in other lists.
+    /// Separator that surrounds each tag in `__meta_linode_tags` and each address in labels that list
+    /// addresses.
     #[syntax(default = ",")]
     pub tag_separator: String,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -40,7 +41,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.linode` implementation.
 pub struct Linode {
     arguments: Arguments,
     api: Api,
@@ -85,7 +86,8 @@ impl Polled for Linode {
 }
 
 impl Linode {
-    /// <https://techdocs.akamai.com/linode-api/reference/pagination>: 500 a page at most.
+    /// Fetches all pages at the maximum page size of 500
+    /// (<https://techdocs.akamai.com/linode-api/reference/pagination>).
     async fn pages(&self, path: &[&str]) -> Result<Vec<Value>, net::Missing> {
         let next = |url: &_, _: &_, page: &Value| {
             let number = |name| page.get(name).and_then(Value::as_u64).unwrap_or_default();
@@ -95,7 +97,7 @@ impl Linode {
         self.api.pages(self.api.below(path, "page_size=500"), patience(self.interval()), next).await
     }
 
-    /// Nothing while an instance has no address.
+    /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn target(
         &self,
         instance: &Value,
@@ -146,7 +148,7 @@ impl Linode {
                 ("specs_vcpus", "/specs/vcpus"),
             ],
         );
-        // The API counts in mebibytes.
+        // The API reports sizes in MiB.
         for (name, place) in [("disk", "disk"), ("memory", "memory"), ("transfer", "transfer")] {
             let bytes = instance["specs"][place].as_u64().unwrap_or_default() << 20;
             found.set(&format!("specs_{name}_bytes"), &bytes.to_string());

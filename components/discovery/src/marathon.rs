@@ -1,4 +1,4 @@
-//! `discovery.marathon`: the tasks of Marathon, with the labels of Prometheus.
+//! `discovery.marathon`: discovers Marathon tasks, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -12,21 +12,22 @@ use syntax::{Block, Secret};
 use crate::found::{Found, at};
 use crate::polled::{Answered, Polled, api, list, patience};
 
-/// Discovers tasks at Marathon.
+/// Discovers the tasks of Marathon applications. Each port of a task produces one target.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The servers, of which the next one is asked if one does not answer.
+    /// URLs of the Marathon servers. If a request fails, the next server is tried. Must not be empty.
     #[syntax(required)]
     pub servers: Vec<HttpUrl>,
-    /// The token of DC/OS.
+    /// DC/OS authentication token. Cannot be combined with another authentication method.
     pub auth_token: Secret,
-    /// A file with the token of DC/OS, read each time.
+    /// Path of a file that contains the DC/OS authentication token. The file is read on every refresh. Cannot
+    /// be combined with another authentication method.
     pub auth_token_file: String,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub refresh_interval: Duration,
-    /// How to reach the servers.
+    /// HTTP client settings for requests to the servers.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -50,11 +51,11 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.marathon` implementation.
 pub struct Marathon {
     arguments: Arguments,
     api: Api,
-    /// The server that answered last.
+    /// The index of the server that responded last.
     current: usize,
 }
 
@@ -98,14 +99,14 @@ impl Polled for Marathon {
     }
 }
 
-/// A port of an app, and the labels that it has.
+/// An application's port and its labels.
 struct Port<'a> {
-    /// None if each task has its own.
+    /// `None` if the port is assigned per task.
     number: Option<u64>,
     labels: Option<&'a Value>,
 }
 
-/// The ports that an app names, and how their labels are called.
+/// Returns the ports that an application declares, and the prefix for their labels.
 fn ports(app: &Value, in_container: bool) -> (Vec<Port<'_>>, &'static str) {
     let named = |place: &str, field: &str, counts: bool| {
         let ports = app.pointer(place).and_then(Value::as_array).into_iter().flatten();
@@ -122,7 +123,7 @@ fn ports(app: &Value, in_container: bool) -> (Vec<Port<'_>>, &'static str) {
     (named("/portDefinitions", "port", app["requirePorts"] == true), "port_definition_label_")
 }
 
-/// A target for each port of each task.
+/// Builds a target for each port of each task.
 fn targets(app: &Value) -> Vec<Target> {
     let in_container = at(app, "/networks/0/mode") == "container";
     let (named, prefix) = ports(app, in_container);

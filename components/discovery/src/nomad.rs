@@ -1,4 +1,4 @@
-//! `discovery.nomad`: the services that are registered at Nomad itself, with the labels of Prometheus.
+//! `discovery.nomad`: discovers services in Nomad's native registry, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -12,32 +12,32 @@ use syntax::Block;
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, api, constant, patience, query};
 
-/// Services that are asked for at the same time.
+/// The maximum number of services that are queried concurrently.
 const AT_ONCE: usize = 8;
 
-/// Discovers services at Nomad.
+/// Discovers the service instances that are registered with Nomad.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Whether a server may answer that is not the leader.
+    /// Whether any Nomad server may respond instead of only the leader. Results may be stale.
     #[syntax(default = true)]
     pub allow_stale: bool,
-    /// The namespace, or `*` for all.
+    /// Namespace to query, or `*` for all namespaces.
     #[syntax(default = "default")]
     pub namespace: String,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub refresh_interval: Duration,
-    /// The region.
+    /// Nomad region to query.
     #[syntax(default = "global")]
     pub region: String,
-    /// The server.
+    /// URL of the Nomad server.
     #[syntax(default = constant("http://localhost:4646"))]
     pub server: HttpUrl,
-    /// What stands around each tag in `__meta_nomad_tags`.
+    /// Separator that surrounds each tag in `__meta_nomad_tags`.
     #[syntax(default = ",")]
     pub tag_separator: String,
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -48,7 +48,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.nomad` implementation.
 pub struct Nomad {
     arguments: Arguments,
     api: Api,

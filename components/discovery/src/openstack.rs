@@ -1,5 +1,5 @@
-//! `discovery.openstack`: the instances, hypervisors or load balancers of an OpenStack cloud, with the labels
-//! of Prometheus.
+//! `discovery.openstack`: discovers the instances, hypervisors or load balancers of an OpenStack cloud, with
+//! the same labels as Prometheus.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -15,74 +15,74 @@ use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, all, api, patience};
 
 syntax::text_enum! {
-    /// What is found.
+    /// The kind of resource to discover.
     pub enum Role {
         /// Virtual machines.
         Instance = "instance",
-        /// The machines that they run on. Needs an administrator.
+        /// The hosts of virtual machines. Requires administrator rights.
         Hypervisor = "hypervisor",
-        /// Load balancers that have a listener for Prometheus.
+        /// Load balancers that have a Prometheus listener.
         LoadBalancer = "loadbalancer",
     }
 }
 
 syntax::text_enum! {
-    /// Which address of a service is used.
+    /// The endpoint interface to select from the service catalog.
     pub enum Availability {
-        /// For everybody.
+        /// The endpoint for end users.
         Public = "public",
-        /// For other services.
+        /// The endpoint for other services.
         Internal = "internal",
-        /// For administrators.
+        /// The endpoint for administrators.
         Admin = "admin",
     }
 }
 
-/// Discovers instances, hypervisors or load balancers at OpenStack. Without `identity_endpoint`, the
-/// variables `OS_AUTH_URL`, `OS_USERNAME` and their like say who asks.
+/// Discovers OpenStack instances, hypervisors or load balancers. If `identity_endpoint` is not set, the
+/// endpoint and credentials are read from `OS_AUTH_URL`, `OS_USERNAME` and the related environment variables.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// `instance`, `hypervisor` or `loadbalancer`.
+    /// Kind of resource to discover: `instance`, `hypervisor` or `loadbalancer`.
     #[syntax(required)]
     pub role: Role,
-    /// The region.
+    /// Region whose service endpoints are queried.
     #[syntax(required)]
     pub region: String,
-    /// Keystone: `https://cloud.example:5000/v3`.
+    /// URL of the Keystone identity service, such as `https://cloud.example:5000/v3`.
     pub identity_endpoint: String,
-    /// Who asks, by name. Needs a domain.
+    /// Name of the user to authenticate as. Requires `domain_name` or `domain_id`.
     pub username: String,
-    /// Who asks, by ID.
+    /// ID of the user to authenticate as. Takes precedence over `username`.
     pub userid: String,
-    /// The password.
+    /// Password of the user.
     pub password: Secret,
-    /// The project, by name.
+    /// Name of the project to scope the token to.
     pub project_name: String,
-    /// The project, by ID.
+    /// ID of the project to scope the token to. Takes precedence over `project_name`.
     pub project_id: String,
-    /// The domain, by name.
+    /// Name of the domain that contains the user and the project.
     pub domain_name: String,
-    /// The domain, by ID.
+    /// ID of the domain that contains the user and the project. Takes precedence over `domain_name`.
     pub domain_id: String,
-    /// An application credential, by name. Needs a user.
+    /// Name of the application credential to authenticate with. Requires `username` or `userid`.
     pub application_credential_name: String,
-    /// An application credential, by ID.
+    /// ID of the application credential to authenticate with. Takes precedence over its name.
     pub application_credential_id: String,
-    /// Its secret.
+    /// Secret of the application credential. If set, it is used instead of `password`.
     pub application_credential_secret: Secret,
-    /// Whether the instances of all projects are found. Needs an administrator.
+    /// Whether to discover the instances of all projects. Requires administrator rights.
     pub all_tenants: bool,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// `public`, `internal` or `admin`.
+    /// Endpoint interface to select from the service catalog: `public`, `internal` or `admin`.
     #[syntax(default = Availability::Public)]
     pub availability: Availability,
-    /// How TLS is spoken.
+    /// TLS settings for API requests.
     #[syntax(block)]
     pub tls_config: TlsConfig,
 }
@@ -92,7 +92,8 @@ impl Arguments {
         check_interval(self.refresh_interval)
     }
 
-    /// As the variables of OpenStack's own tools say it.
+    /// If `identity_endpoint` is empty, reads the settings from the environment variables of the OpenStack
+    /// tools.
     fn or_environment(mut self) -> Result<Self, String> {
         if !self.identity_endpoint.is_empty() {
             return Ok(self);
@@ -116,7 +117,7 @@ impl Arguments {
         Ok(self)
     }
 
-    /// The question for a token
+    /// Builds the body of the token request
     /// (<https://docs.openstack.org/api-ref/identity/v3/#authentication-and-token-management>).
     fn who(&self) -> Value {
         let named =
@@ -145,13 +146,13 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.openstack` implementation.
 pub struct OpenStack {
     arguments: Arguments,
     identity: Api,
 }
 
-/// The services that a token is good for.
+/// An authenticated client and its service catalog.
 struct Cloud<'a> {
     arguments: &'a Arguments,
     catalog: Value,
@@ -188,7 +189,7 @@ impl Polled for OpenStack {
 }
 
 impl OpenStack {
-    /// A token, and where its services are.
+    /// Obtains a token and the service catalog.
     async fn cloud(&self) -> Result<Cloud<'_>, String> {
         let has_version = self.identity.url.parsed().path().trim_end_matches('/').ends_with("/v3");
         let path: &[&str] = if has_version { &["auth", "tokens"] } else { &["v3", "auth", "tokens"] };
@@ -208,7 +209,7 @@ impl OpenStack {
 }
 
 impl Cloud<'_> {
-    /// All items of a list of a service, whose pages link to the next one.
+    /// Lists all items of a service's resource, following the pagination links.
     async fn list(
         &self,
         service: &str,
@@ -238,7 +239,7 @@ impl Cloud<'_> {
         });
         let found = found
             .ok_or_else(|| format!("there is no {availability} {kind} service in the region {region:?}"))?;
-        // Some clouds have the version in it.
+        // Some clouds include the API version in the endpoint URL.
         let url = at(found, "/url");
         let url = url.trim_end_matches('/');
         url.strip_suffix("/v2.0").unwrap_or(url).parse()
@@ -271,7 +272,7 @@ impl Cloud<'_> {
             for (pool, addresses) in server["addresses"].as_object().into_iter().flatten() {
                 for address in addresses.as_array().into_iter().flatten().map(|address| at(address, "/addr"))
                 {
-                    // Floating addresses are labels of the fixed ones that they stand for.
+                    // A floating IP is not a target. It becomes a label on the fixed address that it maps to.
                     if !public.contains(&address) {
                         let mut found = common.clone();
                         found.set("address_pool", pool).set("private_ip", &address);
@@ -285,7 +286,7 @@ impl Cloud<'_> {
         Ok(targets)
     }
 
-    /// Floating addresses, by device and fixed address.
+    /// Returns floating IPs, keyed by device ID and fixed address.
     async fn floating(&self) -> Result<HashMap<(String, String), String>, String> {
         let ports = self.list("network", &["v2.0", "ports"], "ports", "").await?;
         let devices: HashMap<String, String> =

@@ -1,4 +1,5 @@
-//! `discovery.ovhcloud`: virtual private and dedicated servers at OVHcloud, with the labels of Prometheus.
+//! `discovery.ovhcloud`: discovers OVHcloud virtual private servers and dedicated servers, with the same
+//! labels as Prometheus.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -15,9 +16,9 @@ use syntax::{Block, Secret};
 use crate::found::{Found, at, text, texts};
 use crate::polled::{Answered, Polled, api, patience};
 
-/// Servers that are asked for at the same time.
+/// The maximum number of servers that are queried concurrently.
 const AT_ONCE: usize = 4;
-/// Where the APIs are (<https://github.com/ovh/go-ovh#supported-apis>).
+/// API URLs by endpoint name (<https://github.com/ovh/go-ovh#supported-apis>).
 const ENDPOINTS: &[(&str, &str)] = &[
     ("ovh-eu", "https://eu.api.ovh.com/1.0"),
     ("ovh-ca", "https://ca.api.ovh.com/1.0"),
@@ -29,7 +30,7 @@ const ENDPOINTS: &[(&str, &str)] = &[
 ];
 
 syntax::text_enum! {
-    /// What is found.
+    /// The kind of resource to discover.
     pub enum Service {
         /// Virtual private servers.
         Vps = "vps",
@@ -38,26 +39,27 @@ syntax::text_enum! {
     }
 }
 
-/// Discovers servers at OVHcloud.
+/// Discovers OVHcloud virtual private servers or dedicated servers.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Which API: `ovh-eu`, `ovh-ca`, `ovh-us`, or one of its URLs.
+    /// API to query: `ovh-eu`, `ovh-ca`, `ovh-us`, `kimsufi-eu`, `kimsufi-ca`, `soyoustart-eu`,
+    /// `soyoustart-ca` or a URL.
     #[syntax(default = "ovh-eu")]
     pub endpoint: String,
-    /// The key of the application.
+    /// Key that identifies the API application.
     #[syntax(required)]
     pub application_key: String,
-    /// Its secret.
+    /// Secret of the API application, used to sign requests.
     #[syntax(required)]
     pub application_secret: Secret,
-    /// The key of who has allowed it to ask.
+    /// Consumer key that authorizes the application to access the account.
     #[syntax(required)]
     pub consumer_key: Secret,
-    /// `vps` or `dedicated_server`.
+    /// Kind of server to discover: `vps` or `dedicated_server`.
     #[syntax(required)]
     pub service: Service,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
 }
@@ -80,7 +82,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.ovhcloud` implementation.
 pub struct OvhCloud {
     arguments: Arguments,
     api: Api,
@@ -107,7 +109,7 @@ impl Polled for OvhCloud {
             Service::Vps => &["vps"],
             Service::Dedicated => &["dedicated", "server"],
         };
-        // Questions carry the server's time, from which ours may differ.
+        // Requests are signed with the server's time, because the local clock may differ.
         let now = self.api.get(&["auth", "time"], "", patience(self.interval())).await?;
         let now = text(&now);
         let names = self.get(path, &now).await?;
@@ -115,7 +117,7 @@ impl Polled for OvhCloud {
         let server = async |name: String| {
             let path = [path, &[&name]].concat();
             let server = match self.get(&path, &now).await {
-                // It has expired or gone, which the list does not say.
+                // The list can include servers that have expired or been deleted.
                 Err(Missing::NoAnswer(NoAnswer::Refused { status, .. }))
                     if matches!(status.as_u16(), 404 | 460) =>
                 {
@@ -136,7 +138,8 @@ impl Polled for OvhCloud {
 }
 
 impl OvhCloud {
-    /// Signed as in <https://help.ovhcloud.com/csm/en-api-getting-started-ovhcloud-api>.
+    /// Sends a GET request, signed as described in
+    /// <https://help.ovhcloud.com/csm/en-api-getting-started-ovhcloud-api>.
     async fn get(&self, path: &[&str], now: &str) -> Result<Value, Missing> {
         let Arguments { application_key, application_secret, consumer_key, .. } = &self.arguments;
         let url = self.api.below(path, "");
@@ -153,9 +156,9 @@ impl OvhCloud {
             .map_err(|error| Missing::NoJson(format!("{}: no JSON: {error}", url.path())))
     }
 
-    /// Nothing while a server has no address.
+    /// Builds the target for a server. Returns `None` if the server has no address yet.
     fn target(&self, server: &Value, addresses: &[String]) -> Option<Target> {
-        // Only single addresses count; IPv6 comes as a range of them.
+        // Keep only single addresses. The API returns IPv6 addresses as ranges.
         let own = |address: &String| address.strip_suffix("/32").unwrap_or(address).parse::<IpAddr>().ok();
         let addresses: Vec<IpAddr> = addresses.iter().filter_map(own).collect();
         let of = |is_v6| addresses.iter().rfind(|address| address.is_ipv6() == is_v6).map(IpAddr::to_string);
@@ -167,7 +170,7 @@ impl OvhCloud {
         found.take(server, fields).own("instance", &at(server, "/name"));
         found.set("ipv4", &of(false).unwrap_or_default()).set("ipv6", &of(true).unwrap_or_default());
         if self.arguments.service == Service::Vps {
-            // As Go writes a list.
+            // Format the list as Go does.
             found.set("datacenter", &format!("[{}]", texts(server, "/model/datacenter").join(" ")));
         }
         Some(found.reached(&address))

@@ -1,5 +1,7 @@
-//! Discoveries that ask a service for its machines at intervals: arguments plus one question. Half an answer
-//! counts as none, so that nothing is taken away because a page is missing.
+//! Shared code for discoveries that poll a service's API. An implementation provides arguments and a `find`
+//! method.
+//!
+//! A partial result counts as a failure, so a missing page never removes targets.
 
 use std::error::Error;
 use std::time::Duration;
@@ -12,17 +14,18 @@ use serde_json::Value;
 use syntax::Block;
 use url::form_urlencoded::Serializer;
 
-/// The longest that a service may take for one answer.
+/// The upper limit of the request timeout.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// The targets, or why there are none to be had.
+/// The result of one poll.
 pub type Answered = Result<Vec<Target>, Box<dyn Error + Send + Sync>>;
 
-/// A service that is asked for its machines.
+/// A discovery mechanism that polls a service for targets.
 pub trait Polled: Sized + Send + 'static {
     /// The component's name.
     const NAME: &'static str;
-    /// The counter of failures that Prometheus has for this service besides the one that all have.
+    /// The name of the service-specific failure counter, if Prometheus has one in addition to the common
+    /// counter.
     const FAILURES: Option<&'static str> = None;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
@@ -30,20 +33,20 @@ pub trait Polled: Sized + Send + 'static {
     /// See [`Discovery::new`].
     ///
     /// # Errors
-    /// The arguments can't work.
+    /// Fails if the arguments are unusable.
     fn new(arguments: Self::Arguments) -> Result<Self, String>;
 
-    /// How often to ask.
+    /// Returns the polling interval.
     fn interval(&self) -> Duration;
 
-    /// Who is asked, for messages. Without secrets.
+    /// Describes the polled service for messages. Must not contain secrets.
     fn source(&self) -> String;
 
-    /// Asks.
+    /// Fetches the current targets.
     fn find(&mut self) -> impl Future<Output = Answered> + Send;
 }
 
-/// A [`Polled`] service as a discovery.
+/// Adapts a [`Polled`] service to the `Discovery` trait.
 pub struct Poll<P>(P);
 
 impl<P: Polled> Discovery for Poll<P> {
@@ -79,17 +82,17 @@ impl<P: Polled> Discovery for Poll<P> {
     }
 }
 
-/// How long one answer may take.
+/// Returns the request timeout for a refresh interval.
 pub fn patience(interval: Duration) -> Duration {
     interval.min(PATIENCE)
 }
 
-/// The API at a URL.
+/// Creates a client for the API at `url`.
 pub fn api(client: &HttpClientConfig, url: &str) -> Result<Api, String> {
     cloud_api(client, &CloudAuthConfig::default(), ClientOptions::default(), url)
 }
 
-/// The API at a URL of a cloud, which has its own way to authenticate.
+/// Creates a client for the API at `url` that uses cloud provider authentication.
 pub fn cloud_api(
     client: &HttpClientConfig,
     cloud: &CloudAuthConfig,
@@ -101,19 +104,20 @@ pub fn cloud_api(
     Ok(Api { client, url, headers: Vec::new() })
 }
 
-/// A URL that is the default of an argument.
+/// Parses the constant URL that is an argument's default.
 #[allow(clippy::unwrap_used, reason = "a constant, which each test reads")]
 pub fn constant(url: &'static str) -> HttpUrl {
     url.parse().unwrap()
 }
 
-/// A query of parameters, without those that have no value.
+/// Encodes a query string, omitting parameters with empty values.
 pub fn query<K: AsRef<str>, V: AsRef<str>>(parameters: impl IntoIterator<Item = (K, V)>) -> String {
     let given = parameters.into_iter().filter(|(_, value)| !value.as_ref().is_empty());
     Serializer::new(String::new()).extend_pairs(given).finish()
 }
 
-/// The list under a name. Null is an empty one, as in Go; an answer without it is one of somebody else.
+/// Returns the list in the field `name`. As in Go, null is an empty list. A missing field is an error,
+/// because the response then comes from a different service.
 pub fn list<'a>(answer: &'a Value, name: &str) -> Result<&'a [Value], String> {
     match answer.get(name) {
         Some(Value::Array(items)) => Ok(items),
@@ -122,7 +126,7 @@ pub fn list<'a>(answer: &'a Value, name: &str) -> Result<&'a [Value], String> {
     }
 }
 
-/// A list that the answer leaves out when it is empty. `mark` is what each answer has.
+/// Returns a list that the API omits when it is empty. `mark` is a field that every valid response has.
 pub fn sparse<'a>(answer: &'a Value, name: &str, mark: &str) -> Result<&'a [Value], String> {
     match answer.get(name) {
         None if answer.get(mark).is_some() => Ok(&[]),
@@ -130,7 +134,7 @@ pub fn sparse<'a>(answer: &'a Value, name: &str, mark: &str) -> Result<&'a [Valu
     }
 }
 
-/// All items of a list that comes in pages.
+/// Concatenates the items of a paginated list.
 pub fn all<'a>(pages: &'a [Value], name: &str) -> Result<Vec<&'a Value>, String> {
     let lists: Result<Vec<&[Value]>, String> = pages.iter().map(|page| list(page, name)).collect();
     Ok(lists?.into_iter().flatten().collect())

@@ -1,4 +1,4 @@
-//! `discovery.process`: the processes of this machine, and the containers that they belong to.
+//! `discovery.process`: discovers local processes and the containers that they run in.
 
 use std::collections::HashMap;
 use std::fs;
@@ -12,48 +12,49 @@ use model::{Labels, LabelsBuilder};
 use prometheus::Registry;
 use syntax::Block;
 
-/// The container that a process is in, and that a target is, as other discoveries say it.
+/// The label that holds a container ID, followed by the equivalent labels of other discoveries.
 const CONTAINER: &str = "__container_id__";
 const IN_KUBERNETES: &str = "__meta_kubernetes_pod_container_id";
 const IN_DOCKER: &str = "__meta_docker_container_id";
-/// Digits of a container's ID.
+/// The number of hexadecimal digits in a container ID.
 const ID: usize = 64;
 
-/// Discovers the processes of this machine. Those of other users need root, or the capability `SYS_PTRACE`.
+/// Discovers the processes on the local machine. Discovering the processes of other users requires root or
+/// the `SYS_PTRACE` capability.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Targets that are containers, such as those of `discovery.kubernetes` and `discovery.docker`: processes
-    /// get the labels of their container, and the containers are targets too.
+    /// Container targets, such as those of `discovery.kubernetes` or `discovery.docker`. Each process gets
+    /// the labels of its container, and the container targets are exported as well.
     pub join: Vec<Target>,
-    /// How often to look.
+    /// How often to scan the processes. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// What is found out about processes.
+    /// Selects the labels that are added to each process.
     #[syntax(block)]
     pub discover_config: Config,
 }
 
-/// What is found out about processes.
+/// Selects the labels that are added to each process.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Config {
-    /// The program, as `__meta_process_exe`.
+    /// Whether to add the path of the executable as `__meta_process_exe`.
     #[syntax(default = true)]
     pub exe: bool,
-    /// Its working directory, as `__meta_process_cwd`.
+    /// Whether to add the working directory as `__meta_process_cwd`.
     #[syntax(default = true)]
     pub cwd: bool,
-    /// Its command line, as `__meta_process_commandline`.
+    /// Whether to add the command line as `__meta_process_commandline`.
     #[syntax(default = true)]
     pub commandline: bool,
-    /// The user's name, as `__meta_process_username`.
+    /// Whether to add the user name as `__meta_process_username`.
     pub username: bool,
-    /// The user's ID, as `__meta_process_uid`.
+    /// Whether to add the user ID as `__meta_process_uid`.
     pub uid: bool,
-    /// The container's ID, as `__container_id__`.
+    /// Whether to add the container ID as `__container_id__`.
     #[syntax(default = true)]
     pub container_id: bool,
-    /// The lines of the process's cgroups with `|` in between, as `__meta_process_cgroup_path`.
+    /// Whether to add the process's cgroup entries, joined with `|`, as `__meta_process_cgroup_path`.
     pub cgroup_path: bool,
 }
 
@@ -63,7 +64,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.process` implementation.
 pub struct Processes {
     arguments: Arguments,
     proc: PathBuf,
@@ -107,7 +108,7 @@ impl Discovery for Processes {
     }
 }
 
-/// The processes, and how many there are beside them that this user must not look at.
+/// Returns the readable processes, and the number of processes that were skipped for lack of permission.
 fn processes(proc: &Path, config: &Config) -> io::Result<(Vec<Labels>, usize)> {
     let users = if config.username { users() } else { HashMap::new() };
     let (mut found, mut hidden) = (Vec::new(), 0);
@@ -120,7 +121,7 @@ fn processes(proc: &Path, config: &Config) -> io::Result<(Vec<Labels>, usize)> {
                 found.push((pid, labels.build()));
             }
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => hidden += 1,
-            // It has ended, or is the kernel's and no program.
+            // The process has exited or is a kernel thread.
             Err(_) => {}
         }
     }
@@ -169,7 +170,7 @@ fn process(folder: &Path, config: &Config, users: &HashMap<String, String>) -> i
     Ok(labels)
 }
 
-/// Names of users by their IDs: <https://man7.org/linux/man-pages/man5/passwd.5.html>
+/// Returns user names by ID (<https://man7.org/linux/man-pages/man5/passwd.5.html>).
 fn users() -> HashMap<String, String> {
     let text = fs::read_to_string("/etc/passwd").unwrap_or_default();
     let user = |line: &str| {
@@ -180,7 +181,7 @@ fn users() -> HashMap<String, String> {
     text.lines().filter_map(user).collect()
 }
 
-/// The container's ID in a line of cgroups, such as `0::/kubepods.slice/cri-containerd-<ID>.scope`.
+/// Extracts the container ID from a cgroup entry such as `0::/kubepods.slice/cri-containerd-<ID>.scope`.
 fn container(line: &str) -> Option<&str> {
     let mut parts = line.rsplit('/').enumerate();
     parts.find_map(|(at, part)| {
@@ -192,7 +193,7 @@ fn container(line: &str) -> Option<&str> {
     })
 }
 
-/// The container that a target is.
+/// Returns the container ID of a target.
 fn id_of(target: &Labels) -> Option<&str> {
     let in_kubernetes = || {
         let id = target.get(IN_KUBERNETES)?;
@@ -201,7 +202,7 @@ fn id_of(target: &Labels) -> Option<&str> {
     target.get(CONTAINER).or_else(in_kubernetes).or_else(|| target.get(IN_DOCKER))
 }
 
-/// Processes with the labels of their containers, and the containers themselves.
+/// Returns the processes, with the labels of their containers added, followed by the containers.
 fn joined(processes: Vec<Labels>, containers: &[Target]) -> Vec<Target> {
     let by_id: HashMap<&str, &Labels> =
         containers.iter().filter_map(|Target(labels)| Some((id_of(labels)?, labels))).collect();

@@ -1,4 +1,4 @@
-//! `discovery.puppetdb`: resources that PuppetDB knows, with the labels of Prometheus.
+//! `discovery.puppetdb`: discovers PuppetDB resources, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -14,25 +14,27 @@ use syntax::Block;
 use crate::found::{Found, at, text, texts};
 use crate::polled::{Answered, Polled, api, patience};
 
-/// Discovers resources at PuppetDB.
+/// Discovers targets from the resources that a PuppetDB query returns.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The server.
+    /// URL of the PuppetDB server.
     #[syntax(required)]
     pub url: HttpUrl,
-    /// Which resources, in Puppet Query Language: `resources { type = "Class" and title = "apache" }`.
+    /// Puppet Query Language query that selects the resources, such as `resources { type = "Class" and title
+    /// = "apache" }`. Must not be empty.
     #[syntax(required)]
     pub query: String,
-    /// Whether parameters become labels. They may hold secrets, which everybody can read who sees targets.
+    /// Whether to add resource parameters as labels. Parameters may contain secrets, which are then visible
+    /// to anyone who can view the targets.
     pub include_parameters: bool,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub refresh_interval: Duration,
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -46,7 +48,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.puppetdb` implementation.
 pub struct PuppetDb {
     arguments: Arguments,
     api: Api,
@@ -105,7 +107,7 @@ impl PuppetDb {
     }
 }
 
-/// Parameters of parameters have both names; lists have commas.
+/// Adds parameters as labels. Nested names are joined with `_`, and list items with commas.
 fn add_parameters(prefix: &str, parameters: &Value, found: &mut Found) {
     for (name, value) in parameters.as_object().into_iter().flatten() {
         let name = format!("{prefix}{}", sanitized(name));

@@ -1,4 +1,4 @@
-//! `discovery.relabel`: edits or drops targets by relabelling rules, and lends the rules to others.
+//! `discovery.relabel`: rewrites or drops targets with relabelling rules, and exports the rules for reuse.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub struct Arguments {
     /// Targets to relabel.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// A relabelling rule.
+    /// Relabelling rules, applied to each target in order.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
 }
@@ -26,7 +26,7 @@ impl Arguments {
     }
 }
 
-/// What the rules made of the targets.
+/// The relabelled targets and the rules.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
     /// The set of targets after applying relabelling.
@@ -37,22 +37,22 @@ pub struct Exports {
     pub rules: RelabelRules,
 }
 
-/// The component.
+/// The `discovery.relabel` component.
 pub struct Relabel {
     blocks: Vec<RuleBlock>,
     rules: Arc<Rules>,
-    /// What the rules made of each of the present targets; `None` if it was dropped. Of ten thousand targets
-    /// usually a few change.
+    /// The cached result for each current target, or `None` if it was dropped. An update usually changes only
+    /// a few targets out of thousands.
     known: HashMap<Labels, Option<Target>>,
     info: DebugInfo,
 }
 
-/// What the rules do.
+/// Statistics about the last relabelling pass.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
-    /// How many targets came in.
+    /// Number of input targets.
     targets: usize,
-    /// How many of them were dropped.
+    /// Number of targets that the rules dropped.
     dropped: usize,
 }
 

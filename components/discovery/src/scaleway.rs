@@ -1,4 +1,5 @@
-//! `discovery.scaleway`: instances and bare metal servers at Scaleway, with the labels of Prometheus.
+//! `discovery.scaleway`: discovers Scaleway instances and bare metal servers, with the same labels as
+//! Prometheus.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -13,11 +14,11 @@ use syntax::{Block, Secret};
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, all, api, constant, patience, query};
 
-/// Interfaces whose addresses are asked for at once, so that the URL stays short.
+/// The maximum number of interfaces per address lookup, which limits the URL length.
 const AT_ONCE: usize = 50;
 
 syntax::text_enum! {
-    /// What is found.
+    /// The kind of resource to discover.
     pub enum Role {
         /// Virtual instances.
         Instance = "instance",
@@ -26,40 +27,40 @@ syntax::text_enum! {
     }
 }
 
-/// Discovers instances or bare metal servers at Scaleway.
+/// Discovers Scaleway instances or bare metal servers.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The project.
+    /// ID of the project whose servers are discovered.
     #[syntax(required)]
     pub project_id: String,
-    /// `instance` or `baremetal`.
+    /// Kind of server to discover: `instance` or `baremetal`.
     #[syntax(required)]
     pub role: Role,
-    /// The access key.
+    /// Access key of the API key. Requests are authenticated with the secret key alone.
     #[syntax(required)]
     pub access_key: String,
-    /// The secret key.
+    /// Secret key of the API key. Exactly one of `secret_key` and `secret_key_file` must be set.
     pub secret_key: Secret,
-    /// A file with the secret key, read each time.
+    /// Path of a file that contains the secret key. The file is read on every refresh.
     pub secret_key_file: String,
-    /// The API.
+    /// Base URL of the Scaleway API.
     #[syntax(default = constant("https://api.scaleway.com"))]
     pub api_url: HttpUrl,
-    /// The zone.
+    /// Availability zone to query.
     #[syntax(default = "fr-par-1")]
     pub zone: String,
-    /// Finds servers only whose names have this in them.
+    /// Restricts discovery to servers whose names contain this string.
     pub name_filter: String,
-    /// Finds servers with all of these tags only.
+    /// Restricts discovery to servers that have all of these tags.
     pub tags_filter: Vec<String>,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -73,7 +74,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.scaleway` implementation.
 pub struct Scaleway {
     arguments: Arguments,
     api: Api,
@@ -110,8 +111,8 @@ impl Polled for Scaleway {
 }
 
 impl Scaleway {
-    /// All items of a list. The APIs call the size of their pages by different names, and all tell how many
-    /// items there are (<https://www.scaleway.com/en/developers/api/>).
+    /// Fetches all items of a paginated list. The APIs name the page size parameter differently, but all of
+    /// them return the total count (<https://www.scaleway.com/en/developers/api/>).
     async fn list(&self, path: &[&str], name: &str, query: &str) -> Result<Vec<Value>, String> {
         let (size, most) = if path[0] == "instance" { ("per_page", 100) } else { ("page_size", 100) };
         let first = self.api.below(path, query);
@@ -137,7 +138,7 @@ impl Scaleway {
         Ok(servers.iter().filter_map(|server| self.instance(server, &private)).collect())
     }
 
-    /// The private addresses of instances that show no address themselves, by interface.
+    /// Looks up the private addresses of instances that report no address, keyed by interface ID.
     async fn private_addresses(&self, servers: &[Value]) -> Result<HashMap<String, String>, String> {
         let has_none =
             |server: &&Value| ["private_ip", "public_ip", "ipv6"].iter().all(|name| server[*name].is_null());
@@ -156,7 +157,7 @@ impl Scaleway {
         Ok(found)
     }
 
-    /// Nothing while an instance has no address.
+    /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn instance(&self, server: &Value, private: &HashMap<String, String>) -> Option<Target> {
         let mut found = Found::new("__meta_scaleway_instance_");
         found.take(server, INSTANCE).set("region", region(&self.arguments.zone));
@@ -251,7 +252,7 @@ const INSTANCE: &[(&str, &str)] = &[
     ("public_ipv6", "/ipv6/address"),
 ];
 
-/// `fr-par` of `fr-par-1`.
+/// Returns the region of a zone, such as `fr-par` for `fr-par-1`.
 fn region(zone: &str) -> &str {
     zone.rsplit_once('-').map_or(zone, |(region, _)| region)
 }

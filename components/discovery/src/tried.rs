@@ -1,4 +1,4 @@
-//! What the tests of discoveries share: a service that answers as a test says.
+//! Shared helpers for discovery tests, including a mock service.
 
 use serde_json::Value;
 use syntax::Block;
@@ -6,12 +6,12 @@ use testkit::server::{Server, answer};
 
 use crate::polled::Answered;
 
-/// Arguments as a configuration has them.
+/// Decodes arguments from configuration text.
 pub fn arguments<T: Block>(text: &str) -> T {
     syntax::decode_str(text, &syntax::Scope::new()).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A service that answers each path, with its query, in JSON; null is 404.
+/// Starts a mock service that maps each path and query to a JSON response. Null produces a 404.
 pub async fn served(answers: impl Fn(&str) -> Value + Send + Sync + 'static) -> Server {
     Server::start(move |request| {
         let path = request.uri().path_and_query().map_or("", |path| path.as_str());
@@ -23,7 +23,7 @@ pub async fn served(answers: impl Fn(&str) -> Value + Send + Sync + 'static) -> 
     .await
 }
 
-/// The targets, each in one line.
+/// Formats each target as one line.
 pub fn shown(found: Answered) -> Vec<String> {
     let targets = found.unwrap_or_else(|error| panic!("{error}"));
     targets.iter().map(|target| target.0.to_string()).collect()

@@ -1,4 +1,5 @@
-//! `discovery.triton`: what runs at Triton, as its Container Monitor tells it, with the labels of Prometheus.
+//! `discovery.triton`: discovers targets from the Triton Container Monitor, with the same labels as
+//! Prometheus.
 
 use std::time::Duration;
 
@@ -12,43 +13,44 @@ use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, api, list, patience, query};
 
 syntax::text_enum! {
-    /// What is found.
+    /// The kind of resource to discover.
     pub enum Role {
         /// Containers and virtual machines.
         Container = "container",
-        /// The machines that they run on.
+        /// Compute nodes, which host containers and virtual machines.
         ComputeNode = "cn",
     }
 }
 
-/// Discovers containers or compute nodes at Triton.
+/// Discovers Triton containers or compute nodes through the Container Monitor.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The account, which the client's certificate belongs to.
+    /// Triton account that owns the client certificate. The value is not sent in requests.
     #[syntax(required)]
     pub account: String,
-    /// What follows a machine's ID in its name.
+    /// DNS suffix that is appended to a machine's ID to form the target's host name.
     #[syntax(required)]
     pub dns_suffix: String,
-    /// The host of the Container Monitor.
+    /// Host name of the Container Monitor.
     #[syntax(required)]
     pub endpoint: String,
-    /// Finds containers of these groups only.
+    /// Restricts discovery to containers in these groups.
     pub groups: Vec<String>,
-    /// The port of the Container Monitor, which is that of the targets too.
+    /// Port of the Container Monitor. Also used in the address of each target.
     #[syntax(default = 9163)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// `container` or `cn`.
+    /// Kind of resource to discover: `container` for containers and virtual machines, or `cn` for compute
+    /// nodes.
     #[syntax(default = Role::Container)]
     pub role: Role,
-    /// The version of the API.
+    /// Version of the Container Monitor API.
     #[syntax(default = 1)]
     pub version: u32,
-    /// The client's certificate, and how the server's is judged.
+    /// TLS settings, including the client certificate and server verification.
     #[syntax(block)]
     pub tls_config: TlsConfig,
 }
@@ -59,7 +61,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.triton` implementation.
 pub struct Triton {
     arguments: Arguments,
     api: Api,

@@ -1,4 +1,5 @@
-//! `discovery.uyuni`: the systems that Uyuni (SUSE Manager) monitors, with the labels of Prometheus.
+//! `discovery.uyuni`: discovers systems monitored by Uyuni (SUSE Manager), with the same labels as
+//! Prometheus.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -16,32 +17,32 @@ use crate::polled::{Answered, Polled, api, patience};
 use crate::xml_rpc;
 use net::xml;
 
-/// How long a session is asked for, in seconds. After half of it, there is a new one.
+/// The requested session lifetime in seconds. The session is replaced after half of this time.
 const SESSION: u64 = 600;
 
-/// Discovers systems at Uyuni.
+/// Discovers the monitoring endpoints of systems that Uyuni manages.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The server.
+    /// URL of the Uyuni server.
     #[syntax(required)]
     pub server: HttpUrl,
-    /// Who asks.
+    /// Name of the user to log in as.
     #[syntax(required)]
     pub username: String,
-    /// Their password.
+    /// Password of the user.
     #[syntax(required)]
     pub password: Secret,
-    /// Finds systems with this entitlement only.
+    /// Restricts discovery to systems with this entitlement.
     #[syntax(default = "monitoring_entitled")]
     pub entitlement: String,
-    /// What stands between groups in `__meta_uyuni_groups`.
+    /// Separator between the group names in `__meta_uyuni_groups`.
     #[syntax(default = ",")]
     pub separator: String,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -52,7 +53,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.uyuni` implementation.
 pub struct Uyuni {
     arguments: Arguments,
     api: Api,
@@ -78,7 +79,7 @@ impl Polled for Uyuni {
     async fn find(&mut self) -> Answered {
         let found = self.systems().await;
         if found.is_err() {
-            self.session = None; // It may have ended at the server.
+            self.session = None; // The session may have expired on the server.
         }
         found
     }
@@ -154,7 +155,7 @@ impl Uyuni {
     }
 }
 
-/// A list by a field of its items.
+/// Indexes the items of a list by one of their fields.
 fn by<'a>(list: &'a Value, place: &str) -> HashMap<String, &'a Value> {
     list.as_array().into_iter().flatten().map(|item| (at(item, place), item)).collect()
 }

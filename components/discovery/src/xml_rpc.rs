@@ -1,10 +1,10 @@
-//! XML-RPC (<http://xmlrpc.com/spec.md>), with values as JSON has them.
+//! XML-RPC encoding and decoding (<http://xmlrpc.com/spec.md>), with values represented as JSON.
 
 use serde_json::{Map, Value};
 
 use net::xml::{self, Node};
 
-/// The body of a call.
+/// Encodes a method call.
 pub fn call(method: &str, arguments: &[Value]) -> String {
     let mut text = format!("<?xml version=\"1.0\"?><methodCall><methodName>{method}</methodName><params>");
     for argument in arguments {
@@ -33,10 +33,10 @@ fn write(value: &Value, out: &mut String) {
     out.push_str("</value>");
 }
 
-/// What a call has given.
+/// Decodes the return value of a call.
 ///
 /// # Errors
-/// The server refuses, or the answer is none.
+/// Fails if the server returned a fault or the response is malformed.
 pub fn answer(text: &str) -> Result<Value, String> {
     let document = xml::read(text)?;
     let root = document.root_element();

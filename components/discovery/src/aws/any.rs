@@ -1,4 +1,4 @@
-//! `discovery.aws`: one of AWS' services, by its role.
+//! `discovery.aws`: discovers targets from the AWS service that `role` selects.
 
 use std::time::Duration;
 
@@ -11,22 +11,23 @@ use crate::polled::{Answered, Polled};
 
 const ROLES: [&str; 6] = ["ec2", "ecs", "elasticache", "lightsail", "msk", "rds"];
 
-/// Discovers what runs at AWS, by the role: instances as `discovery.ec2` or `discovery.lightsail` do, tasks
-/// of ECS, caches of ElastiCache, nodes of MSK, or instances in clusters of RDS.
+/// Discovers targets in AWS. Depending on `role`, these are instances (as with `discovery.ec2` or
+/// `discovery.lightsail`), ECS tasks, ElastiCache caches, MSK nodes or the instances of RDS clusters.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// `ec2`, `ecs`, `elasticache`, `lightsail`, `msk` or `rds`.
+    /// AWS service to query: `ec2`, `ecs`, `elasticache`, `lightsail`, `msk` or `rds`.
     #[syntax(required)]
     pub role: String,
-    /// The ARNs of the clusters to look at; without any, all. Not for the roles `ec2` and `lightsail`.
+    /// ARNs of the clusters to query. If empty, all clusters are queried. Ignored by the `ec2` and
+    /// `lightsail` roles.
     pub clusters: Vec<String>,
-    /// Has no effect: one question is asked after the other.
+    /// Has no effect: requests are sent sequentially.
     pub request_concurrency: i64,
-    /// Finds some instances only. For the roles `ec2` and `rds`.
+    /// Restricts discovery to matching instances. Allowed only with the `ec2` and `rds` roles.
     #[syntax(block)]
     pub filter: Vec<Filter>,
-    /// Who asks, and where.
+    /// AWS credentials, region and connection settings.
     #[syntax(squash)]
     pub account: Account,
 }
@@ -43,20 +44,20 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.aws` implementation for the configured role.
 pub enum Aws {
-    /// Instances of EC2.
+    /// EC2 instances.
     Ec2(Box<Ec2>),
-    /// Instances of Lightsail.
+    /// Lightsail instances.
     Lightsail(Box<Lightsail>),
-    /// What is in the clusters of one of the other services.
+    /// The cluster members of ECS, ElastiCache, MSK or RDS.
     Clusters(Box<Clusters>),
 }
 
-/// A service that has clusters.
+/// Discovery for an AWS service that groups its resources into clusters.
 pub struct Clusters {
     service: Service,
-    /// It knows the machines and addresses of ECS.
+    /// The EC2 client, which looks up the hosts and addresses of ECS tasks.
     ec2: Service,
     wanted: Vec<String>,
     filter: Vec<Filter>,

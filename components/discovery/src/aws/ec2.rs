@@ -1,4 +1,4 @@
-//! `discovery.ec2`: the instances of Amazon EC2, with the labels of Prometheus.
+//! `discovery.ec2`: discovers Amazon EC2 instances, with the same labels as Prometheus.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -11,33 +11,33 @@ use crate::found::Found;
 use crate::polled::{Answered, Polled};
 use net::xml::{self, Node};
 
-/// The version of the API (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/>).
+/// The EC2 API version (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/>).
 pub(super) const VERSION: &str = "2016-11-15";
-/// Instances in one answer; the most that `DescribeInstances` gives.
+/// The page size, which is the maximum that `DescribeInstances` allows.
 const A_PAGE: &str = "1000";
 
-/// Discovers instances at Amazon EC2. They need the permission `ec2:DescribeInstances`, and
-/// `ec2:DescribeAvailabilityZones` for `__meta_ec2_availability_zone_id`.
+/// Discovers Amazon EC2 instances. The credentials need the `ec2:DescribeInstances` permission. The
+/// `__meta_ec2_availability_zone_id` label also requires `ec2:DescribeAvailabilityZones`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Who asks, and where.
+    /// AWS credentials, region and connection settings.
     #[syntax(squash)]
     pub account: Account,
-    /// Finds some instances only.
+    /// Restricts discovery to instances that match all filters.
     #[syntax(block)]
     pub filter: Vec<Filter>,
 }
 
-/// Finds some instances only, by what EC2 can filter
-/// (<https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html>).
+/// An instance filter that AWS evaluates. For the supported names, see
+/// <https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_DescribeInstances.html>.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Filter::validate")]
 pub struct Filter {
-    /// What is compared: `tag:Name`, `instance-state-name` …
+    /// Name of the filter, such as `tag:Name` or `instance-state-name`.
     #[syntax(required)]
     pub name: String,
-    /// The values, of which one has to fit.
+    /// Accepted values. An instance must match one of them. Must not be empty.
     #[syntax(required)]
     pub values: Vec<String>,
 }
@@ -54,11 +54,11 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.ec2` implementation.
 pub struct Ec2 {
     filters: Vec<Filter>,
     service: Service,
-    /// The ID of each zone by its name, which is another one in each account. Asked for once.
+    /// Availability zone IDs by zone name. The mapping differs between accounts and is fetched once.
     zones: Option<HashMap<String, String>>,
 }
 
@@ -80,7 +80,7 @@ impl Polled for Ec2 {
 
     async fn find(&mut self) -> Answered {
         if self.zones.is_none() {
-            // Without the permission, instances are found all the same.
+            // Instance discovery still works if the permission to list zones is missing.
             match self.zones().await {
                 Ok(zones) => self.zones = Some(zones),
                 Err(error) => tracing::debug!(error, "the IDs of availability zones are not known"),
@@ -128,7 +128,7 @@ impl Ec2 {
         Ok(zones.map(|zone| (xml::at(zone, "zoneName").into(), xml::at(zone, "zoneId").into())).collect())
     }
 
-    /// Nothing while an instance has no address.
+    /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn target(&self, instance: Node<'_>, owner: &str) -> Option<Target> {
         let networks = Networks::of(instance);
         let default = networks.primary.iter().chain(&networks.ipv6).find(|address| !address.is_empty());
@@ -169,12 +169,12 @@ impl Ec2 {
     }
 }
 
-/// What an instance's network interfaces have.
+/// The subnets and IPv6 addresses of an instance's network interfaces.
 #[derive(Default)]
 struct Networks<'a> {
     subnets: Vec<&'a str>,
     ipv6: Vec<&'a str>,
-    /// By the index of the interface.
+    /// Primary IPv6 addresses, indexed by the interface's device index.
     primary: Vec<&'a str>,
 }
 
@@ -192,7 +192,7 @@ impl<'a> Networks<'a> {
                 let (address, is_primary) =
                     (xml::at(address, "ipv6Address"), xml::at(address, "isPrimaryIpv6"));
                 networks.ipv6.push(address);
-                // An instance has 32 interfaces at most.
+                // An instance has at most 32 interfaces.
                 if is_primary == "true" && index < 64 {
                     networks.primary.resize(networks.primary.len().max(index + 1), "");
                     networks.primary[index] = address;

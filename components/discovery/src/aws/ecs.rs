@@ -1,4 +1,4 @@
-//! The role `ecs`: the tasks of clusters, with the labels of Prometheus
+//! The `ecs` role: discovers the tasks of ECS clusters, with the same labels as Prometheus
 //! (<https://docs.aws.amazon.com/AmazonECS/latest/APIReference/API_DescribeTasks.html>).
 
 use std::collections::{BTreeSet, HashMap};
@@ -12,7 +12,7 @@ use super::{MAX_PAGES, Service, ec2, fields, items};
 use crate::found::{Found, at, texts};
 use crate::polled::Answered;
 
-/// What one question may name; of services it is a tenth.
+/// The maximum number of resources per request. For services, the limit is a tenth of this.
 const AT_ONCE: usize = 100;
 
 pub async fn find(ecs: &mut Service, machines: &mut Service, wanted: &[String]) -> Answered {
@@ -50,7 +50,7 @@ async fn ask(
     serde_json::from_slice(&answer).map_err(|error| format!("the answer is no JSON: {error}"))
 }
 
-/// The ARNs of all of a kind.
+/// Lists the ARNs of all resources of one kind.
 async fn list(ecs: &mut Service, kind: &str, cluster: Option<&str>) -> Result<Vec<String>, String> {
     let (mut all, mut question) = (Vec::new(), json!({ "maxResults": AT_ONCE }));
     for _ in 0..MAX_PAGES {
@@ -64,7 +64,7 @@ async fn list(ecs: &mut Service, kind: &str, cluster: Option<&str>) -> Result<Ve
     Err(format!("List{kind}s has more than {MAX_PAGES} pages"))
 }
 
-/// Those that have ended meanwhile are left out.
+/// Describes the named resources. Resources that no longer exist are omitted.
 async fn describe(
     ecs: &mut Service,
     kind: &str,
@@ -82,7 +82,8 @@ async fn describe(
     Ok(all)
 }
 
-/// Shows `each` the items of EC2's answers. By a filter, as an ID that has gone would fail the question.
+/// Calls `each` for every EC2 resource with one of `ids`. The IDs are passed as a filter, because otherwise a
+/// single deleted ID would fail the whole request.
 async fn of_ec2(
     machines: &mut Service,
     (action, filter, list): (&str, &str, &str),
@@ -99,16 +100,16 @@ async fn of_ec2(
     Ok(())
 }
 
-/// What the tasks of a cluster belong to.
+/// The resources that a cluster's tasks refer to.
 struct Around {
     cluster: Found,
-    /// By name.
+    /// Services by name.
     services: HashMap<String, Value>,
-    /// IDs of instances by the ARN that the cluster has for them.
+    /// EC2 instance IDs by container instance ARN.
     instances: HashMap<String, String>,
-    /// By ID.
+    /// EC2 instances by ID.
     machines: HashMap<String, Machine>,
-    /// By the ID of a network interface.
+    /// Public IP addresses by network interface ID.
     public: HashMap<String, String>,
 }
 
@@ -156,7 +157,7 @@ impl Around {
         Ok(Self { cluster: Found::new("__meta_ecs_"), services, instances, machines, public })
     }
 
-    /// Nothing while a task has no address.
+    /// Builds the target for a task. Returns `None` if the task has no address yet.
     fn target(&self, task: &Value, port: u16) -> Option<Target> {
         let instance = self.instances.get(&at(task, "/containerInstanceArn"));
         let machine = instance.and_then(|id| self.machines.get(id));
@@ -215,7 +216,7 @@ impl Machine {
     }
 }
 
-/// The name of the service that has started a task, if any.
+/// Returns the name of the service that started a task, or an empty string.
 fn service_of(task: &Value) -> String {
     at(task, "/group").strip_prefix("service:").unwrap_or_default().to_owned()
 }
@@ -224,7 +225,7 @@ fn is_interface(attachment: &Value) -> bool {
     attachment["type"] == "ElasticNetworkInterface"
 }
 
-/// A detail of a task's own network interface.
+/// Returns a detail of the task's elastic network interface.
 fn interface(task: &Value, name: &str) -> String {
     let attachment = items(task, "attachments").iter().find(|attachment| is_interface(attachment));
     let detail =

@@ -1,4 +1,5 @@
-//! The role `elasticache`: serverless caches and the nodes of the others, with the labels of Prometheus
+//! The `elasticache` role: discovers serverless caches and the nodes of cache clusters, with the same labels
+//! as Prometheus
 //! (<https://docs.aws.amazon.com/AmazonElastiCache/latest/APIReference/API_DescribeCacheClusters.html>).
 
 use component::Target;
@@ -63,7 +64,8 @@ pub async fn find(service: &mut Service, wanted: &[String]) -> Answered {
     Ok(targets)
 }
 
-/// By its own ARN, or that of its replication group: `arn:aws:elasticache:…:replicationgroup:NAME`.
+/// Whether `wanted` is empty or contains the ARN of the cache or of its replication group
+/// (`arn:aws:elasticache:…:replicationgroup:NAME`).
 fn is_wanted(cache: Node<'_>, wanted: &[String]) -> bool {
     let names = ["ReplicationGroupId", "CacheClusterId"].map(|name| xml::at(cache, name));
     let is_it = |arn: &String| {
@@ -115,7 +117,8 @@ fn nodes(mut found: Found, cluster: Node<'_>) -> Vec<Target> {
     items(cluster, "CacheNodes").filter_map(target).collect()
 }
 
-/// At its own port, whatever `port` says. Nothing while it is being made.
+/// Builds the target from the endpoint's own port, ignoring the `port` argument. Returns `None` while the
+/// cache is being created.
 fn reached(found: Found, node: Node<'_>) -> Option<Target> {
     let port: u16 = xml::at(node, "Endpoint/Port").parse().ok()?;
     Some(found.at(xml::child(node, "Endpoint/Address")?.text()?, port))

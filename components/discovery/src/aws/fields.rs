@@ -1,24 +1,25 @@
-//! Labels of answers in XML, by a table.
+//! Table-driven extraction of labels from XML responses.
 
 use net::xml::{self, Node};
 
 use crate::found::Found;
 
-/// A label for each word of the table. `Endpoint/HostedZoneId` is the label `endpoint_hosted_zone_id`;
-/// `arn=DBClusterArn` names it otherwise. `around` is what stands before and behind those names.
+/// Sets a label for each space-separated entry in `table`. The entry `Endpoint/HostedZoneId` produces the
+/// label `endpoint_hosted_zone_id`, and `arn=DBClusterArn` names the label explicitly. `before` and `behind`
+/// are the prefix and suffix of each label name.
 pub fn take(found: &mut Found, (before, behind): (&str, &str), table: &str, node: Node<'_>) {
     for word in table.split(' ') {
         let (name, path) =
             word.split_once('=').map_or_else(|| (snake(word), word), |(name, path)| (name.into(), path));
         let value = xml::at(node, path);
-        // Prometheus writes times without parts of a second.
+        // Prometheus formats timestamps without fractional seconds.
         let time = value.split_once('.').filter(|_| path.ends_with("Time") || path.ends_with("Date"));
         let time = time.map(|(seconds, _)| format!("{seconds}Z"));
         found.set(&format!("{before}{name}{behind}"), time.as_deref().unwrap_or(value));
     }
 }
 
-/// A label for each item of a `TagList`.
+/// Sets a label for each item of a `TagList`.
 pub fn tags(found: &mut Found, prefix: &str, list: Option<Node<'_>>) {
     for tag in list.into_iter().flat_map(|list| items(list, "TagList")) {
         let name = model::labels::sanitized(xml::at(tag, "Key"));
@@ -26,7 +27,7 @@ pub fn tags(found: &mut Found, prefix: &str, list: Option<Node<'_>>) {
     }
 }
 
-/// The items of the list at a path, whatever it calls them.
+/// Returns the child elements of the list at `path`, regardless of their names.
 pub fn items<'a>(node: Node<'a>, path: &str) -> std::vec::IntoIter<Node<'a>> {
     let children = xml::child(node, path).into_iter().flat_map(|list| list.children());
     children.filter(Node::is_element).collect::<Vec<_>>().into_iter()

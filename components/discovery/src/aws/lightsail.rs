@@ -1,4 +1,4 @@
-//! `discovery.lightsail`: the instances of Amazon Lightsail, with the labels of Prometheus.
+//! `discovery.lightsail`: discovers Amazon Lightsail instances, with the same labels as Prometheus.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use super::{Account, MAX_PAGES, Service};
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, list};
 
-/// Discovers instances at Amazon Lightsail. They need the permission `lightsail:GetInstances`.
+/// Discovers Amazon Lightsail instances. The credentials need the `lightsail:GetInstances` permission.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Who asks, and where.
+    /// AWS credentials, region and connection settings.
     #[syntax(squash)]
     pub account: Account,
 }
@@ -26,7 +26,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.lightsail` implementation.
 pub struct Lightsail {
     service: Service,
 }
@@ -68,7 +68,7 @@ impl Polled for Lightsail {
 }
 
 impl Lightsail {
-    /// Nothing while an instance has no address.
+    /// Builds the target for an instance. Returns `None` if the instance has no address yet.
     fn target(&self, instance: &Value, region: &str) -> Option<Target> {
         let address = Some(at(instance, "/privateIpAddress")).filter(|address| !address.is_empty())?;
         let mut found = Found::new("__meta_lightsail_");

@@ -1,5 +1,5 @@
-//! Discoveries at AWS: `discovery.ec2`, `discovery.lightsail`, and `discovery.aws`, which is either of them
-//! or finds clusters, by its role. What they share is who asks, and where.
+//! AWS service discovery: `discovery.ec2`, `discovery.lightsail` and `discovery.aws`, which selects a service
+//! by role. This module contains their shared credential settings and API client.
 
 pub mod any;
 pub mod ec2;
@@ -23,34 +23,34 @@ use syntax::{Block, Secret};
 use crate::found::at;
 use crate::polled::{cloud_api, patience, query};
 
-/// Answers to one question, far above what an account may have.
+/// The maximum number of pages per listing, far more than any account needs.
 const MAX_PAGES: usize = 10_000;
 
-/// Who asks AWS, and where. Without keys, those that AWS' own tools find: environment variables, profiles,
-/// the instance's role.
+/// AWS credentials, region and connection settings. If no keys are set, credentials come from the same
+/// sources as in the AWS tools: environment variables, profiles or the instance role.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Account {
-    /// Access key.
+    /// AWS access key ID. Must be set together with `secret_key`.
     pub access_key: String,
-    /// Secret key.
+    /// AWS secret access key. Must be set together with `access_key`.
     pub secret_key: Secret,
-    /// Named profile with the credentials.
+    /// Name of the AWS profile to read credentials from.
     pub profile: String,
-    /// The role to take on.
+    /// ARN of an IAM role to assume.
     pub role_arn: String,
-    /// The external ID that the role asks for.
+    /// External ID to send when assuming `role_arn`.
     pub external_id: String,
-    /// The region. Without one, that of the environment, of the profile, or of this instance.
+    /// AWS region. If empty, the region comes from the environment, the profile or the instance metadata.
     pub region: String,
-    /// The URL to ask, if it is not the region's own.
+    /// URL of the API. If empty, the region's default endpoint is used.
     pub endpoint: String,
-    /// The port to scrape.
+    /// Port to use in the address of each target.
     #[syntax(default = 80)]
     pub port: u16,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
-    /// How to reach the API.
+    /// HTTP client settings for API requests.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -77,7 +77,7 @@ impl Account {
     }
 }
 
-/// One of AWS' services. Its region is known once it has been asked for.
+/// A client for one AWS service. The region is resolved on first use.
 struct Service {
     account: Account,
     name: &'static str,
@@ -93,7 +93,7 @@ impl Service {
         format!("AWS {} {}", self.name, self.account.region)
     }
 
-    /// The region.
+    /// Returns the region, resolving it and creating the client on the first call.
     async fn region(&mut self) -> Result<&str, String> {
         if self.found.is_none() {
             let region = net::aws_region(&self.account.signer(self.name, &self.account.region)).await?;
@@ -109,7 +109,7 @@ impl Service {
         Ok(self.found.as_ref().map_or("", |(region, _)| region))
     }
 
-    /// The answer to a question.
+    /// Sends a POST request with the content type `kind` and returns the response body.
     async fn ask(
         &mut self,
         kind: &str,
@@ -127,7 +127,7 @@ impl Service {
         answer.map(|answer| answer.body).map_err(|error| error.to_string())
     }
 
-    /// The answer of a service that speaks XML, to an action of a version of its API.
+    /// Calls an action of an XML API and returns the response.
     async fn xml(
         &mut self,
         (action, version): (&str, &str),
@@ -138,7 +138,7 @@ impl Service {
         xml::text(&self.ask("application/x-www-form-urlencoded; charset=utf-8", &[], question).await?)
     }
 
-    /// All pages of such an answer. `token` is the parameter that asks for the next one.
+    /// Fetches all pages of an XML action. `token` is the name of the pagination parameter.
     async fn xml_pages(
         &mut self,
         action: (&str, &str),
@@ -154,7 +154,7 @@ impl Service {
                 if root.tag_name().name() != format!("{}Response", action.0) {
                     return Err(format!("the answer is none to {}", action.0));
                 }
-                // EC2 has it elsewhere than the others.
+                // EC2 returns the pagination token in a different element than the other services.
                 [xml::at(root, "nextToken"), xml::at(root, &format!("{}Result/{token}", action.0))].concat()
             };
             pages.push(page);
@@ -165,7 +165,7 @@ impl Service {
         Err(format!("{} has more than {MAX_PAGES} pages", action.0))
     }
 
-    /// All pages of what is at a path, in JSON.
+    /// Fetches all pages of the JSON resource at `path`.
     async fn get_pages(&mut self, path: &[&str]) -> Result<Vec<Value>, String> {
         self.region().await?;
         let (_, api) = self.found.as_ref().ok_or("no region")?;
@@ -177,7 +177,7 @@ impl Service {
     }
 }
 
-/// A list in an answer, which AWS may leave out when it is empty.
+/// Returns a list from a response. AWS may omit empty lists.
 fn items<'a>(answer: &'a Value, name: &str) -> &'a [Value] {
     answer[name].as_array().map_or(&[], Vec::as_slice)
 }

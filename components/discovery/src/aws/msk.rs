@@ -1,5 +1,5 @@
-//! The role `msk`: brokers and controllers of provisioned clusters of Kafka, with the labels of Prometheus
-//! (<https://docs.aws.amazon.com/msk/1.0/apireference/clusters-clusterarn-nodes.html>).
+//! The `msk` role: discovers the brokers and controllers of provisioned Kafka clusters, with the same labels
+//! as Prometheus (<https://docs.aws.amazon.com/msk/1.0/apireference/clusters-clusterarn-nodes.html>).
 
 use component::Target;
 use serde_json::Value;
@@ -28,7 +28,7 @@ pub async fn find(service: &mut Service, wanted: &[String]) -> Answered {
     Ok(found)
 }
 
-/// One for each name of the node.
+/// Builds one target for each endpoint of the node.
 fn targets(cluster: &Value, node: &Value, port: u16) -> Vec<Target> {
     let mut found = Found::new("__meta_msk_");
     found.map("cluster_tag_", cluster.get("tags")).take(

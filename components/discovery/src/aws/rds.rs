@@ -1,4 +1,4 @@
-//! The role `rds`: instances that belong to a cluster of databases, with the labels of Prometheus
+//! The `rds` role: discovers the instances of database clusters, with the same labels as Prometheus
 //! (<https://docs.aws.amazon.com/AmazonRDS/latest/APIReference/API_DescribeDBInstances.html>).
 
 use net::xml::{self, Node};
@@ -60,7 +60,7 @@ pub async fn find(service: &mut Service, wanted: &[String], filters: &[Filter]) 
             for page in service.xml_pages(("DescribeDBInstances", VERSION), &question, "Marker").await? {
                 let page = xml::read(&page)?;
                 for instance in items(page.root_element(), "DescribeDBInstancesResult/DBInstances") {
-                    // None while it is being made.
+                    // An instance has no endpoint while it is being created.
                     let host = Some(xml::at(instance, "Endpoint/Address")).filter(|host| !host.is_empty());
                     targets.extend(host.map(|host| labels(cluster, instance).at(host, service.account.port)));
                 }

@@ -1,4 +1,4 @@
-//! The roles that find clusters, with answers in several pages.
+//! Tests for the cluster roles, with paginated responses.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -8,7 +8,8 @@ use super::any::Aws;
 use crate::polled::Polled as _;
 use crate::tried::{arguments, shown};
 
-/// The targets of a role, without the prefix of their labels. `answers` gets action or path, and the rest.
+/// Returns the targets of a role, with the label prefix removed. `answers` receives the action or path, and
+/// the rest of the request.
 async fn found(role: &str, more: &str, answers: fn(&str, &str) -> String) -> Vec<String> {
     let server = Server::start(move |request: &http::Request<Bytes>| {
         let body = String::from_utf8_lossy(request.body());

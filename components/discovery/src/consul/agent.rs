@@ -1,5 +1,5 @@
-//! `discovery.consulagent`: the services of one Consul agent, asked from itself, so that a collector on each
-//! machine costs the cluster nothing.
+//! `discovery.consulagent`: discovers the services of a single Consul agent. Only the agent is queried, so a
+//! collector on every machine puts no load on the Consul servers.
 
 use std::time::Duration;
 
@@ -12,20 +12,20 @@ use super::{Common, around, host, is_wanted, status};
 use crate::found::{Found, at, joined, text, texts};
 use crate::polled::{Answered, Polled, patience};
 
-/// Discovers the services that are registered at one Consul agent.
+/// Discovers the services that are registered with a single Consul agent.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The data center, for the label; that of the agent if none is given.
+    /// Value of the `__meta_consulagent_dc` label. If empty, the agent's datacenter is used.
     pub datacenter: String,
-    /// Finds these services only. All if there are none.
+    /// Names of the services to discover. If empty, all services are discovered.
     pub services: Vec<String>,
-    /// Finds instances with all of these tags only.
+    /// Restricts discovery to service instances that have all of these tags.
     pub tags: Vec<String>,
-    /// How TLS is spoken.
+    /// TLS settings for connections to the agent.
     #[syntax(block)]
     pub tls_config: TlsConfig,
-    /// What this has in common with `discovery.consul`.
+    /// Arguments shared with `discovery.consul`.
     #[syntax(squash)]
     pub common: Common,
 }
@@ -36,7 +36,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The `discovery.consulagent` implementation.
 pub struct ConsulAgent {
     arguments: Arguments,
     api: Api,
@@ -61,7 +61,8 @@ impl Polled for ConsulAgent {
         self.api.url.to_string()
     }
 
-    /// <https://developer.hashicorp.com/consul/api-docs/agent>: three answers have it all.
+    /// Fetches the agent, its services and its checks
+    /// (<https://developer.hashicorp.com/consul/api-docs/agent>).
     async fn find(&mut self) -> Answered {
         let get = async |name| self.api.get(&["v1", "agent", name], "", patience(self.interval())).await;
         let (own, services, checks) = (get("self").await?, get("services").await?, get("checks").await?);
@@ -78,7 +79,7 @@ impl Polled for ConsulAgent {
 impl ConsulAgent {
     fn target(&self, own: &Value, service: &Value, checks: &[&Value]) -> Target {
         let name = at(service, "/Service");
-        // Those of all instances with this name and of the node, as the agent sums them up itself.
+        // Like the agent, aggregate the node's checks and those of all instances with this service name.
         let checks = checks.iter().copied();
         let checks = checks.filter(|check| ["", &name].contains(&&*at(check, "/ServiceName")));
         let mut found = Found::new("__meta_consulagent_");

@@ -1,5 +1,5 @@
-//! `discovery.consul`: the services of a Consul cluster, with the labels of Prometheus; and what it shares
-//! with [`agent`], which asks one agent for its own.
+//! `discovery.consul`: discovers the services of a Consul cluster, with the same labels as Prometheus. This
+//! module also contains the code shared with [`agent`], which queries a single agent.
 
 pub mod agent;
 
@@ -17,57 +17,58 @@ use syntax::{Block, Secret};
 use crate::found::{Found, at, texts};
 use crate::polled::{Answered, Polled, api, patience, query};
 
-/// Services that are asked for at the same time.
+/// The maximum number of services that are queried concurrently.
 const AT_ONCE: usize = 16;
 
-/// Discovers services at Consul.
+/// Discovers service instances in the Consul catalog.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Whether a server may answer that is not the leader, which is far cheaper for the cluster.
+    /// Whether any Consul server may respond instead of only the leader. Results may be stale, but the load
+    /// on the cluster is much lower.
     #[syntax(default = true)]
     pub allow_stale: bool,
-    /// The data center; that of the agent which is asked if none is given.
+    /// Datacenter to query. If empty, the agent's datacenter is used.
     pub datacenter: String,
-    /// The namespace (Consul Enterprise).
+    /// Namespace to query. Requires Consul Enterprise.
     pub namespace: String,
-    /// Finds services on nodes with this metadata only.
+    /// Restricts discovery to nodes that have all of these metadata key-value pairs.
     pub node_meta: BTreeMap<String, String>,
-    /// The admin partition (Consul Enterprise).
+    /// Admin partition to query. Requires Consul Enterprise.
     pub partition: String,
-    /// Finds these services only. All if there are none.
+    /// Names of the services to discover. If empty, all services are discovered.
     pub services: Vec<String>,
-    /// Finds instances with all of these tags only.
+    /// Restricts discovery to service instances that have all of these tags.
     pub tags: Vec<String>,
-    /// How to reach the agent.
+    /// HTTP client settings for requests to the agent.
     #[syntax(squash)]
     pub client: HttpClientConfig,
-    /// What this has in common with `discovery.consulagent`.
+    /// Arguments shared with `discovery.consulagent`.
     #[syntax(squash)]
     pub common: Common,
 }
 
-/// Which agent is asked, as whom, and how often.
+/// The agent's address, the credentials and the refresh interval.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Common {
     /// User name for basic authentication.
     pub username: String,
     /// Password for basic authentication.
     pub password: Secret,
-    /// How often to ask.
+    /// How often to refresh the targets. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub refresh_interval: Duration,
-    /// `http` or `https`.
+    /// Scheme for requests to the agent: `http` or `https`.
     #[syntax(default = "http")]
     pub scheme: String,
-    /// The agent's host and port.
+    /// Address of the Consul agent, as `host:port` or as a URL.
     #[syntax(default = "localhost:8500")]
     pub server: String,
-    /// What stands around each tag in the label with all tags.
+    /// Separator that surrounds each tag in the label that lists a service's tags.
     #[syntax(default = ",")]
     pub tag_separator: String,
-    /// The token of Consul's access control; without one, that of the variable `CONSUL_HTTP_TOKEN`, or of the
-    /// file that `CONSUL_HTTP_TOKEN_FILE` names.
+    /// Consul ACL token. If empty, the token is read from the `CONSUL_HTTP_TOKEN` environment variable or
+    /// from the file named by `CONSUL_HTTP_TOKEN_FILE`.
     pub token: Secret,
 }
 
@@ -79,7 +80,7 @@ impl Arguments {
 
 impl Common {
     fn check(&self, client: &HttpClientConfig) -> Result<(), String> {
-        // `convert` writes a login in both ways.
+        // `convert` emits the same credentials both as `username` and as `basic_auth`.
         let is_repeated = client.basic_auth.as_ref().is_some_and(|basic| basic.username == self.username);
         if !self.username.is_empty() && client.authenticates() && !is_repeated {
             return Err("username and another way to authenticate can't both be configured".to_owned());
@@ -96,14 +97,14 @@ impl Common {
             let (username, password) = (self.username.clone(), self.password.clone());
             client.basic_auth = Some(BasicAuth { username, password, ..BasicAuth::default() });
         }
-        // Consul's own client takes a URL here too.
+        // The official Consul client also accepts a URL here.
         let url = match self.server.contains("://") {
             true => self.server.clone(),
             false => format!("{}://{}", self.scheme, self.server),
         };
         let mut api = api(&client, &url)?;
         let token = Some(&self.token).filter(|token| !token.is_empty()).cloned();
-        // As Consul's own client does.
+        // The official Consul client uses the same fallback.
         if let Some(token) = token.or_else(|| net::secret_of("CONSUL_HTTP_TOKEN")) {
             api.headers.push((HeaderName::from_static("x-consul-token"), token.expose().to_owned()));
         }
@@ -111,13 +112,13 @@ impl Common {
     }
 }
 
-/// Whether a service is looked for, by its name and all tags of its instances.
+/// Whether a service passes the name filter and has all wanted tags.
 fn is_wanted(services: &[String], wanted: &[String], name: &str, tags: &[String]) -> bool {
     (services.is_empty() || services.iter().any(|one| one == name))
         && wanted.iter().all(|tag| tags.contains(tag))
 }
 
-/// The worst of the checks, as Consul sums them up (`HealthChecks.AggregatedStatus` in `api/health.go`).
+/// Returns the worst status of the checks, like `HealthChecks.AggregatedStatus` in Consul's `api/health.go`.
 fn status<'a>(checks: impl IntoIterator<Item = &'a Value>) -> &'static str {
     let rank = |check: &Value| match (&*at(check, "/CheckID"), &*at(check, "/Status")) {
         (id, _) if id == "_node_maintenance" || id.starts_with("_service_maintenance:") => 3,
@@ -128,7 +129,7 @@ fn status<'a>(checks: impl IntoIterator<Item = &'a Value>) -> &'static str {
     ["passing", "warning", "critical", "maintenance"][checks.into_iter().map(rank).max().unwrap_or(0)]
 }
 
-/// See the module.
+/// The `discovery.consul` implementation.
 pub struct Consul {
     arguments: Arguments,
     api: Api,
@@ -151,8 +152,8 @@ impl Polled for Consul {
         self.api.url.to_string()
     }
 
-    /// <https://developer.hashicorp.com/consul/api-docs/catalog#list-services>, and the instances of each
-    /// service with their health. One that has just gone has none.
+    /// Lists the services (<https://developer.hashicorp.com/consul/api-docs/catalog#list-services>), then the
+    /// instances and health of each. A service that was just removed has no instances.
     async fn find(&mut self) -> Answered {
         let this = &*self;
         let Arguments { services, tags, .. } = &this.arguments;
@@ -215,12 +216,12 @@ impl Consul {
     }
 }
 
-/// The address of a service, or that of its node.
+/// Returns the service's address, or the node's address if the service has none.
 fn host(instance: &Value, node: &str) -> String {
     Some(at(instance, "/Service/Address")).filter(|own| !own.is_empty()).unwrap_or_else(|| at(instance, node))
 }
 
-/// Tags with separators around each. Without any, there are two separators, as in Prometheus.
+/// Joins tags with a separator around each. As in Prometheus, an empty list produces two separators.
 fn around(tags: &[String], separator: &str) -> String {
     format!("{separator}{}{separator}", tags.join(separator))
 }

@@ -1,4 +1,4 @@
-//! One name's records as targets.
+//! Resolves a DNS name to targets.
 
 use component::Target;
 use hickory_resolver::TokioResolver;
@@ -8,7 +8,7 @@ use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use hickory_resolver::system_conf::read_system_conf;
 use model::{Labels, LabelsBuilder};
 
-/// The kinds of records that targets are made of.
+/// The supported DNS record types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Srv,
@@ -19,7 +19,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// In upper or lower case.
+    /// Parses a record type, ignoring case.
     pub(super) fn from_name(name: &str) -> Option<Self> {
         match name.to_ascii_uppercase().as_str() {
             "SRV" => Some(Self::Srv),
@@ -42,22 +42,22 @@ impl Kind {
     }
 }
 
-/// Servers, and the domains in which names are looked for.
+/// A DNS resolver and its search domains.
 #[derive(Clone)]
 pub(super) struct Resolver {
     pub(super) servers: TokioResolver,
-    /// Gone through here: hickory tells the outcome of the last name only, so that a failure before it looks
-    /// like a name that does not exist.
+    /// The search list is applied here because hickory returns only the result for the last candidate. An
+    /// earlier failure would then look like a nonexistent name.
     pub(super) search: Vec<Name>,
 }
 
 impl Resolver {
-    /// The full names that a name may stand for, in the order of resolv.conf(5).
+    /// Returns the fully qualified candidates for a name, in the order that resolv.conf(5) specifies.
     fn names(&self, name: &Name) -> Vec<Name> {
         if name.is_fqdn() {
             return vec![name.clone()];
         }
-        // One that gets too long is none.
+        // Skip candidates that exceed the maximum name length.
         let mut names: Vec<Name> =
             self.search.iter().filter_map(|domain| name.clone().append_domain(domain).ok()).collect();
         let mut itself = name.clone();
@@ -68,8 +68,8 @@ impl Resolver {
     }
 }
 
-/// A resolver with the system's servers and search list. It remembers nothing: refresh_interval says how old
-/// an answer may be.
+/// Creates a resolver with the system's servers and search list. Caching is disabled, so `refresh_interval`
+/// alone determines how old a result can be.
 pub(super) fn system_resolver() -> Result<Resolver, String> {
     let failed = |error: &dyn std::fmt::Display| {
         format!("cannot use the system's DNS configuration (/etc/resolv.conf): {error}")
@@ -86,11 +86,11 @@ pub(super) fn system_resolver() -> Result<Resolver, String> {
     Ok(Resolver { servers, search })
 }
 
-/// The targets of `name`; none if it does not exist or has no such records.
+/// Resolves `name` to targets. The list is empty if the name does not exist or has no records of this type.
 ///
 /// # Errors
-/// Nothing is found, and for one of the domains no server gave an answer that tells (`lookupWithSearchPath`
-/// in Prometheus).
+/// Fails if no records were found and the lookup failed for at least one candidate name, like
+/// `lookupWithSearchPath` in Prometheus.
 pub(super) async fn targets(
     resolver: &Resolver,
     name: &str,
@@ -98,7 +98,7 @@ pub(super) async fn targets(
     port: u16,
 ) -> Result<Vec<Target>, String> {
     let failed = |error: &dyn std::fmt::Display| format!("could not resolve {name:?}: {error}");
-    // Otherwise hickory refuses underscores within a label, as in Docker's `tasks.stack_service`.
+    // Strict parsing rejects underscores inside a label, as in Docker's `tasks.stack_service`.
     let parsed = Name::from_str_relaxed(name).map_err(|error| failed(&error))?;
     let mut failure = None;
     for full in resolver.names(&parsed) {
@@ -107,7 +107,7 @@ pub(super) async fn targets(
             Ok(found) => {
                 let mut targets: Vec<Labels> =
                     found.answers().iter().filter_map(|record| target(name, &record.data, port)).collect();
-                // Servers rotate their answers; that is no change.
+                // Servers rotate their records. Sort them so that a rotation does not count as a change.
                 targets.sort_unstable();
                 return Ok(targets.into_iter().map(Target).collect());
             }
@@ -118,7 +118,7 @@ pub(super) async fn targets(
     failure.map_or_else(|| Ok(Vec::new()), Err)
 }
 
-/// One record; `None` for those on the way to it (CNAME).
+/// Converts a record to target labels. Returns `None` for intermediate records such as CNAME.
 fn target(name: &str, data: &RData, port: u16) -> Option<Labels> {
     let mut labels = LabelsBuilder::default();
     let address = match data {

@@ -1,4 +1,4 @@
-//! `discovery.dns`: finds targets by DNS records (Prometheus' DNS service discovery).
+//! `discovery.dns`: discovers targets from DNS records, like Prometheus' DNS service discovery.
 
 mod lookup;
 
@@ -26,7 +26,8 @@ pub struct Arguments {
     /// Type of DNS record to query: `SRV`, `A`, `AAAA`, `MX` or `NS`.
     #[syntax(name = "type", default = "SRV")]
     pub record_type: String,
-    /// Port to use for collecting metrics. Not used for SRV records.
+    /// Port to use in the address of each target. Required for all record types except `SRV`, which ignores
+    /// it.
     pub port: u16,
 }
 
@@ -48,17 +49,17 @@ impl Arguments {
     }
 }
 
-/// `discovery.dns`.
+/// The `discovery.dns` implementation.
 pub struct Dns {
     arguments: Arguments,
     kind: lookup::Kind,
-    /// Instead of the system's servers, in tests.
+    /// Replaces the system resolver in tests.
     resolver: Option<lookup::Resolver>,
-    /// The last good targets of each name.
+    /// The targets from the last successful lookup of each name.
     known: BTreeMap<String, Vec<Target>>,
 }
 
-/// What Prometheus counts of DNS discovery.
+/// The metrics that Prometheus exposes for DNS discovery.
 pub struct Metrics {
     lookups: IntCounter,
     failures: IntCounter,
@@ -95,10 +96,10 @@ impl Discovery for Dns {
         self.arguments.names.join(", ")
     }
 
-    /// Looks all names up at once. A name that does not exist has no targets; one that can't be looked up
-    /// keeps its last good ones.
+    /// Resolves all names concurrently. A nonexistent name has no targets. A name whose lookup fails keeps
+    /// its previous targets.
     async fn refresh(&mut self, metrics: &Metrics) -> Refreshed {
-        // The system's configuration is read each time: it changes when networks do.
+        // Reload the system configuration on every refresh, because it changes with the network.
         let resolver = match &self.resolver {
             Some(resolver) => resolver.clone(),
             None => match lookup::system_resolver() {

@@ -1,4 +1,4 @@
-//! Lookups against a server of our own on loopback.
+//! Tests DNS lookups against a mock server on loopback.
 
 use std::collections::HashMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,7 +15,7 @@ use tokio::net::UdpSocket;
 
 use super::*;
 
-/// What the server answers; a name that is missing does not exist.
+/// The mock server's responses. Names that are not in the map do not exist.
 type Zone = Arc<Mutex<HashMap<(String, RecordType), Result<Vec<RData>, ResponseCode>>>>;
 
 async fn server() -> (SocketAddr, Zone) {

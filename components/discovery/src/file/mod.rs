@@ -1,5 +1,5 @@
-//! `discovery.file`: reads target groups from files, at intervals and when their folders change (Prometheus'
-//! file service discovery).
+//! `discovery.file`: reads target groups from files, like Prometheus' file service discovery. Files are read
+//! periodically and whenever their directories change.
 
 mod pattern;
 mod scan;
@@ -18,15 +18,15 @@ use component::discovery::{Durations, counter};
 use pattern::Pattern;
 use scan::Found;
 
-/// Discovers targets from a set of files in JSON or YAML.
+/// Discovers targets from JSON or YAML files.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Files to read and discover targets from. They must end in `.json`, `.yml` or `.yaml`; each path
-    /// element may hold wildcards.
+    /// Paths of the files to read. Each must end in `.json`, `.yml` or `.yaml`. Any path element may contain
+    /// wildcards.
     #[syntax(required)]
     pub files: Vec<String>,
-    /// How often to read them even if no change was seen.
+    /// How often to reread the files even if no change was detected. Must be greater than 0.
     #[syntax(default = Duration::from_secs(300))]
     pub refresh_interval: Duration,
 }
@@ -42,18 +42,19 @@ impl Arguments {
     }
 }
 
-/// `discovery.file`.
+/// The `discovery.file` implementation.
 pub struct Files {
     interval: Duration,
     patterns: Vec<Pattern>,
     watcher: Watcher,
-    /// The last good targets of each file that is there.
+    /// The targets from the last successful read of each existing file.
     known: BTreeMap<PathBuf, Vec<Target>>,
-    /// Whether some folder could not be watched at the last refresh; counted and logged when it begins.
+    /// Whether watching a directory failed in the last refresh. Only the first failure in a row is counted
+    /// and logged.
     was_blind: bool,
 }
 
-/// What Prometheus counts of file discovery.
+/// The metrics that Prometheus exposes for file discovery.
 pub struct Metrics {
     read_errors: IntCounter,
     watcher_errors: IntCounter,
@@ -119,7 +120,7 @@ impl Discovery for Files {
         let patterns = self.patterns.clone();
         let folders =
             tokio::task::spawn_blocking(move || patterns.iter().flat_map(Pattern::folders).collect());
-        // Before anything is read, lest a change fall in between.
+        // Start watching before reading, so that no change is missed.
         self.watch(folders.await.unwrap_or_default(), metrics);
         let started = Instant::now();
         let patterns = self.patterns.clone();
@@ -146,8 +147,8 @@ impl Files {
         self.was_blind = !blind.is_empty();
     }
 
-    /// Takes what is there now. A file that can't be read keeps its last good targets, one that is gone has
-    /// none.
+    /// Applies the result of a scan. An unreadable file keeps its previous targets, and a deleted file loses
+    /// them.
     fn take(&mut self, found: Found, metrics: &Metrics) -> Refreshed {
         let mut failures = found.problems;
         let mut before = std::mem::take(&mut self.known);
@@ -171,7 +172,7 @@ impl Files {
             }
         }
         for gone in before.keys() {
-            // It may never have been read.
+            // The series does not exist if the file was never read successfully.
             let _ = metrics.mtime.remove_label_values(&[gone.to_string_lossy()]);
         }
         let targets = self.known.values().flatten().cloned().collect();

@@ -1,4 +1,4 @@
-//! Paths whose elements may hold wildcards, as Go's `filepath.Glob` reads them.
+//! Path patterns with the wildcard syntax of Go's `filepath.Glob`.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 
 use globset::{GlobBuilder, GlobMatcher};
 
-/// A configured path.
+/// A parsed path pattern.
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
     text: String,
-    /// What comes before the first wildcard, or all folders.
+    /// The directories before the first wildcard, or the parent directory if there is no wildcard.
     base: PathBuf,
     /// The elements below `base`; never empty.
     elements: Vec<Element>,
@@ -22,25 +22,25 @@ enum Element {
     Wildcard(GlobMatcher),
 }
 
-/// Endings of files that can be read, in any case of letters.
+/// The supported file extensions, matched case-insensitively.
 const EXTENSIONS: [&str; 3] = ["json", "yml", "yaml"];
 
-/// Whether a file can be read, told by its name.
+/// Whether a file name has a supported extension.
 pub(super) fn is_readable(name: &str) -> bool {
     name.rsplit_once('.')
         .is_some_and(|(_, extension)| EXTENSIONS.iter().any(|known| known.eq_ignore_ascii_case(extension)))
 }
 
 impl Pattern {
-    /// Reads a path.
+    /// Parses a pattern.
     ///
     /// # Errors
-    /// It names no file, or one that can't be read for its extension.
+    /// Fails if the pattern is invalid, has no file name or has an unsupported extension.
     pub(super) fn new(text: &str) -> Result<Self, String> {
         let name =
             Path::new(text).file_name().and_then(|name| name.to_str()).filter(|_| !text.ends_with('/'));
         let name = name.ok_or_else(|| format!("files: {text:?} names no file"))?;
-        // What a wildcard in the extension matches is looked at when it does.
+        // If the extension contains a wildcard, each matching file is checked when it is read.
         let extension = name.rsplit_once('.').map(|(_, extension)| extension);
         if !is_readable(name) && !extension.is_some_and(has_wildcards) {
             return Err(format!(
@@ -67,7 +67,8 @@ impl Pattern {
         &self.text
     }
 
-    /// The folders in which a change may make another file match, as far as they are there.
+    /// Returns the directories in which a change can affect the set of matching files. Wildcards expand to
+    /// the directories that currently exist.
     pub(super) fn folders(&self) -> BTreeSet<PathBuf> {
         let mut all = BTreeSet::new();
         let mut folders = vec![self.base.clone()];
@@ -84,8 +85,8 @@ impl Pattern {
         all
     }
 
-    /// The files that match now, in the order of their names, spelled as the pattern is. A folder that is not
-    /// there holds none.
+    /// Returns the matching files in sorted order, without normalizing their paths. A missing directory is
+    /// treated as empty.
     pub(super) fn files(&self) -> Result<Vec<PathBuf>, String> {
         let mut found = vec![self.base.clone()];
         for element in &self.elements {
@@ -98,10 +99,10 @@ impl Pattern {
 }
 
 impl Element {
-    /// What matches in a folder.
+    /// Returns the matching entries of a directory.
     fn below(&self, folder: &Path) -> Result<Vec<PathBuf>, String> {
         let matcher = match self {
-            // A dangling link exists too: reading it says what is wrong.
+            // Include dangling symlinks, so that reading them reports the error.
             Self::Literal(name) => {
                 let path = folder.join(name);
                 return Ok(if std::fs::symlink_metadata(&path).is_ok() { vec![path] } else { Vec::new() });
@@ -111,7 +112,7 @@ impl Element {
         let listed = if folder.as_os_str().is_empty() { Path::new(".") } else { folder };
         let entries = match std::fs::read_dir(listed) {
             Ok(entries) => entries,
-            // A wildcard further up may match files as well.
+            // A wildcard in an earlier element may have matched a regular file.
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
                 return Ok(Vec::new());
             }
@@ -126,7 +127,7 @@ fn has_wildcards(element: &str) -> bool {
     element.contains(['*', '?', '[', '\\'])
 }
 
-/// Braces mean nothing in Go's patterns.
+/// Compiles a path element. Braces are escaped because they have no special meaning in Go's patterns.
 fn glob(element: &str, text: &str) -> Result<GlobMatcher, String> {
     let escaped: String = element
         .chars()

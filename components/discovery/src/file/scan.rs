@@ -1,4 +1,4 @@
-//! Reads the files of several patterns. Blocks: files may lie on a network.
+//! Reads the files that match a set of patterns. This blocks, possibly on a network file system.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -10,14 +10,14 @@ use component::Target;
 
 use super::pattern::{Pattern, is_readable};
 
-/// The largest file that is read: about half a million targets.
+/// The maximum file size, enough for about half a million targets.
 const MAX_FILE: u64 = 64 << 20;
 
-/// What the patterns match now.
+/// The result of a scan.
 pub(super) struct Found {
-    /// Each file with its content, or why it can't be read.
+    /// Each matching file, with its content or the read error.
     pub(super) files: Vec<(PathBuf, Result<Content, String>)>,
-    /// Folders that could not be listed.
+    /// Errors from listing directories.
     pub(super) problems: Vec<String>,
     /// Patterns that match nothing.
     pub(super) missing: Vec<String>,

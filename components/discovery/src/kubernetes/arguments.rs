@@ -1,4 +1,4 @@
-//! The arguments of `discovery.kubernetes`, and what Prometheus refuses of them.
+//! The arguments of `discovery.kubernetes`, validated with the same rules as in Prometheus.
 
 use component::{Permission, Place};
 use kubernetes::object::{
@@ -9,25 +9,25 @@ use kubernetes::{ClientArguments, Surroundings, selector};
 use syntax::Block;
 
 syntax::text_enum! {
-    /// What targets are made of.
+    /// The kind of resource to discover.
     pub enum Role {
-        /// Nodes, which stand for their kubelets.
+        /// Nodes, addressed at their kubelet.
         Node = "node",
-        /// Containers of pods and their ports.
+        /// Pod containers and their ports.
         Pod = "pod",
-        /// Ports of services.
+        /// Service ports.
         Service = "service",
-        /// Addresses behind services.
+        /// The addresses behind services, from Endpoints objects.
         Endpoints = "endpoints",
-        /// The same, from slices, which have no limit.
+        /// The addresses behind services, from EndpointSlices, which do not limit the number of addresses.
         EndpointSlice = "endpointslice",
-        /// Paths of ingresses.
+        /// Ingress paths.
         Ingress = "ingress",
     }
 }
 
 impl Role {
-    /// The objects that have the role's name.
+    /// Returns the Kubernetes resource that this role discovers.
     pub(super) fn resource(self) -> Resource {
         match self {
             Self::Node => Node::RESOURCE,
@@ -39,7 +39,7 @@ impl Role {
         }
     }
 
-    /// The roles that its selectors may be for.
+    /// Returns the selector roles that are allowed with this role.
     fn selectable(self) -> &'static [Self] {
         match self {
             Self::Node => &[Self::Node],
@@ -52,56 +52,61 @@ impl Role {
     }
 }
 
-/// Finds targets among the objects of Kubernetes and follows their changes.
+/// Discovers targets from Kubernetes objects and watches them for changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// What targets are made of.
+    /// Kind of object to discover: `node`, `pod`, `service`, `endpoints`, `endpointslice` or `ingress`.
     #[syntax(required)]
     pub role: Role,
-    /// Which API server to ask.
+    /// Connection settings for the API server.
     #[syntax(squash)]
     pub client: ClientArguments,
-    /// The namespaces to look in; without it, all of them.
+    /// Restricts discovery to certain namespaces. By default, all namespaces are watched.
     #[syntax(block)]
     pub namespaces: Namespaces,
-    /// Which objects to look at. For each role at most one.
+    /// Restricts discovery with label and field selectors. If several blocks have the same role, the last one
+    /// applies.
     #[syntax(block)]
     pub selectors: Vec<Selectors>,
-    /// Labels of other objects that the targets get too.
+    /// Adds the metadata of related objects to the targets.
     #[syntax(block)]
     pub attach_metadata: AttachMetadata,
 }
 
-/// Where to look for objects.
+/// Restricts discovery to certain namespaces. By default, all namespaces are watched.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Namespaces {
-    /// Whether to look in the namespace that the collector runs in.
+    /// Whether to watch the namespace that the collector runs in. Cannot be combined with `api_server` or
+    /// `kubeconfig_file`.
     pub own_namespace: bool,
-    /// Names of namespaces.
+    /// Names of the namespaces to watch.
     pub names: Vec<String>,
 }
 
-/// Which objects of a role to look at. The API server chooses, so that no others are sent or kept.
+/// Selects the objects of a role. The API server applies the selectors, so other objects are neither
+/// transferred nor stored.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Selectors {
-    /// The role whose objects are chosen: that of the discovery, `node` for pods, `service` or `pod` for the
-    /// endpoints roles. There, it takes no targets away, but the labels of the others.
+    /// Role that the selectors apply to: the component's own role, `node` with the `pod` role, or `service`
+    /// or `pod` with the `endpoints` and `endpointslice` roles. With those two roles, a `service` or `pod`
+    /// selector removes no targets, only the labels of unselected objects.
     #[syntax(required)]
     pub role: Role,
-    /// A label selector, as for `kubectl -l`.
+    /// Label selector, in the syntax of `kubectl -l`.
     pub label: String,
-    /// A field selector, as for `kubectl --field-selector`: `spec.nodeName=…` for the pods of one node.
+    /// Field selector, in the syntax of `kubectl --field-selector`. For example, `spec.nodeName=…` selects
+    /// the pods of one node.
     pub field: String,
 }
 
-/// Labels of other objects that targets get.
+/// Adds the metadata of related objects to the targets.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct AttachMetadata {
-    /// Name, labels and annotations of the node, for the roles `pod`, `endpoints` and `endpointslice`. Pods
-    /// on nodes that are not chosen have no targets then.
+    /// Whether to add the node's name, labels and annotations. Applies to the `pod`, `endpoints` and
+    /// `endpointslice` roles. If enabled, pods on unselected nodes produce no targets.
     pub node: bool,
-    /// Labels and annotations of the namespace, for all roles but `node`.
+    /// Whether to add the namespace's labels and annotations. Applies to all roles except `node`.
     pub namespace: bool,
 }
 
@@ -128,7 +133,8 @@ impl Arguments {
         selector::check_fields(field).map_err(|error| format!("the field selector {field:?}: {error}"))
     }
 
-    /// Where the objects are. Nodes lie in no namespace, so that Prometheus ignores any for them.
+    /// Returns the namespaces to watch. Nodes are not namespaced, so the `node` role ignores them, as in
+    /// Prometheus.
     fn places(&self) -> Vec<Place> {
         let Namespaces { own_namespace, names } = &self.namespaces;
         let mut places: Vec<Place> = names.iter().cloned().map(Place::Namespace).collect();
@@ -148,7 +154,7 @@ impl Arguments {
         self.attach_metadata.namespace && self.role != Role::Node
     }
 
-    /// What is to be watched.
+    /// Returns the namespaces, selectors and related resources to watch.
     pub(super) fn wanted(&self) -> Result<Wanted, String> {
         let mut namespaces = Vec::new();
         for place in self.places() {
@@ -165,7 +171,7 @@ impl Arguments {
             labels: chosen.label.clone(),
             fields: chosen.field.clone(),
         };
-        // Of several for a role the last one counts, as in Prometheus (`mapSelector`).
+        // As in Prometheus (`mapSelector`), the last selector for a role wins.
         let later = |at: usize| self.selectors.iter().skip(at + 1);
         let counts = |(at, chosen): &(usize, &Selectors)| later(*at).all(|other| other.role != chosen.role);
         let selectors = self.selectors.iter().enumerate().filter(counts).map(|(_, chosen)| selector(chosen));
@@ -179,7 +185,7 @@ impl Arguments {
     }
 }
 
-/// The rights to watch what is wanted.
+/// Returns the RBAC permissions that the watches need.
 pub(super) fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
     let watch = |resource: Resource, place| Permission::watch(resource.group, resource.plural, place);
     let Some(arguments) = arguments else {

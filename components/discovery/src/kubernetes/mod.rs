@@ -1,4 +1,4 @@
-//! `discovery.kubernetes`: finds targets among the objects of Kubernetes.
+//! `discovery.kubernetes`: discovers targets from Kubernetes objects.
 
 mod arguments;
 
@@ -13,25 +13,26 @@ use prometheus::{GaugeVec, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registr
 
 pub use arguments::{Arguments, AttachMetadata, Namespaces, Role, Selectors};
 
-/// How often troubles are looked at while nothing changes.
+/// How often watch errors are checked while no object changes.
 const INTERVAL: Duration = Duration::from_secs(30);
-/// The first change counts at once, and then all of 5 seconds together, as in Alloy.
+/// The minimum time between updates. As in Alloy, the first change applies immediately and later changes are
+/// batched.
 const MIN_GAP: Duration = Duration::from_secs(5);
 /// The gap for the role `pod`, because the logs of a pod that lives for seconds are deleted with it.
 const MIN_GAP_OF_PODS: Duration = Duration::from_secs(1);
 /// That gap grows up to [`MIN_GAP`] with the number of targets, which determines the cost of an update.
 const GAP_PER_TARGET: Duration = Duration::from_micros(500);
 
-/// `discovery.kubernetes`.
+/// The `discovery.kubernetes` implementation.
 pub struct Kubernetes {
     arguments: Arguments,
-    /// None until it is known where to look.
+    /// `None` until the namespaces have been resolved and the watches started.
     finder: Option<Box<dyn Find>>,
     /// How many targets the last refresh found.
     targets: usize,
 }
 
-/// What is counted of the watches.
+/// Metrics about the watches.
 pub struct Metrics {
     events: IntCounterVec,
     failures: IntCounter,
@@ -85,7 +86,7 @@ impl Discovery for Kubernetes {
             },
         };
         loop {
-            // Asked first: what changes from here on is seen by `changed`.
+            // Read the watch status first, so that `changed` detects any later change.
             let news: Vec<News> = finder.watched().into_iter().map(Watched::news).collect();
             metrics.observe(&news);
             let failures: Vec<String> = news.iter().filter_map(News::failure).collect();
@@ -97,7 +98,8 @@ impl Discovery for Kubernetes {
                 let remarks: Vec<String> = missing.into_iter().chain(finder.remarks()).collect();
                 return Refreshed { targets, failures, remark: remarks.join(", ") };
             }
-            // Silence is news after a while.
+            // Check again after a timeout, because a watch that stays silent is eventually reported as a
+            // failure.
             drop(tokio::time::timeout(INTERVAL, any_change(&mut **finder)).await);
         }
     }
@@ -110,7 +112,7 @@ impl Discovery for Kubernetes {
     }
 }
 
-/// Begins to watch what the arguments ask for.
+/// Starts the watches that the arguments require.
 fn begin(arguments: &Arguments) -> Result<Box<dyn Find>, String> {
     let (access, wanted) = (arguments.client.access(), arguments.wanted()?);
     Ok(match arguments.role {
@@ -156,7 +158,7 @@ impl Metrics {
         Ok(Self { events, failures, objects, stale })
     }
 
-    /// Several namespaces are one kind.
+    /// Updates the metrics, aggregating each kind across namespaces.
     fn observe(&self, news: &[News]) {
         self.objects.reset();
         self.stale.reset();

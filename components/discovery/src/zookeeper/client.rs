@@ -1,5 +1,7 @@
-//! Reads trees of nodes from ZooKeeper, in the protocol that its own clients speak (`zookeeper.jute` and
-//! `ClientCnxn.java` of <https://github.com/apache/zookeeper>): all versions since 3.0 have these messages.
+//! A minimal ZooKeeper client that reads trees of nodes.
+//!
+//! It implements the native protocol (`zookeeper.jute` and `ClientCnxn.java` in
+//! <https://github.com/apache/zookeeper>). All versions since 3.0 support the messages used here.
 
 use std::time::Duration;
 
@@ -7,27 +9,27 @@ use net::{Dialer, TlsConfig, Wire};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
-/// The port of a server that names none.
+/// The default server port.
 const PORT: u16 = 2181;
-/// How long the server keeps a session of which it hears nothing, in milliseconds. It is asked far more
-/// often.
+/// The session timeout in milliseconds, which is much longer than the polling interval.
 const SESSION: i32 = 30_000;
-/// Questions that are on their way at the same time.
+/// The maximum number of nodes whose requests are pipelined.
 const AT_ONCE: usize = 64;
-/// The longest answer. Servers refuse nodes above 1 MB (`jute.maxbuffer`), but lists of nodes may be longer.
+/// The maximum response size. Servers reject nodes above 1 MB (`jute.maxbuffer`), but child lists can be
+/// larger.
 const MAX_ANSWER: usize = 64 << 20;
-/// Nodes in all trees together, far above what anybody registers.
+/// The maximum total number of nodes, far more than any real registry has.
 const MAX_NODES: usize = 1_000_000;
 
 const GET_DATA: i32 = 4;
 const GET_CHILDREN: i32 = 8;
-/// The node is gone.
+/// The error code for a node that does not exist.
 const NO_NODE: i32 = -101;
 
-/// A node and what it holds.
+/// A node's path and data.
 pub type Node = (String, Vec<u8>);
 
-/// One of several servers, and the connection to it once there is one.
+/// A client that connects to one of several servers and reuses the connection.
 pub struct ZooKeeper {
     servers: Vec<(String, u16)>,
     timeout: Duration,
@@ -36,7 +38,7 @@ pub struct ZooKeeper {
     wire: Option<Wire>,
 }
 
-/// Host and port of a server.
+/// Parses a server address into host and port.
 pub fn address(server: &str) -> Result<(String, u16), String> {
     match server.rsplit_once(':') {
         Some((host, port)) if !host.is_empty() && (!host.contains(':') || host.ends_with(']')) => {
@@ -55,10 +57,10 @@ impl ZooKeeper {
         Ok(Self { servers, timeout, dialer, current: 0, wire: None })
     }
 
-    /// All nodes at and below some paths.
+    /// Reads all nodes at and below `paths`.
     pub async fn tree(&mut self, paths: &[String]) -> Result<Vec<Node>, String> {
         let mut failures = Vec::new();
-        // Once more than there are servers, as a connection may have ended while nobody used it.
+        // Allow one extra attempt, because the cached connection may have closed while it was idle.
         for _ in 0..=self.servers.len() {
             let (host, port) = self.servers[self.current].clone();
             match self.read(&host, port, paths).await {
@@ -110,20 +112,20 @@ async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, String>
 /// Opens a session.
 async fn open(wire: &mut Wire) -> Result<(), String> {
     let mut request = Vec::new();
-    request.extend(0_i32.to_be_bytes()); // version of the protocol
-    request.extend(0_i64.to_be_bytes()); // last change seen
+    request.extend(0_i32.to_be_bytes()); // protocol version
+    request.extend(0_i64.to_be_bytes()); // last transaction ID seen
     request.extend(SESSION.to_be_bytes());
-    request.extend(0_i64.to_be_bytes()); // a new session
+    request.extend(0_i64.to_be_bytes()); // session ID: 0 creates a new session
     request.extend(16_i32.to_be_bytes());
-    request.extend([0; 16]); // its password
-    request.push(1); // a server that can't write will do
+    request.extend([0; 16]); // session password
+    request.push(1); // accept a read-only server
     send(wire, &request).await?;
     let answer = receive(wire).await?;
     let granted = Reader(&answer[4.min(answer.len())..]).int()?;
     if granted > 0 { Ok(()) } else { Err("the server gives no session".to_owned()) }
 }
 
-/// Asks for what some nodes hold and for the nodes below them. Answers come in the order of questions.
+/// Requests the data and children of each node. Responses arrive in request order.
 async fn ask(
     wire: &mut Wire,
     paths: &[String],
@@ -133,7 +135,7 @@ async fn ask(
     for path in paths {
         for kind in [GET_DATA, GET_CHILDREN] {
             let mut request = Vec::new();
-            request.extend(kind.to_be_bytes()); // tells answers apart; their order does too
+            request.extend(kind.to_be_bytes()); // request ID; responses are matched by order
             request.extend(kind.to_be_bytes());
             request.extend((path.len() as i32).to_be_bytes());
             request.extend(path.as_bytes());
@@ -156,10 +158,10 @@ async fn ask(
     Ok(())
 }
 
-/// What an answer holds; none if the node is gone.
+/// Reads the payload of the next response. Returns `None` if the node does not exist.
 async fn answer(wire: &mut Wire) -> Result<Option<Vec<u8>>, String> {
     let answer = receive(wire).await?;
-    // Number of the question, last change, error.
+    // The header contains the request ID, the last transaction ID and the error code.
     let error = Reader(answer.get(12..).unwrap_or_default()).int()?;
     match error {
         0 => Ok(Some(answer[16..].to_vec())),
@@ -184,7 +186,7 @@ async fn receive(wire: &mut Wire) -> Result<Vec<u8>, String> {
     Ok(message)
 }
 
-/// Reads numbers and texts.
+/// Decodes integers and length-prefixed buffers.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -194,7 +196,7 @@ impl<'a> Reader<'a> {
         Ok(i32::from_be_bytes(*number))
     }
 
-    /// Empty for a node that holds nothing, whose length is -1.
+    /// Reads a buffer. A node without data has the length -1, which yields an empty slice.
     fn buffer(&mut self) -> Result<&'a [u8], String> {
         let length = usize::try_from(self.int()?).unwrap_or_default();
         let (buffer, rest) = self.0.split_at_checked(length).ok_or("the server's answer is cut off")?;

@@ -1,5 +1,5 @@
-//! `discovery.nerve` and `discovery.serverset`: what services have written about themselves into ZooKeeper,
-//! with the labels of Prometheus.
+//! `discovery.nerve` and `discovery.serverset`: discover services registered in ZooKeeper, with the same
+//! labels as Prometheus.
 
 mod client;
 
@@ -13,20 +13,21 @@ use crate::found::{Found, at};
 use crate::polled::{Answered, Polled};
 use client::ZooKeeper;
 
-/// How often the tree is read. Alloy watches it instead.
+/// The polling interval. Alloy uses ZooKeeper watches instead of polling.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Where in ZooKeeper to look.
+/// Discovers service instances that are registered in ZooKeeper.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The servers, as host and port. One that answers is enough.
+    /// ZooKeeper servers, as `host:port`. The port defaults to 2181. If a server fails, the next one is
+    /// tried. Must not be empty.
     #[syntax(required)]
     pub servers: Vec<String>,
-    /// The nodes below which services are found, at any depth.
+    /// Absolute paths of the nodes to search recursively for services. Must not be empty.
     #[syntax(required)]
     pub paths: Vec<String>,
-    /// How long a server may take.
+    /// Timeout for connecting to a server and for its responses. Must be greater than 0.
     #[syntax(default = Duration::from_secs(10))]
     pub timeout: Duration,
 }
@@ -46,13 +47,13 @@ impl Arguments {
     }
 }
 
-/// What is written into a node, and how it is read.
+/// The format of the registration data in a node.
 trait Format: Send + Sync + 'static {
     const NAME: &'static str;
     fn target(member: &Value, path: &str) -> Option<Target>;
 }
 
-/// See the module.
+/// Discovers targets from ZooKeeper nodes in the format `F`.
 pub struct Tree<F> {
     arguments: Arguments,
     zookeeper: ZooKeeper,
@@ -79,7 +80,7 @@ impl<F: Format> Polled for Tree<F> {
 
     async fn find(&mut self) -> Answered {
         let nodes = self.zookeeper.tree(&self.arguments.paths).await?;
-        // Nodes in between hold nothing, or something else.
+        // Skip intermediate nodes, which are empty or contain other data.
         let member = |(path, data): &(String, Vec<u8>)| F::target(&serde_json::from_slice(data).ok()?, path);
         Ok(nodes.iter().filter_map(member).collect())
     }

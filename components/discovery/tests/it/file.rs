@@ -1,11 +1,11 @@
-//! `discovery.file` over real folders.
+//! Tests `discovery.file` with real directories.
 
 use std::fs;
 use std::path::Path;
 
 use crate::support::{Running, running};
 
-/// So long that only watching can be the reason for a refresh.
+/// An interval so long that only the file watcher can trigger a refresh.
 const NEVER: &str = "1h";
 
 fn start(folder: &Path, pattern: &str, interval: &str) -> Running {
@@ -17,7 +17,7 @@ fn json(address: &str) -> String {
     format!("[{{\"targets\":[\"{address}\"]}}]")
 }
 
-/// Writes as careful writers do: beside, then renamed.
+/// Replaces a file atomically by writing a temporary file and renaming it.
 fn replace(path: &Path, content: &str) {
     let beside = path.with_extension("tmp");
     fs::write(&beside, content).unwrap();
@@ -109,7 +109,7 @@ async fn folders_that_match_are_watched_and_files_that_cannot_be_read_are_named(
     replace(&a, &json("a:1"));
     let mut running = start(root.path(), "*/x.j*", NEVER);
     assert_eq!(running.next_targets().await, [target("a:1", &a)]);
-    // Made elsewhere, as the file is to be there when the folder is seen.
+    // Prepare the directory elsewhere, so that it already contains the file when it is detected.
     let beside = tempfile::tempdir_in(root.path().parent().unwrap()).unwrap();
     replace(&beside.path().join("x.json"), &json("b:1"));
     fs::rename(beside.path(), root.path().join("b")).unwrap();

@@ -1,4 +1,4 @@
-//! `discovery.http` against servers on loopback.
+//! Tests `discovery.http` against servers on loopback.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,7 +10,7 @@ use http_body_util::Full;
 use parking_lot::Mutex;
 
 const ONE: &str = r#"[{"targets":["a:1"],"labels":{"env":"prod"}}]"#;
-/// What the server does.
+/// Produces the server's faulty response.
 type Fault = fn() -> Answer;
 
 const OTHER: &str = r#"[{"targets":["b:1"]}]"#;

@@ -1,5 +1,5 @@
-//! `discovery.kubernetes` and `discovery.kubelet` against the stand-in for an API server. Which labels
-//! targets get is tested in the crate `kubernetes`.
+//! Tests `discovery.kubernetes` and `discovery.kubelet` against a mock API server. Target labels are tested
+//! in the `kubernetes` crate.
 
 use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
@@ -31,7 +31,7 @@ async fn pods_become_targets_and_those_of_before_stay_while_the_server_is_away()
     running.until("healthy", "1 targets").await;
     server.faults(|faults| faults.is_away = true);
     server.apply(pod("a", "q", "10.0.0.2"));
-    // New arguments ask for something that can't be read now.
+    // The new arguments require a list that cannot be fetched while the server is down.
     let url = server.url();
     running.update(&format!("api_server = \"{url}\"\nrole = \"pod\"\nselectors {{\nrole = \"pod\"\nfield = \"spec.nodeName=n\"\n}}"));
     running.until("unhealthy", "1 targets stay").await;

@@ -1,4 +1,4 @@
-//! `discovery.relabel`.
+//! Tests for `discovery.relabel`.
 
 use crate::support::running;
 use component::RelabelRules;

@@ -1,4 +1,4 @@
-//! Runs a component of the family alone, and servers that it can ask.
+//! Helpers that run a single discovery component, and mock servers for it.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -20,14 +20,15 @@ pub fn running(name: &str, body: &str) -> Result<Running, String> {
 
 pub type Answer = Response<Full<Bytes>>;
 
-/// An HTTP server that keeps the headers of each request.
+/// An HTTP server that records the headers of each request.
 pub struct Server {
     pub url: String,
     pub asked: Arc<Mutex<Vec<HeaderMap>>>,
 }
 
 impl Server {
-    /// `answer` gets the number of the request, from 0; `None` never answers.
+    /// Starts the server. `answer` receives the zero-based request number. If it returns `None`, the request
+    /// hangs.
     pub async fn start(answer: impl Fn(usize) -> Option<Answer> + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/sd", listener.local_addr().unwrap());
@@ -59,7 +60,7 @@ impl Server {
     }
 }
 
-/// A JSON answer.
+/// Builds a JSON response.
 pub fn json(body: &str) -> Answer {
     Response::builder()
         .header("content-type", "application/json")
