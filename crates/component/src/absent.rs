@@ -1,5 +1,5 @@
-//! The shape of components that can't do their work here. The rest of a configuration that has one loads and
-//! runs, and the component says what to do instead.
+//! The base for unsupported components. A configuration that contains one still loads and runs, and the
+//! component's health message names an alternative.
 
 use std::marker::PhantomData;
 
@@ -8,28 +8,28 @@ use syntax::{Block, Stability};
 use crate::component::{BuildError, Component, NoExports, RunError};
 use crate::context::{Context, Event, Setup};
 
-/// Why a component does nothing.
+/// The reason why a component is unsupported.
 #[derive(Clone, Copy, Debug)]
 pub enum Why {
-    /// What it reads is not on this system; on others the same configuration works.
+    /// The data source does not exist on this system. The same configuration works on other systems.
     Elsewhere(&'static str),
-    /// Nobody has built it. The text names a way out.
+    /// The component is not implemented. The message names an alternative.
     Missing(&'static str),
 }
 
-/// A component that does nothing.
+/// An unsupported component, which loads but does nothing.
 pub trait Absent: Sized + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name used in configurations.
     const NAME: &'static str;
-    /// How far it may be relied upon, in Alloy.
+    /// The component's stability level in Alloy.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// Why it does nothing.
+    /// The reason why the component is unsupported.
     const WHY: Why;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 }
 
-/// Such a component.
+/// Adapts an `Absent` implementation to the `Component` trait.
 pub struct Idle<A: Absent>(PhantomData<A>);
 
 impl<A: Absent> Component for Idle<A> {

@@ -1,5 +1,5 @@
-//! The shape of components that make one kind of data of another: log records of lines, samples of data
-//! points. What a [`Transform`](crate::Transform) is for data that stays what it is.
+//! The base for components that convert one signal to another, such as log lines to log records or data
+//! points to samples. Components that keep the signal type use [`Transform`](crate::Transform) instead.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,44 +17,44 @@ use crate::receiver::Receiver;
 /// How often [`Bridge::tick`] is called.
 const TICK: Duration = Duration::from_secs(30);
 
-/// One generation of a component that makes one kind of data of another.
+/// A converter between two signals. Each set of arguments gets a new instance.
 pub trait Bridge: Sized + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name used in configurations.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// What comes.
+    /// The input signal.
     type From: Signal;
-    /// What goes on.
+    /// The output signal.
     type To: Signal;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What other blocks may refer to; at least the receiver.
+    /// The component's exports, which include at least its receiver.
     type Exports: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// Prepares for data.
+    /// Creates the converter.
     ///
     /// # Errors
-    /// The arguments can't work; those of before stay.
+    /// Fails if the arguments are unusable. On an update, the previous arguments stay in effect.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
-    /// Where the data goes on.
+    /// Returns the downstream receivers.
     fn outputs(arguments: &Self::Arguments) -> Vec<Receiver<Self::To>>;
 
-    /// The exports, with the receiver that leads here.
+    /// Builds the exports from the component's own receiver.
     fn exports(receiver: Receiver<Self::From>) -> Self::Exports;
 
-    /// What becomes of data of a kind; none if it can't be taken.
+    /// Returns the output kind for an input kind, or `None` if the input kind is unsupported.
     fn becomes(kind: <Self::From as Signal>::Kind) -> Option<<Self::To as Signal>::Kind>;
 
-    /// Hands on what becomes of the data. Runs in the task of whoever sends it, and in several at a time.
+    /// Converts the data and forwards the result. Runs in the sender's task and may be called concurrently.
     fn convert(&self, data: <Self::From as Signal>::Data<'_>, next: &Fanout<Self::To>);
 
-    /// Called now and then: caches can be swept.
+    /// Called periodically, for example to evict cache entries.
     fn tick(&self) {}
 }
 
-/// A bridge as a component.
+/// Adapts a `Bridge` to the `Component` trait.
 pub struct Bridging<B: Bridge> {
     receiver: Receiver<B::From>,
     stage: Arc<ArcSwap<Stage<B>>>,
@@ -64,7 +64,7 @@ struct Stage<B: Bridge> {
     bridge: B,
     next: Fanout<B::To>,
     id: Box<str>,
-    /// Whether somebody was told that something comes which can't be taken.
+    /// Whether the warning about unsupported input has been logged.
     told: AtomicBool,
 }
 

@@ -1,4 +1,4 @@
-//! What a component is.
+//! The `Component` trait and its error types.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -8,55 +8,57 @@ use syntax::{Block, Stability};
 use crate::context::{Context, Setup};
 use crate::permission::Permission;
 
-/// A component: arguments in, exports out, and a run loop that owns its state.
+/// A component takes arguments, publishes exports and owns its state in a run loop.
 pub trait Component: Sized + Send + 'static {
-    /// The block's name, as Alloy spells it: `prometheus.scrape`.
+    /// The component name, spelled as in Alloy, such as `prometheus.scrape`.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// Another way to the same, if it loads and does nothing.
+    /// The alternative to use, if this component loads but does nothing.
     const INSTEAD: Option<&'static str> = None;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What other blocks may refer to; [`NoExports`] if nothing.
+    /// The values that other blocks can reference, or [`NoExports`].
     type Exports: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// What these arguments use that is less settled than the component. Below its level a process refuses
-    /// them before anything is built, and so does `collector validate`.
+    /// Returns the features in these arguments that are less stable than the component. If the configured
+    /// stability level does not permit one, loading and `collector validate` fail before anything is built.
     fn unsettled(_arguments: &Self::Arguments) -> Vec<Unsettled> {
         Vec::new()
     }
 
-    /// What it asks of the API of Kubernetes with these arguments. Without any, they are known at run time
-    /// only: then everything that it may ask.
+    /// Returns the Kubernetes API permissions that these arguments require. `None` means that the arguments
+    /// are known only at run time, so the result must cover all possible arguments.
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
 
-    /// Makes the component and its first exports. Called at the first successful evaluation and for each
-    /// restart, inside the data runtime. Must not block: what takes time belongs into [`Component::run`].
+    /// Creates the component and its initial exports.
+    ///
+    /// Called inside the data runtime after the first successful evaluation and on each restart. Must not
+    /// block: slow work belongs in [`Component::run`].
     ///
     /// # Errors
-    /// The arguments are well-formed but can't work; the message names the argument, the cause and the
+    /// Fails if the arguments are well-formed but unusable. The message names the argument, the cause and the
     /// remedy.
     fn build(arguments: Self::Arguments, setup: &Setup) -> Result<(Self, Self::Exports), BuildError>;
 
-    /// Runs until [`Event::Stop`] comes. After an error or a panic, the component is unhealthy and is
-    /// restarted with backoff. Returning `Ok` earlier shows the component as exited.
+    /// Runs until [`Event::Stop`] arrives. After an error or a panic, the component is unhealthy and is
+    /// restarted with backoff. If this returns `Ok` before the stop, the component is reported as exited.
     fn run(self, context: Context<Self>) -> impl Future<Output = Result<(), RunError>> + Send;
 }
 
-/// A feature of a component that is less settled than the component itself.
+/// A feature that is less stable than its component.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unsettled {
-    /// What it is, in the words of messages: `argument "x"`.
+    /// Describes the feature in messages, such as `argument "x"`.
     pub what: String,
-    /// How far it may be relied upon.
+    /// The feature's stability level.
     pub stability: Stability,
 }
 
 impl Unsettled {
-    /// Something that may change or vanish at any time.
+    /// Creates an experimental feature, which may change or be removed at any time.
     pub fn experimental(what: impl Into<String>) -> Self {
         Self { what: what.into(), stability: Stability::Experimental }
     }
@@ -66,25 +68,25 @@ impl Unsettled {
 #[derive(Clone, Debug, Default, PartialEq, Block)]
 pub struct NoExports {}
 
-/// Why a component could not be built.
+/// An error from building a component.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct BuildError(String);
 
 impl BuildError {
-    /// An error with this message.
+    /// Creates an error with this message.
     pub fn new(message: impl Display) -> Self {
         Self(message.to_string())
     }
 }
 
-/// Why a component stopped running by itself.
+/// An error that ended a component's run loop.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct RunError(String);
 
 impl RunError {
-    /// An error with this message.
+    /// Creates an error with this message.
     pub fn new(message: impl Display) -> Self {
         Self(message.to_string())
     }

@@ -1,4 +1,4 @@
-//! What the runtime gives a component: its setup while it is built, and one stream of events while it runs.
+//! The runtime's interface to a component: a setup at build time and a stream of events at run time.
 
 use std::collections::HashSet;
 use std::future::Future;
@@ -22,7 +22,7 @@ use crate::supervisor::Supervisor;
 use crate::tap::Tap;
 use crate::updates::Updates;
 
-/// What a component has from its birth on.
+/// The identity and resources that a component has for its whole lifetime.
 #[derive(Clone)]
 pub struct Setup {
     pub(crate) id: Arc<str>,
@@ -38,7 +38,7 @@ pub struct Setup {
     pub(crate) supervisor: Supervisor,
 }
 
-/// Whether a component has let go of what a successor may need, while it is still running.
+/// Tracks whether a running component still holds resources that a successor may need.
 #[derive(Clone)]
 pub(crate) struct HoldCell(Arc<watch::Sender<bool>>);
 
@@ -49,7 +49,7 @@ impl Default for HoldCell {
 }
 
 impl HoldCell {
-    /// Waits until the component has let go.
+    /// Waits until the component has released its resources.
     pub(crate) async fn let_go(&self) {
         // The sender lives as long as this cell.
         let _ = self.0.subscribe().wait_for(|holds| !holds).await;
@@ -57,57 +57,61 @@ impl HoldCell {
 }
 
 impl Setup {
-    /// The component's global ID: module path, `/`, block name and label: `prometheus.scrape.default`.
+    /// Returns the component's global ID, such as `prometheus.scrape.default`. It consists of the module
+    /// path, `/`, the block name and the label.
     #[must_use]
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// The folder that belongs to this component alone. It need not exist yet.
+    /// Returns the component's private data directory, which may not exist yet.
     #[must_use]
     pub fn data_path(&self) -> &Path {
         &self.data_path
     }
 
-    /// Whether the folder belongs to a component that the configuration has. Others may have been renamed.
+    /// Whether the directory belongs to a component in the current configuration. Other directories may have
+    /// been left by renamed components.
     #[must_use]
     pub fn is_configured(&self, data_path: &Path) -> bool {
         self.configured.contains(data_path)
     }
 
-    /// The component's metrics; `component_id` and `component_path` are added, and all of them vanish with
-    /// the component.
+    /// Returns the component's metrics. They get the `component_id` and `component_path` labels and are
+    /// removed with the component.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
     }
 
-    /// Where collectors that are read when somebody looks are registered.
+    /// Returns the registry for custom collectors, which are evaluated when metrics are gathered.
     #[must_use]
     pub fn registry(&self) -> &Registry {
         self.metrics.registry()
     }
 
-    /// What the product offers beyond this contract.
+    /// Returns the application's shared services.
     #[must_use]
     pub fn services(&self) -> &Services {
         &self.services
     }
 
-    /// Says, in `build`, that the exports have no value yet, as for a secret that is kept elsewhere. What
-    /// `build` returns is not shown then. Until the first [`Context::export`], blocks that refer to them are
-    /// not built, which is no error, and the process is not ready.
+    /// Declares during `build` that the exports have no value yet, for example because a secret must be
+    /// fetched first.
+    ///
+    /// The exports that `build` returns are then ignored. Until the first [`Context::export`], blocks that
+    /// reference them are not built and the process is not ready. This is not an error.
     pub fn exports_follow(&self) {
         self.exports_follow.store(true, Ordering::Relaxed);
     }
 
-    /// Where the component says how it is. Shared with everything that the component starts.
+    /// Returns the cell in which the component and its tasks report health.
     #[must_use]
     pub fn health(&self) -> &HealthCell {
         &self.health
     }
 
-    /// Where the component reports a failure that requires a restart.
+    /// Returns the supervisor, through which the component reports failures that require a restart.
     #[must_use]
     pub fn supervisor(&self) -> &Supervisor {
         &self.supervisor
@@ -120,31 +124,30 @@ impl Setup {
         Receiver::supervised(&self.id, &self.supervisor)
     }
 
-    /// Where the component's data can be watched.
+    /// Returns the component's live debugging tap.
     #[must_use]
     pub fn tap(&self) -> &Tap {
         &self.tap
     }
 
-    /// For a component that was removed and takes its time to finish: it holds nothing any more that others
-    /// could need, such as a port or a file, so that what is new in the configuration need not wait for its
-    /// end.
+    /// Signals that a removed component that is still shutting down has released its exclusive resources,
+    /// such as ports and files. New components can then start without waiting for it to exit.
     pub fn let_go(&self) {
         self.hold.0.send_replace(false);
     }
 
-    /// Answers requests under `/api/v0/component/<id>/` with `handler` from now on.
+    /// Routes requests under `/api/v0/component/<id>/` to `handler`.
     pub fn serve(&self, handler: Arc<dyn ComponentHttp>) {
         *self.http.lock() = Some(Arc::new(SupervisedHttp { handler, supervisor: self.supervisor.clone() }));
     }
 
-    /// What answers requests, for tests.
+    /// Returns the registered HTTP handler, for tests.
     #[must_use]
     pub fn served(&self) -> Option<Arc<dyn ComponentHttp>> {
         self.http.lock().clone()
     }
 
-    /// A setup outside any runtime, for tests of components: metrics in a registry of its own.
+    /// Creates a setup without a runtime, for component tests. Its metrics use a separate registry.
     #[must_use]
     pub fn detached(id: &str, data_path: &Path, services: Services) -> Self {
         Self {
@@ -166,57 +169,61 @@ impl Setup {
 /// Why a component is stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// The configuration no longer has it: end what it began (staleness markers, released targets).
+    /// The component was removed from the configuration and must clean up, for example by sending staleness
+    /// markers and releasing targets.
     Removed,
-    /// The process ends: hand over and flush, somebody else may go on.
+    /// The process is exiting. The component must hand over and flush, since another process may continue its
+    /// work.
     Exit,
-    /// The component has failed: flush, and leave stored state to the instance that replaces it.
+    /// The component has failed. It must flush and leave its stored state to the instance that replaces it.
     Restart,
 }
 
-/// What happens to a running component.
+/// An event for a running component.
 #[derive(Debug)]
 pub enum Event<A> {
-    /// New arguments. If several came in the meantime, only the newest is given. A component that cannot use
-    /// them calls [`HealthCell::refused`] before it requests the next event; each reload then retries them.
+    /// New arguments. If several updates arrived since the last event, only the newest is delivered. A
+    /// component that cannot use them calls [`HealthCell::refused`] before it requests the next event. Each
+    /// reload then retries them.
     Update(A),
-    /// Somebody looks at the component: answer with its debug info.
+    /// A request for the component's debug info.
     Debug(DebugReply),
-    /// Finish and return. Comes last; what was received must be flushed within the runtime's deadline.
+    /// The final event. The component must flush the data it has received and return within the runtime's
+    /// deadline.
     Stop(Stop),
 }
 
-/// How it went with [`Context::attend`].
+/// The outcome of [`Context::attend`].
 pub enum Attended<T, A> {
-    /// The work is done.
+    /// The work completed.
     Done(T),
-    /// There are new arguments; the work was given up.
+    /// New arguments arrived, and the work was cancelled.
     Update(A),
-    /// The component is to finish; the work was given up.
+    /// The component must stop, and the work was cancelled.
     Stop,
 }
 
-/// Takes the answer to [`Event::Debug`]. Dropping it answers with nothing.
+/// The reply channel of [`Event::Debug`]. Dropping it produces an empty reply.
 #[derive(Debug)]
 pub struct DebugReply(pub(crate) oneshot::Sender<Vec<Statement>>);
 
 impl DebugReply {
-    /// Answers with the attributes and blocks of `info`.
+    /// Replies with the attributes and blocks of `info`.
     pub fn send(self, info: &impl Block) {
-        // The asker may have given up; then nobody wants the answer.
+        // Sending fails only if the requester has stopped waiting.
         let _ = self.0.send(info.to_body());
     }
 
-    /// Answers with statements made by hand, for debug info with several like blocks.
+    /// Replies with manually built statements, for debug info that has repeated blocks.
     pub fn send_body(self, body: Vec<Statement>) {
         let _ = self.0.send(body);
     }
 }
 
-/// Takes changed exports to the runtime.
+/// The callback that passes changed exports to the runtime.
 pub(crate) type OnExport = Arc<dyn Fn(Value) + Send + Sync>;
 
-/// A running component's side of the contract.
+/// A running component's handle to the runtime.
 pub struct Context<C: Component> {
     setup: Setup,
     updates: Updates,
@@ -224,7 +231,7 @@ pub struct Context<C: Component> {
     is_updating: bool,
     debug: mpsc::Receiver<DebugReply>,
     stop: watch::Receiver<Option<Stop>>,
-    /// None before others could see any.
+    /// The last published exports, or `None` if none have been published.
     last_exports: Option<C::Exports>,
     on_export: OnExport,
 }
@@ -241,20 +248,19 @@ impl<C: Component> Context<C> {
         Self { setup, updates, is_updating: false, debug, stop, last_exports, on_export }
     }
 
-    /// What the component was built with.
+    /// Returns the setup that the component was built with.
     #[must_use]
     pub fn setup(&self) -> &Setup {
         &self.setup
     }
 
-    /// Where the component says how it is.
+    /// Returns the cell in which the component reports its health.
     #[must_use]
     pub fn health(&self) -> &HealthCell {
         &self.setup.health
     }
 
-    /// Publishes exports. If they are those published last, nothing happens; otherwise whoever refers to them
-    /// is evaluated again.
+    /// Publishes exports. If they differ from the last published ones, dependent blocks are reevaluated.
     pub fn export(&mut self, exports: C::Exports) {
         if self.last_exports.as_ref() != Some(&exports) {
             (self.on_export)(exports.to_value());
@@ -262,7 +268,8 @@ impl<C: Component> Context<C> {
         }
     }
 
-    /// The next event. Cancel-safe: may be used in `select!`. After [`Event::Stop`] it gives `Stop` again.
+    /// Waits for the next event. Cancel-safe, so it can be used in `select!`. After [`Event::Stop`], every
+    /// call returns `Stop`.
     pub async fn next(&mut self) -> Event<C::Arguments> {
         let Setup { health, supervisor, .. } = &self.setup;
         // An update during which the component failed stays unfinished, so that the reload fails too.
@@ -286,7 +293,7 @@ impl<C: Component> Context<C> {
         }
     }
 
-    /// Waits for `work` and answers meanwhile who looks at the component. Other events end it.
+    /// Awaits `work` while replying to debug requests with `info`. Any other event cancels the work.
     pub async fn attend<T>(
         &mut self,
         info: &impl Block,
@@ -316,7 +323,7 @@ impl<C: Component> Context<C> {
     }
 }
 
-/// The stop; a vanished runtime counts as the process ending.
+/// Waits for the stop signal. A dropped runtime counts as a process exit.
 async fn stopped(stop: &mut watch::Receiver<Option<Stop>>) -> Stop {
     match stop.wait_for(Option::is_some).await {
         Ok(reason) => reason.unwrap_or(Stop::Exit),

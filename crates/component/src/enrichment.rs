@@ -1,4 +1,4 @@
-//! Labels of targets for data that matches them: what `loki.enrich` and `pyroscope.enrich` have in common.
+//! Adds the labels of a matching target to data. Shared by `loki.enrich` and `pyroscope.enrich`.
 
 use std::collections::HashMap;
 
@@ -6,16 +6,17 @@ use model::Labels;
 
 use crate::target::Target;
 
-/// See the module.
+/// An index of target labels by the value of the label that is matched.
 pub struct Enrichment {
     label: String,
-    /// What is copied, by what has to match.
+    /// The labels to copy, keyed by the value to match.
     targets: HashMap<String, Labels>,
 }
 
 impl Enrichment {
-    /// Data whose `label` has the value that a target has in `target_label` gets the labels of that target:
-    /// those that are `copied`, or all if there are none. An empty `label` is that of the targets.
+    /// Indexes `targets` by `target_label`. Data whose `label` has the same value gets that target's labels:
+    /// those listed in `copied`, or all of them if `copied` is empty. An empty `label` defaults to
+    /// `target_label`.
     #[must_use]
     pub fn new(targets: &[Target], target_label: &str, label: &str, copied: &[String]) -> Self {
         let is_copied = |name: &str| copied.is_empty() || copied.iter().any(|copied| copied == name);
@@ -24,13 +25,13 @@ impl Enrichment {
             let Some(value) = labels.get(target_label) else { continue };
             let mut kept = labels.to_builder();
             kept.retain(|name, _| is_copied(name));
-            by_value.insert(value.to_owned(), kept.build()); // the last one counts, as in Alloy
+            by_value.insert(value.to_owned(), kept.build()); // the last target wins, as in Alloy
         }
         let label = if label.is_empty() { target_label } else { label }.to_owned();
         Self { label, targets: by_value }
     }
 
-    /// The labels with those of the target.
+    /// Returns `labels` merged with the labels of the matching target, if there is one.
     #[must_use]
     pub fn enriched(&self, labels: &Labels) -> Labels {
         let Some(target) = labels.get(&self.label).and_then(|value| self.targets.get(value)) else {

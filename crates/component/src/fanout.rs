@@ -1,4 +1,4 @@
-//! `forward_to`: data for several receivers.
+//! Sends data to the receivers in `forward_to`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,12 +15,12 @@ use crate::context::Setup;
 use crate::receiver::{Receiver, detect_rejection};
 use crate::tap::Tap;
 
-/// Gives data to several receivers; each takes it or, if it is full, drops and counts it.
+/// Sends data to several receivers. A receiver that is full drops the data and counts the loss.
 pub struct Fanout<S: Signal = Samples> {
     receivers: Vec<Receiver<S>>,
     latency: Histogram,
     forwarded: IntCounter,
-    /// The same for each way, for pages; none without receivers.
+    /// The forwarded count for each kind of data, for the web UI. Empty if there are no receivers.
     by_way: Arc<[Arc<AtomicU64>]>,
     refused: IntCounterVec,
     watch: Watch,
@@ -28,22 +28,22 @@ pub struct Fanout<S: Signal = Samples> {
     pub(crate) backlog: Arc<Backlog<S>>,
 }
 
-/// What is shown of the data.
+/// How forwarded data is exposed to live debugging.
 #[derive(Clone)]
 enum Watch {
-    /// All of it, if somebody looks.
+    /// The data is published to the tap while it has viewers.
     Tap(Tap),
-    /// Nothing: it was shown as it came.
+    /// The data is not published, because it was already published on input.
     Nothing,
-    /// It is noted down.
+    /// The data is recorded in a list.
     Notes(Arc<Mutex<Vec<Item>>>),
 }
 
 impl<S: Signal> Fanout<S> {
-    /// The fan-out of a component, which counts into its metrics and is watched with it.
+    /// Creates a fan-out that uses the component's metrics and live debugging tap.
     ///
     /// # Errors
-    /// Other metrics have the names.
+    /// Fails if the metric names are already in use.
     pub fn new(receivers: Vec<Receiver<S>>, setup: &Setup) -> Result<Self, Error> {
         let [latency, forwarded, refused] = S::FANOUT;
         let metrics = setup.metrics();
@@ -69,22 +69,22 @@ impl<S: Signal> Fanout<S> {
         Ok(fanout)
     }
 
-    /// Whether nobody gets anything.
+    /// Whether there are no receivers.
     pub(crate) fn is_nobody(&self) -> bool {
         self.receivers.is_empty()
     }
 
-    /// How much was handed on by all fan-outs of the component.
+    /// Returns the number of items that all of the component's fan-outs have forwarded.
     pub(crate) fn forwarded(&self) -> u64 {
         self.forwarded.get()
     }
 
-    /// The same one, of which nobody sees anything.
+    /// Returns a copy that does not publish to live debugging.
     pub(crate) fn unwatched(&self) -> Self {
         self.with(Watch::Nothing)
     }
 
-    /// The same one, which notes down what is handed on.
+    /// Returns a copy that records forwarded items in `notes`.
     pub(crate) fn noting(&self, notes: &Arc<Mutex<Vec<Item>>>) -> Self {
         self.with(Watch::Notes(notes.clone()))
     }
@@ -110,11 +110,11 @@ impl<S: Signal> Fanout<S> {
         }
     }
 
-    /// For sources that can wait or be told to come again: all of it or nothing.
+    /// Forwards the data only if there is capacity. For sources that can wait or make their client retry.
     ///
     /// # Errors
-    /// There is no room; nothing was given to anybody. Or a receiver failed while it consumed the data, in
-    /// which case other receivers may have the data.
+    /// Fails if there is no capacity, in which case no receiver got the data. Also fails if a receiver failed
+    /// while it consumed the data, in which case other receivers may have the data.
     pub fn send(&self, data: S::Data<'_>) -> Result<(), Room> {
         match self.room(S::kind(&data)) {
             Room::Free => match detect_rejection(|| self.consume(data)) {
@@ -125,7 +125,8 @@ impl<S: Signal> Fanout<S> {
         }
     }
 
-    /// Whether every receiver would take data of this kind. [`Downstream::room`] is content with one of them.
+    /// Whether every receiver has capacity for this kind of data. [`Downstream::room`] requires only one to
+    /// have capacity.
     pub fn room_in_all(&self, kind: S::Kind) -> Room {
         let rooms = self.receivers.iter().map(|receiver| receiver.room(kind));
         rooms.fold(
@@ -171,9 +172,9 @@ impl<S: Signal> Consume<S> for Fanout<S> {
     }
 }
 
-/// With a capital letter in front.
+/// Capitalizes the first letter.
 fn capital(text: &str) -> String {
-    let (first, rest) = text.split_at(text.len().min(1)); // names of items begin with plain letters
+    let (first, rest) = text.split_at(text.len().min(1)); // item names start with an ASCII letter
     first.to_uppercase() + rest
 }
 

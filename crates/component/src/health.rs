@@ -1,26 +1,26 @@
-//! How a component is: what it says of itself. The runtime merges it with build, evaluation and exit state;
-//! the worst wins.
+//! The health that a component reports. The runtime merges it with the build, evaluation and exit states, and
+//! the worst state wins.
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use parking_lot::Mutex;
 
-/// From best to worst; the order decides which of two states is shown.
+/// A health state, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HealthState {
-    /// It works: a scrape that fails on every target or a write that is refused is not healthy.
+    /// The component works. A component whose scrapes all fail or whose writes are rejected is not healthy.
     Healthy,
-    /// Nothing is known yet.
+    /// The component has not reported its health yet.
     Unknown,
-    /// It runs, but does not do its work.
+    /// The component is running but not doing its work.
     Unhealthy,
-    /// It no longer runs.
+    /// The component is no longer running.
     Exited,
 }
 
 impl HealthState {
-    /// The spelling of the API.
+    /// Returns the name used in the HTTP API.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -32,30 +32,30 @@ impl HealthState {
     }
 }
 
-/// A state with its reason and since when it holds.
+/// A health state with its reason and timestamps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Health {
     /// The state.
     pub state: HealthState,
-    /// The reason, for people.
+    /// A human-readable reason.
     pub message: String,
-    /// It is healthy, and the message names something that it can't do.
+    /// Whether the component is healthy but degraded, as described by the message.
     pub is_flawed: bool,
-    /// When it was last set.
+    /// The time of the last change to the state or the message.
     pub updated: SystemTime,
-    /// Since when the state holds, whatever was said of it meanwhile.
+    /// The time of the last change to the state, ignoring changes to the message.
     pub since: SystemTime,
 }
 
 impl Health {
-    /// A health that begins now.
+    /// Creates a health value with the current time.
     pub fn now(state: HealthState, message: impl Into<String>) -> Self {
         let now = SystemTime::now();
         let message = syntax::redact_urls(&message.into()).into_owned();
         Self { state, message, is_flawed: false, updated: now, since: now }
     }
 
-    /// Takes up what is new; what is said again changes nothing.
+    /// Updates the state and message. Repeating the same report changes nothing.
     pub fn set(&mut self, state: HealthState, message: String) {
         self.tell(state, message, false);
     }
@@ -68,7 +68,7 @@ impl Health {
         }
     }
 
-    /// The worse of two; of equals the newer.
+    /// Returns the worse of two values, or the newer one if they are equally bad.
     #[must_use]
     pub fn worst(self, other: Self) -> Self {
         let rank = |health: &Self| (health.state, health.is_flawed, health.updated);
@@ -77,7 +77,7 @@ impl Health {
     }
 }
 
-/// Where a component writes its health and the runtime reads it.
+/// A shared cell that a component writes its health to and the runtime reads.
 #[derive(Clone, Debug)]
 pub struct HealthCell {
     reported: Arc<Mutex<Health>>,
@@ -93,17 +93,18 @@ impl Default for HealthCell {
 }
 
 impl HealthCell {
-    /// It works. Keeps the time of the first report if nothing changed.
+    /// Reports that the component is healthy. The timestamp is kept if nothing changed.
     pub fn healthy(&self, message: impl Into<String>) {
         self.reported.lock().set(HealthState::Healthy, message.into());
     }
 
-    /// It works, but for what `message` names: shown as a problem, while probes see nothing of it.
+    /// Reports that the component is degraded as `message` describes. This is displayed as a problem but does
+    /// not affect probes.
     pub fn flawed(&self, message: impl Into<String>) {
         self.reported.lock().tell(HealthState::Healthy, message.into(), true);
     }
 
-    /// It does not do its work; `message` names the cause.
+    /// Reports that the component is unhealthy, with `message` as the cause.
     pub fn unhealthy(&self, message: impl Into<String>) {
         self.reported.lock().set(HealthState::Unhealthy, message.into());
     }
@@ -136,7 +137,7 @@ impl HealthCell {
         self.update_failure.lock().clone()
     }
 
-    /// The present health.
+    /// Returns the current health.
     #[must_use]
     pub fn get(&self) -> Health {
         self.reported.lock().clone()

@@ -1,37 +1,38 @@
-//! What waits for a component's own task.
+//! A bounded input queue for a component's own task.
 
 use metrics::{Error, Metrics};
 use model::flow::{QueueControl, Room};
 use prometheus::IntCounter;
 use tokio::sync::mpsc;
 
-/// The way into a component that works in a task of its own: it holds so many pieces of data, then drops and
-/// counts them.
+/// The input queue of a component that processes data in its own task. When the queue is full, new data is
+/// dropped and counted.
 pub struct Inbox<T> {
     sender: mpsc::Sender<T>,
     dropped: IntCounter,
 }
 
-/// Counts what a component drops for want of room before it gets to a queue that counts by itself.
+/// Registers the counter for data that a component drops for lack of capacity, before the data reaches a
+/// queue with its own counters.
 ///
 /// # Errors
-/// Another metric has the name.
+/// Fails if the metric name is already in use.
 pub fn dropped(metrics: &Metrics) -> Result<IntCounter, Error> {
     let help = "Pieces of data that came when the component had no room for them.";
     metrics.counter("collector_component_dropped_total", help)
 }
 
 impl<T> Inbox<T> {
-    /// An inbox for `capacity` pieces, and what the task reads.
+    /// Creates an inbox for `capacity` entries, and the receiver that the task reads from.
     ///
     /// # Errors
-    /// Another metric has the name.
+    /// Fails if the metric name is already in use.
     pub fn new(capacity: usize, metrics: &Metrics) -> Result<(Self, mpsc::Receiver<T>), Error> {
         let (sender, receiver) = mpsc::channel(capacity);
         Ok((Self { sender, dropped: dropped(metrics)? }, receiver))
     }
 
-    /// Puts something in; if it is full, that is dropped and counted.
+    /// Enqueues `data`, or drops and counts it if the inbox is full.
     pub fn put(&self, data: T) {
         if self.sender.try_send(data).is_err() {
             self.dropped.inc();
@@ -50,7 +51,7 @@ impl<T> QueueControl for Inbox<T> {
 
     fn flush(&self) {}
 
-    fn pause(&self, _: u64) {} // no order is needed where nothing is sent to a receiver
+    fn pause(&self, _: u64) {} // ordering only matters for queues that send to an endpoint
 
     fn resume(&self, _: u64) {}
 

@@ -1,4 +1,4 @@
-//! A built component as the runtime holds it, its type erased.
+//! The runtime's type-erased view of a built component.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -16,20 +16,21 @@ use crate::serve::ComponentHttp;
 use crate::tap::Tap;
 use crate::updates::Updates;
 
-/// Debug requests that may wait for a busy component; further ones get no answer.
+/// The maximum number of debug requests that can wait for a busy component. Further requests get an empty
+/// reply.
 pub(crate) const DEBUG_REQUESTS: usize = 4;
 /// How long a debug request waits for a busy component.
 const DEBUG_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Decoded arguments, their type erased.
+/// Type-erased decoded arguments.
 pub trait ErasedArguments: Any + Send + Sync {
-    /// Whether these are the same type and equal.
+    /// Whether `other` has the same type and value.
     fn equals(&self, other: &dyn ErasedArguments) -> bool;
-    /// The arguments as statements, secrets hidden: for the API and the UI.
+    /// Returns the arguments as statements with secrets redacted, for the API and the UI.
     fn to_body(&self) -> Vec<Statement>;
-    /// Always `self`.
+    /// Returns `self` for downcasting.
     fn as_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
-    /// Always `self`.
+    /// Returns `self` for downcasting.
     fn as_any_ref(&self) -> &dyn Any;
 }
 
@@ -51,17 +52,17 @@ impl<A: syntax::Block + PartialEq + Send + Sync + 'static> ErasedArguments for A
     }
 }
 
-/// A built component: its run loop, not yet started, and the handle to it.
+/// A built component: its run loop, which has not started yet, and its control handle.
 pub struct Instance {
     /// The run loop; spawn it once on the data runtime.
     pub run: BoxFuture<'static, Result<(), RunError>>,
-    /// The exports that it has from the start; none if they follow.
+    /// The initial exports, or `None` if the component publishes them later.
     pub exports: Option<Value>,
-    /// The handle.
+    /// The control handle.
     pub control: InstanceControl,
 }
 
-/// Passes new arguments to a running component; false if their type is another component's.
+/// Passes new arguments to a running component. Returns false if they have the wrong type.
 pub(crate) type GiveUpdate = fn(&Updates, Arc<dyn ErasedArguments>) -> bool;
 
 /// The runtime's handle to a component.
@@ -74,8 +75,8 @@ pub struct InstanceControl {
 }
 
 impl InstanceControl {
-    /// Gives new arguments; the component gets them with its next event, and only the newest if several came.
-    /// Returns false, and does nothing, if they are another component's.
+    /// Sends new arguments, which the component receives with its next event. Only the newest pending update
+    /// is delivered. Returns false and does nothing if the arguments have the wrong type.
     pub fn update(&self, arguments: Arc<dyn ErasedArguments>) -> bool {
         (self.update)(&self.updates, arguments)
     }
@@ -105,13 +106,13 @@ impl InstanceControl {
         self.updates.accepted()
     }
 
-    /// Asks the component to finish. Its run loop returns when it has.
+    /// Signals the component to stop. Its run loop returns when the shutdown is complete.
     pub fn stop(&self, reason: Stop) {
         self.stop.send_replace(Some(reason));
     }
 
-    /// Waits until the component says that it holds nothing any more that others could need
-    /// ([`Setup::let_go`]); most never say it and just return from their run loop.
+    /// Waits until the component has released its exclusive resources with [`Setup::let_go`]. Most components
+    /// never call it and just return from their run loop.
     pub async fn let_go(&self) {
         self.setup.hold.let_go().await;
     }
@@ -130,19 +131,20 @@ impl InstanceControl {
         self.setup.registry()
     }
 
-    /// Where the component's data can be watched.
+    /// Returns the component's live debugging tap.
     #[must_use]
     pub fn tap(&self) -> &Tap {
         &self.setup.tap
     }
 
-    /// Who answers requests under the component's path, if anybody.
+    /// Returns the handler for requests under the component's HTTP path, if there is one.
     #[must_use]
     pub fn http(&self) -> Option<Arc<dyn ComponentHttp>> {
         self.setup.http.lock().clone()
     }
 
-    /// The component's debug info; empty if it has none or does not answer within a second.
+    /// Returns the component's debug info. It is empty if the component has none or does not reply within a
+    /// second.
     pub async fn debug_info(&self) -> Vec<Statement> {
         let (reply, answer) = oneshot::channel();
         if self.debug.try_send(DebugReply(reply)).is_err() {

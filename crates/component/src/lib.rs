@@ -1,9 +1,11 @@
-//! The contract between components and the runtime. A component knows this crate and the engines; it knows
-//! neither the runtime nor its siblings. The runtime knows components only as [`Registration`]s.
+//! The interface between components and the runtime.
 //!
-//! A component is built once from its first valid arguments ([`Component::build`]) and then owns its state in
-//! [`Component::run`], where updates, debug requests and the stop come as one stream of [`Event`]s, so it
-//! needs no locks.
+//! Components depend on this crate and on the engines, but not on the runtime or on each other. The runtime
+//! sees components only as [`Registration`]s.
+//!
+//! A component is built from its first valid arguments ([`Component::build`]) and then owns its state in
+//! [`Component::run`]. Updates, debug requests and the stop signal arrive as a single stream of [`Event`]s,
+//! so that state needs no locks.
 
 mod absent;
 mod backlog;

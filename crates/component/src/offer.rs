@@ -1,4 +1,4 @@
-//! Text of the configuration's language that a component brings: what `import.http` and `import.git` export.
+//! Configuration source that a component provides to the runtime, as `import.http` and `import.git` do.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -9,34 +9,34 @@ use tokio::sync::watch;
 /// The name of the capsule in messages.
 const OFFER: &str = "Definitions";
 
-/// Text with definitions, which the runtime adopts as a whole or not at all. Cheap to clone.
+/// Module source that the runtime accepts or rejects as a whole. Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Offer(pub Arc<Offered>);
 
 /// See [`Offer`].
 #[derive(Debug, Default)]
 pub struct Offered {
-    /// Names as messages show them, and texts.
+    /// The display name and content of each file.
     pub files: Vec<(String, String)>,
-    /// What `module_path` is in it.
+    /// The value of `module_path` inside the module.
     pub directory: String,
-    /// What has become of it.
+    /// The runtime's decision about the source.
     pub verdict: watch::Sender<Verdict>,
 }
 
-/// What the runtime makes of an offer.
+/// The runtime's decision about an offer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Verdict {
-    /// It has not said anything yet.
+    /// The runtime has not decided yet.
     #[default]
     Pending,
-    /// It is in use.
+    /// The source is in use.
     Adopted,
-    /// It can't be used; what ran before runs on.
+    /// The source was rejected, and the previous version keeps running.
     Refused(String),
 }
 
-/// The texts count.
+/// Compares the files and the directory, ignoring the verdict.
 impl PartialEq for Offered {
     fn eq(&self, other: &Self) -> bool {
         self.files == other.files && self.directory == other.directory

@@ -1,36 +1,36 @@
-//! What components ask of the API of Kubernetes, so that `collector rbac` can print the least rights that a
-//! configuration needs.
+//! The Kubernetes API permissions that components need. `collector rbac` uses them to print the minimal RBAC
+//! rules for a configuration.
 
-/// A right to do something with objects of one kind.
+/// Permission to perform operations on one kind of object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Permission {
-    /// The API group; empty for the core one.
+    /// The API group, which is empty for the core group.
     pub group: &'static str,
-    /// The plural of the kind, with a subresource if it is about one: `pods/log`.
+    /// The plural resource name, optionally with a subresource, such as `pods/log`.
     pub resource: &'static str,
-    /// What is done.
+    /// The allowed operations.
     pub verbs: &'static [&'static str],
-    /// Where the objects are.
+    /// The scope of the permission.
     pub place: Place,
-    /// The objects, if they are known by name.
+    /// The names of the objects, if they are known.
     pub names: Vec<String>,
-    /// What whoever grants it should know.
+    /// A note for the administrator who grants the permission.
     pub note: &'static str,
 }
 
-/// Where objects are.
+/// The namespace scope of a permission.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
-    /// In all namespaces, or in none.
+    /// All namespaces, or cluster-scoped objects.
     Everywhere,
-    /// In the namespace that the collector runs in.
+    /// The namespace that the collector runs in.
     Own,
-    /// In this namespace.
+    /// The named namespace.
     Namespace(String),
 }
 
 impl Permission {
-    /// To follow all objects of a kind.
+    /// Creates the permission to list and watch all objects of a kind.
     #[must_use]
     pub fn watch(group: &'static str, resource: &'static str, place: Place) -> Self {
         Self { group, resource, verbs: &["list", "watch"], place, names: Vec::new(), note: "" }

@@ -1,4 +1,4 @@
-//! Receivers as the language passes them: slots that components fill with what takes their data.
+//! Receivers as configuration values. A receiver is a slot that a component fills with its data consumer.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -15,8 +15,8 @@ use crate::context::Setup;
 use crate::supervisor::{Input, Supervisor, WeakSupervisor};
 use crate::watched::Watched;
 
-/// How long sources wait for a receiver that is closed: a reload replaces it within that time, and a
-/// component that stays broken stops nobody for long.
+/// How long a closed receiver blocks its sources. This is long enough for a reload to replace it, and limits
+/// how long a broken component can stall them.
 const REPLACED_WITHIN: Duration = Duration::from_secs(10);
 
 thread_local! {
@@ -35,17 +35,17 @@ pub fn detect_rejection<T>(work: impl FnOnce() -> T) -> (T, bool) {
     (result, REJECTED.replace(outer))
 }
 
-/// Where metrics can be sent.
+/// A receiver for metric samples.
 pub type MetricsReceiver = Receiver<Samples>;
 
-/// Where data of a signal can be sent: a slot that a component fills. Restarting the component fills the slot
-/// anew and rewires nobody.
+/// A destination for one signal, implemented as a slot that a component fills. A restarted component refills
+/// the same slot, so senders keep their references.
 ///
-/// Fill it while the component is built: run loops are started one after the other without waiting for each
-/// other's first step, so a slot that is filled only there drops what comes first.
+/// Fill the slot while the component is being built. Run loops start without waiting for each other, so a
+/// slot that is first filled in the run loop drops early data.
 pub struct Receiver<S: Signal> {
     slot: Arc<Slot<S>>,
-    /// The only kind of data that goes there; none for all.
+    /// The only kind of data that is accepted, or `None` for all kinds.
     only: Option<S::Kind>,
 }
 
@@ -57,7 +57,7 @@ struct Slot<S: Signal> {
 
 #[derive(Default)]
 struct State {
-    /// Since when nothing is taken, though there may be a consumer.
+    /// When the slot was closed. A closed slot may still hold a consumer.
     closed: Option<Instant>,
     /// Since when the component has no working instance. Filling the slot does not end this.
     suspended: Option<Instant>,
@@ -105,7 +105,7 @@ impl<S: Signal> Input for Slot<S> {
 }
 
 impl<S: Signal> Receiver<S> {
-    /// An empty slot without supervision, closed until it is filled. Components use [`Setup::receiver`].
+    /// Creates an unsupervised slot that is closed until it is filled. Components use [`Setup::receiver`].
     pub fn new(owner: impl Into<Box<str>>) -> Self {
         Self { slot: Arc::new(Slot::new(owner.into())), only: None }
     }
@@ -115,42 +115,43 @@ impl<S: Signal> Receiver<S> {
         Self { slot: supervisor.input(|| Slot::new(owner.into())), only: None }
     }
 
-    /// The same slot for data of one kind.
+    /// Returns a receiver for the same slot that accepts only one kind of data.
     #[must_use]
     pub fn only(&self, kind: S::Kind) -> Self {
         Self { slot: self.slot.clone(), only: Some(kind) }
     }
 
-    /// Whether data of this kind goes there.
+    /// Whether this receiver accepts this kind of data.
     pub(crate) fn takes(&self, kind: S::Kind) -> bool {
         self.only.is_none_or(|only| only == kind)
     }
 
-    /// Puts `consumer` into the slot; data goes there from now on.
+    /// Installs `consumer` and opens the slot.
     pub fn fill(&self, consumer: impl Consume<S> + 'static) {
         self.slot.consumer.store(Some(Arc::new(Box::new(consumer))));
         self.slot.state.lock().closed = None;
     }
 
-    /// Puts a component's end of the way into the slot, where live debugging shows what comes.
+    /// Installs the consumer of a component at the end of a pipeline, and publishes its input to live
+    /// debugging.
     pub fn fill_last(&self, consumer: impl Consume<S> + 'static, setup: &Setup) {
         setup.tap().takes();
         self.fill(Watched { consumer, tap: setup.tap().clone() });
     }
 
-    /// Takes nothing more from now on. What the consumer has is still its own: its queues go on to say
-    /// whether that is acknowledged.
+    /// Stops accepting data. The consumer stays in place, so its queues still report whether their data has
+    /// been acknowledged.
     pub fn close(&self) {
         self.slot.state.lock().closed.get_or_insert_with(Instant::now);
     }
 
-    /// Closes the slot and empties it.
+    /// Closes the slot and drops its consumer.
     pub fn clear(&self) {
         self.close();
         self.slot.consumer.store(None);
     }
 
-    /// The component that the slot belongs to.
+    /// Returns the ID of the component that owns the slot.
     #[must_use]
     pub fn owner(&self) -> &str {
         &self.slot.owner
@@ -205,7 +206,7 @@ impl<S: Signal> Consume<S> for Receiver<S> {
     }
 }
 
-/// A queue behind a closed slot: it takes nothing, and still knows what it has.
+/// A queue behind a closed slot. It has no capacity but still reports the state of its data.
 struct Closed<'a> {
     since: Instant,
     queue: Option<&'a dyn QueueControl>,
@@ -249,7 +250,7 @@ impl<S: Signal> std::fmt::Debug for Receiver<S> {
     }
 }
 
-/// Receivers are equal when they are the same slot for the same data.
+/// Receivers are equal if they have the same slot and accept the same kind of data.
 impl<S: Signal> PartialEq for Receiver<S> {
     fn eq(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.slot, &other.slot) && self.only == other.only

@@ -1,5 +1,5 @@
-//! How a family names its components to the product: a static list of [`Registration`]s, the only link
-//! between a component and the runtime.
+//! Component registration. Each family exposes a static list of [`Registration`]s, which is the only link
+//! between its components and the runtime.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -24,19 +24,19 @@ use crate::supervisor::Supervisor;
 use crate::tap::Tap;
 use crate::updates::Updates;
 
-/// Where a component is built: what the runtime knows of it.
+/// The environment that the runtime provides for building a component.
 pub struct Host {
     /// Global ID.
     pub id: Arc<str>,
-    /// Path of the module that holds it, `/` for the root.
+    /// The path of the containing module, or `/` for the root.
     pub module_path: String,
     /// Local ID within the module.
     pub local_id: String,
-    /// The folder that belongs to it.
+    /// The component's data directory.
     pub data_path: PathBuf,
-    /// The folders of all components that the configuration has.
+    /// The data directories of all components in the configuration.
     pub configured: Arc<HashSet<PathBuf>>,
-    /// The product's services.
+    /// The application's shared services.
     pub services: Services,
     /// Called with new exports whenever they change. Must return quickly; may be called from any thread.
     pub on_export: Arc<dyn Fn(Value) + Send + Sync>,
@@ -48,18 +48,18 @@ type Decode = fn(&ast::Block, &Scope) -> Result<Arc<dyn ErasedArguments>, Diagno
 /// Builds an instance.
 type Build = fn(&Arc<dyn ErasedArguments>, Host, Supervisor) -> Result<Instance, BuildError>;
 
-/// What the runtime can do with a kind of component.
+/// The metadata and constructors of a component type.
 #[derive(Clone, Copy)]
 pub struct Registration {
-    /// The block's name.
+    /// The component name used in configurations.
     pub name: &'static str,
-    /// How far the component may be relied upon.
+    /// The component's stability level.
     pub stability: Stability,
     /// See [`Component::INSTEAD`].
     pub instead: Option<&'static str>,
-    /// What the block takes.
+    /// Returns the schema of the arguments.
     pub arguments: fn() -> &'static Schema,
-    /// What it exports.
+    /// Returns the schema of the exports.
     pub exports: fn() -> &'static Schema,
     decode: Decode,
     unsettled: fn(&dyn ErasedArguments) -> Vec<Unsettled>,
@@ -68,7 +68,7 @@ pub struct Registration {
 }
 
 impl Registration {
-    /// That of `C`. To be stored in a `static`.
+    /// Creates the registration of `C`, to be stored in a `static`.
     #[must_use]
     pub const fn of<C: Component>() -> Self {
         Self {
@@ -84,10 +84,10 @@ impl Registration {
         }
     }
 
-    /// Evaluates a block to arguments, which may use nothing less settled than `minimum`.
+    /// Evaluates a block to arguments, rejecting features below the stability level `minimum`.
     ///
     /// # Errors
-    /// Everything that is wrong with it, with positions.
+    /// Returns all errors in the block, with their positions.
     pub fn decode(
         &self,
         block: &ast::Block,
@@ -102,21 +102,22 @@ impl Registration {
         refused.collect::<Diagnostics>().into_result(arguments)
     }
 
-    /// The same name and arguments with nothing behind them: its exports are those of the service
-    /// [`Doubles`].
+    /// Returns a test double with the same name and arguments. It does no work, and its exports come from the
+    /// [`Doubles`] service.
     #[must_use]
     pub fn doubled(&self) -> Self {
         Self { build: double, ..*self }
     }
 
-    /// Whether its exports are an [`Offer`]: text for the runtime, and nothing that others could refer to.
+    /// Whether the component exports an [`Offer`], which is meant for the runtime and cannot be referenced by
+    /// other blocks.
     #[must_use]
     pub fn is_offering(&self) -> bool {
         (self.exports)().fields.iter().any(|field| field.type_name == Offer::type_name())
     }
 
-    /// What the component asks of the API of Kubernetes; everything that it may ask if its arguments are not
-    /// known.
+    /// Returns the Kubernetes API permissions that the component needs. If the arguments are unknown, the
+    /// result covers all possible arguments.
     #[must_use]
     pub fn permissions(&self, arguments: Option<&dyn ErasedArguments>) -> Vec<Permission> {
         (self.permissions)(arguments)
@@ -125,7 +126,7 @@ impl Registration {
     /// Builds an instance. Must be called inside the data runtime.
     ///
     /// # Errors
-    /// What the component says, or that the arguments are another component's.
+    /// Fails if the component's `build` fails or the arguments have the wrong type.
     pub fn build(&self, arguments: &Arc<dyn ErasedArguments>, host: Host) -> Result<Instance, BuildError> {
         (self.build)(arguments, host, Supervisor::default())
     }
@@ -144,7 +145,7 @@ impl Registration {
     }
 }
 
-/// A service for trying configurations: the exports of a component by its ID.
+/// A service for configuration tests that returns the exports of a test double by component ID.
 #[derive(Clone)]
 pub struct Doubles(pub Arc<dyn Fn(&str) -> Value + Send + Sync>);
 
@@ -155,7 +156,7 @@ fn double(_: &Arc<dyn ErasedArguments>, host: Host, supervisor: Supervisor) -> R
     let (stop, mut stopped) = watch::channel(None);
     let (debug, _) = mpsc::channel(1);
     let run = async move {
-        let _ = stopped.wait_for(Option::is_some).await; // an end without a word is one too
+        let _ = stopped.wait_for(Option::is_some).await; // a dropped sender also means stop
         Ok(())
     };
     let control = InstanceControl { setup, update: |_, _| true, updates: Updates::default(), debug, stop };
@@ -192,8 +193,8 @@ fn start<C: Component>(
     setup: Setup,
     on_export: Arc<dyn Fn(Value) + Send + Sync>,
 ) -> Result<Instance, BuildError> {
-    // What is logged on the way says which component it is about; at every level of the log. A parent would
-    // not end before the component does.
+    // The span adds the component ID to log events, and uses the error level so that it is enabled at every
+    // log level. It has no parent, because it would keep the parent open until the component ends.
     let span = tracing::error_span!(parent: None, "component", component_id = setup.id());
     let (component, exports) = span.in_scope(|| setup.supervisor.build(|| C::build(arguments, &setup)))?;
     let exports = (!setup.exports_follow.load(Ordering::Relaxed)).then_some(exports);
@@ -213,19 +214,21 @@ fn start<C: Component>(
     Ok(Instance { run: Box::pin(run.instrument(span)), exports: value, control })
 }
 
-/// Whether an ID is that of a component, or of one that works for it.
+/// Whether `id` is the component `whole` or one of its subcomponents.
 #[must_use]
 pub fn is_part(id: &str, whole: &str) -> bool {
     id.strip_prefix(whole).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 impl Setup {
-    /// Builds a component that works for this one, under a name below its ID ([`is_part`]), with the same
-    /// metrics and watched with it. Whoever builds it runs, updates and stops it; its exports are those of
-    /// the start. If the part fails, this component fails too.
+    /// Builds a subcomponent whose ID is nested under this one ([`is_part`]). It shares this component's
+    /// metrics and live debugging tap.
+    ///
+    /// The caller runs, updates and stops the subcomponent. Only its initial exports are available. If it
+    /// fails, this component fails too.
     ///
     /// # Errors
-    /// What the component says.
+    /// Fails if the subcomponent's `build` fails.
     pub fn part<C: Component>(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Relabel rules as blocks and as an export: shared by every component that relabels.
+//! Relabelling rules as configuration blocks and as an export, shared by all components that relabel.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -11,36 +11,39 @@ use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 /// The name of the capsule in messages.
 const RULES: &str = "RelabelRules";
 
-/// A relabelling rule: Prometheus' `relabel_config`.
+/// A relabelling rule, equivalent to Prometheus' `relabel_config`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "RuleBlock::validate")]
 pub struct RuleBlock {
-    /// Labels whose values make up the source, joined with the separator.
+    /// Labels whose values are joined with `separator` to form the rule's input.
     pub source_labels: Vec<String>,
-    /// What stands between the values of the source labels.
+    /// Separator between the values of `source_labels`.
     #[syntax(default = DEFAULT_SEPARATOR.to_owned())]
     pub separator: String,
-    /// RE2 pattern that has to match the whole source.
+    /// RE2 regular expression that must match the entire input. The `labelmap`, `labeldrop` and `labelkeep`
+    /// actions match it against label names.
     #[syntax(default = DEFAULT_REGEX.to_owned())]
     pub regex: String,
-    /// For `hashmod`: the modulus of the source's hash.
+    /// Modulus that the `hashmod` action applies to the hash of the input.
     pub modulus: u64,
-    /// The label that is written.
+    /// Label that the result is written to. The `keepequal` and `dropequal` actions compare the input with
+    /// it.
     pub target_label: String,
-    /// What is written; may refer to groups of the pattern.
+    /// Value that `replace` writes, or label name that `labelmap` writes. May reference capture groups of
+    /// `regex`, such as `$1`.
     #[syntax(default = DEFAULT_REPLACEMENT.to_owned())]
     pub replacement: String,
-    /// `replace`, `keep`, `drop`, `keepequal`, `dropequal`, `hashmod`, `labelmap`, `labeldrop`, `labelkeep`,
-    /// `lowercase` or `uppercase`.
+    /// Action to perform: `replace`, `keep`, `drop`, `keepequal`, `dropequal`, `hashmod`, `labelmap`,
+    /// `labeldrop`, `labelkeep`, `lowercase` or `uppercase`.
     #[syntax(default = "replace".to_owned())]
     pub action: String,
 }
 
 impl RuleBlock {
-    /// The rule in the model's terms.
+    /// Converts the block to the `model` crate's rule configuration.
     ///
     /// # Errors
-    /// The action does not exist.
+    /// Fails if the action is unknown.
     pub fn config(&self) -> Result<Config, String> {
         Ok(Config {
             source_labels: self.source_labels.clone(),
@@ -59,31 +62,32 @@ impl RuleBlock {
         format!("{error}; {}", syntax::nearest(known()).unwrap_or_else(all))
     }
 
-    /// What can be told of a rule by itself, so that the message has its place.
+    /// Validates a single rule during decoding, so that the error points to its block.
     fn validate(&self) -> Result<(), String> {
         model::re2::translate_anchored(&self.regex).map_err(|error| error.to_string())?;
         self.config()?.check().map_err(|error| error.to_string())
     }
 
-    /// Compiles several rules.
+    /// Compiles a list of rules.
     ///
     /// # Errors
-    /// The first that is wrong, with its number.
+    /// Returns the error and number of the first invalid rule.
     pub fn compile(blocks: &[Self]) -> Result<Rules, String> {
         Self::compile_for(blocks, NameScheme::default())
     }
 
-    /// Compiles several rules of which `replace` does nothing where the target's name would not fit `names`.
+    /// Compiles a list of rules in which `replace` does nothing if the target label name is invalid under
+    /// `names`.
     ///
     /// # Errors
-    /// The first that is wrong, with its number.
+    /// Returns the error and number of the first invalid rule.
     pub fn compile_for(blocks: &[Self], names: NameScheme) -> Result<Rules, String> {
         let configs: Vec<Config> = blocks.iter().map(Self::config).collect::<Result<_, _>>()?;
         Rules::with_names(configs, names).map_err(|error| error.to_string())
     }
 }
 
-/// Rules as an export: other components apply them.
+/// Compiled rules that are exported for other components to apply.
 #[derive(Clone, Debug, PartialEq)]
 pub struct RelabelRules(pub Arc<Rules>);
 

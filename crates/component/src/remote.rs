@@ -1,5 +1,8 @@
-//! The shape of a value that is kept elsewhere: arguments plus one `read`. This file does the rest: when to
-//! read, that the last value stays when it fails, health, new arguments.
+//! The base for components that poll a remote value. An implementation provides arguments and a `read`
+//! method.
+//!
+//! This module schedules reads, keeps the previous value after a failure, reports health and applies new
+//! arguments.
 
 use std::future::{Future, pending};
 use std::time::Duration;
@@ -11,51 +14,51 @@ use crate::component::{BuildError, Component, NoExports, RunError};
 use crate::context::{Attended, Context, Setup};
 use crate::permission::Permission;
 
-/// How often it is tried to get the first value, for which others wait.
+/// The retry interval until the first value has been read, because dependent blocks are waiting for it.
 const IMPATIENCE: Duration = Duration::from_secs(5);
 
-/// Something that is kept elsewhere and read again and again.
+/// A remote value that is read periodically.
 pub trait Remote: Sized + Send + 'static {
     /// The component's name.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// What it reads, for messages: `secret`.
+    /// Describes the value in messages, such as `secret`.
     const WHAT: &'static str;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What others see of it.
+    /// The component's exports.
     type Exports: Block + Clone + Default + PartialEq + Send + Sync + 'static;
 
-    /// As [`Component::permissions`].
+    /// See [`Component::permissions`].
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
 
-    /// Prepares for `read`; asks nobody yet.
+    /// Creates the reader without sending any requests.
     ///
     /// # Errors
-    /// The arguments can't work; the message names the argument.
+    /// Fails if the arguments are unusable. The message names the argument.
     fn new(arguments: Self::Arguments, setup: &Setup) -> Result<Self, String>;
 
-    /// How much time lies between two readings; none if one is enough.
+    /// Returns the polling interval, or `None` if the value is read only once.
     fn interval(&self) -> Option<Duration>;
 
-    /// Reads it; `None` if it is as before. Dropped in the middle if new arguments come or the component is
-    /// stopped.
+    /// Reads the value, or returns `None` if it is unchanged. The future is dropped if new arguments arrive
+    /// or the component stops.
     ///
     /// # Errors
-    /// Names what could not be read, and why.
+    /// The message names what could not be read, and the cause.
     fn read(&mut self) -> impl Future<Output = Result<Option<Self::Exports>, String>> + Send;
 }
 
-/// A remote value as a component.
+/// Adapts a `Remote` to the `Component` trait.
 pub struct Reader<R: Remote> {
     remote: R,
     has_value: bool,
-    /// Why the last reading failed, so that it is logged once.
+    /// The error of the last read, kept so that it is logged only once.
     failure: Option<String>,
-    /// Why the newest arguments can't be used.
+    /// The reason why the newest arguments were rejected.
     unusable: Option<String>,
 }
 
@@ -96,11 +99,11 @@ impl<R: Remote> Component for Reader<R> {
 }
 
 impl<R: Remote> Reader<R> {
-    /// Waits until the next reading.
+    /// Waits until the next read is due.
     fn due(&self, read_at: Instant) -> impl Future<Output = ()> + Send + use<R> {
         let every = match (self.remote.interval(), self.has_value && self.failure.is_none()) {
             (every, true) => every,
-            // What others wait for is tried again soon; what they have already, when it is due.
+            // Retry quickly while dependents wait for the first value. After that, use the normal interval.
             (every, false) if !self.has_value => Some(every.unwrap_or(IMPATIENCE).min(IMPATIENCE)),
             (every, false) => Some(every.unwrap_or(IMPATIENCE)),
         };
@@ -161,10 +164,10 @@ impl<R: Remote> Reader<R> {
     }
 }
 
-/// Refuses intervals at which nothing would ever rest.
+/// Validates named intervals.
 ///
 /// # Errors
-/// One of them is such; the message names it.
+/// Fails if an interval is zero. The message names it.
 pub fn check_intervals(intervals: &[(&str, Duration)]) -> Result<(), String> {
     match intervals.iter().find(|(_, interval)| interval.is_zero()) {
         Some((name, _)) => Err(format!("{name} must be greater than 0")),

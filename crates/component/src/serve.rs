@@ -1,5 +1,5 @@
-//! HTTP that a component answers under `/api/v0/component/<id>/`. The product owns the listener and routes to
-//! it.
+//! Per-component HTTP handlers under `/api/v0/component/<id>/`. The application owns the listener and routes
+//! requests to them.
 
 use std::sync::Arc;
 
@@ -8,18 +8,20 @@ use futures_util::future::BoxFuture;
 
 use crate::supervisor::Supervisor;
 
-/// A request below the component's path, body already read within the listener's limit.
+/// A request under the component's path. The body has already been read, subject to the listener's size
+/// limit.
 pub type HttpRequest = http::Request<Bytes>;
-/// A whole answer.
+/// A fully buffered response.
 pub type HttpReply = http::Response<Bytes>;
 
-/// Answers a component's HTTP requests. The path of the request is what follows `/api/v0/component/<id>`.
+/// Handles a component's HTTP requests. The prefix `/api/v0/component/<id>` is stripped from the request
+/// path.
 pub trait ComponentHttp: Send + Sync {
-    /// The answer to `request`.
+    /// Returns the response to `request`.
     fn call(&self, request: HttpRequest) -> BoxFuture<'static, HttpReply>;
 }
 
-/// Where a component leaves its handler for the product.
+/// The cell in which a component registers its handler.
 pub(crate) type HttpCell = Arc<parking_lot::Mutex<Option<Arc<dyn ComponentHttp>>>>;
 
 /// A handler whose panics fail its component. Responds with 503 once the component has failed.

@@ -1,16 +1,16 @@
-//! What the product offers to components beyond the contract (the cluster, the address of the own listener),
-//! found by type, so that this crate knows none of it.
+//! Shared services that the application provides to components, such as the cluster or the address of its
+//! HTTP server. Services are looked up by type, so this crate does not depend on them.
 
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Services by their type.
+/// A map of services, keyed by type.
 #[derive(Clone, Default)]
 pub struct Services(Arc<HashMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 
 impl Services {
-    /// These services and one more; an older one of the same type is replaced.
+    /// Adds a service, replacing any existing service of the same type.
     #[must_use]
     pub fn with<T: Any + Send + Sync>(self, service: T) -> Self {
         let mut all = (*self.0).clone();
@@ -18,7 +18,7 @@ impl Services {
         Self(Arc::new(all))
     }
 
-    /// The service of type `T`, if the product offers one.
+    /// Returns the service of type `T`, if there is one.
     #[must_use]
     pub fn get<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         self.0.get(&TypeId::of::<T>())?.clone().downcast().ok()

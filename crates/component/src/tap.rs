@@ -1,5 +1,4 @@
-//! Live debugging: what passes through a component, for whoever looks. While nobody does, data pays for one
-//! atomic load.
+//! Live debugging of the data that passes through a component. Without viewers, the cost is one atomic load.
 
 use std::ops::BitOr;
 use std::sync::Arc;
@@ -11,38 +10,39 @@ use model::{Item, ItemRef};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-/// Items that one viewer sees in a second; nobody reads more.
+/// The maximum number of items sent to a viewer per second, which is as many as a person can read.
 const SHOWN: u32 = 20;
-/// Items whose way is followed for one viewer in a second. Who looks only for dropped ones may need many.
+/// The maximum number of items traced through the component per viewer and second. A viewer that filters for
+/// dropped items may need many.
 const FOLLOWED: u32 = 200;
-/// Items that are searched for one viewer in a second.
+/// The maximum number of items searched per viewer and second.
 const LOOKED: u32 = 100_000;
-/// After so many it is asked whether that is enough.
+/// The number of items between checks of the viewers' remaining budget.
 const LOOK: usize = 64;
 const SECOND: Duration = Duration::from_secs(1);
-/// What a viewer who does not read can have before others are dropped.
+/// The number of items buffered for a slow viewer. Further items are dropped.
 const WAITING: usize = 100;
 
-/// Something that passed.
+/// An item that passed through a component.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Passed {
-    /// As it came; none if the component has made it.
+    /// The input item, or `None` if the component produced the item itself.
     pub came: Option<Item>,
-    /// What the component has handed on of it: nothing if it drops or still keeps it. None if that can't be
-    /// told.
+    /// The resulting output, which is empty if the component dropped or buffered the item. `None` if the
+    /// output is unknown.
     pub went: Option<Vec<Item>>,
-    /// What part of the component has dropped it, if that is known.
+    /// The part of the component that dropped the item, if known.
     pub by: Option<String>,
 }
 
 impl Passed {
-    /// Whether nothing was handed on.
+    /// Whether the input produced no output.
     #[must_use]
     pub fn is_dropped(&self) -> bool {
         self.came.is_some() && self.went.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// Whether something else was handed on than came.
+    /// Whether the output differs from the input.
     #[must_use]
     pub fn is_changed(&self) -> bool {
         match (&self.came, self.went.as_deref()) {
@@ -52,24 +52,25 @@ impl Passed {
     }
 }
 
-/// What a viewer wants to see.
+/// A viewer's filter.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
-    /// Part of its line or a label, see [`Item::has`]; empty for everything.
+    /// Text that an item's line or labels must contain (see [`Item::has`]). An empty string matches all
+    /// items.
     pub text: String,
-    /// Only what is like this.
+    /// The outcome to filter for.
     pub only: Only,
 }
 
-/// What became of it.
+/// A filter on the outcome of an item.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Only {
-    /// Whatever it is.
+    /// All items.
     #[default]
     All,
-    /// It was changed.
+    /// Items that were changed.
     Changed,
-    /// It was dropped.
+    /// Items that were dropped.
     Dropped,
 }
 
@@ -85,27 +86,27 @@ impl Wanted {
     }
 }
 
-/// Where a component's data can be watched. Clones are the same.
+/// A component's live debugging tap. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Tap(Arc<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    /// The component takes data or hands some on.
+    /// Whether the component receives or forwards data.
     is_there: AtomicBool,
-    /// How many viewers there are.
+    /// The number of viewers.
     open: AtomicUsize,
     viewers: Mutex<Vec<Viewer>>,
-    /// Where the next look at a batch begins.
+    /// The offset at which sampling of the next batch starts.
     turn: AtomicUsize,
-    /// What was handed on so far, by kind of item.
+    /// The number of forwarded items, by kind.
     sent: Mutex<Vec<(&'static str, Arc<AtomicU64>)>>,
 }
 
 struct Viewer {
     wanted: Wanted,
     to: mpsc::Sender<Passed>,
-    /// Since when the figures below count.
+    /// The start of the one-second window for the counters below.
     since: Instant,
     looked: u32,
     followed: u32,
@@ -117,7 +118,7 @@ impl Viewer {
         if self.since.elapsed() >= SECOND {
             (self.since, self.looked, self.followed, self.shown) = (Instant::now(), 0, 0, 0);
         }
-        // Who has gone is noticed when it is shown something.
+        // Report budget for a disconnected viewer, because it is only removed when an item is published.
         let is_within = self.shown < SHOWN && self.followed < FOLLOWED && self.looked < LOOKED;
         self.to.is_closed() || is_within
     }
@@ -129,7 +130,7 @@ impl Viewer {
 }
 
 impl Tap {
-    /// Shows what passes from now on, until the receiver is dropped.
+    /// Subscribes to matching items until the returned receiver is dropped.
     #[must_use]
     pub fn open(&self, wanted: Wanted) -> mpsc::Receiver<Passed> {
         let (to, passed) = mpsc::channel(WAITING);
@@ -140,25 +141,25 @@ impl Tap {
         passed
     }
 
-    /// Whether there is anything to be seen: some components neither take data nor hand any on.
+    /// Whether the component supports live debugging. Some components neither receive nor forward data.
     #[must_use]
     pub fn is_there(&self) -> bool {
         self.0.is_there.load(Ordering::Relaxed)
     }
 
-    /// Says that there is.
+    /// Marks the component as supporting live debugging.
     pub(crate) fn takes(&self) {
         self.0.is_there.store(true, Ordering::Relaxed);
     }
 
-    /// Whether anybody looks.
+    /// Whether there are any viewers.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.0.open.load(Ordering::Relaxed) > 0
     }
 
-    /// What was handed on since the component was built: the kind of item, and how many. Of several kinds
-    /// only those that there were.
+    /// Returns the number of items forwarded since the component was built, by kind. If there are several
+    /// kinds, those with a count of zero are omitted.
     #[must_use]
     pub fn sent(&self) -> Vec<(&'static str, u64)> {
         let sent = self.0.sent.lock();
@@ -166,7 +167,7 @@ impl Tap {
         counts.filter(|(_, count)| *count > 0 || sent.len() == 1).collect()
     }
 
-    /// The counter of what is handed on. After new arguments it is the same one again.
+    /// Returns the counter of forwarded items of a kind. The counter survives argument updates.
     pub(crate) fn counter(&self, kind: &'static str) -> Arc<AtomicU64> {
         let mut sent = self.0.sent.lock();
         if let Some((_, counter)) = sent.iter().find(|(known, _)| *known == kind) {
@@ -177,22 +178,23 @@ impl Tap {
         counter
     }
 
-    /// Shows what a component hands on that it has made itself.
+    /// Publishes data that the component produced itself.
     pub fn sends<S: Signal>(&self, data: &S::Data<'_>) {
         self.look::<S>(data, |item| Passed { went: Some(vec![item]), ..Passed::default() });
     }
 
-    /// Shows what comes to a component that hands nothing on, or of which nobody can say what it makes of it.
+    /// Publishes the input of a component that forwards nothing or whose output cannot be traced.
     pub fn receives<S: Signal>(&self, data: &S::Data<'_>) {
         self.look::<S>(data, |item| Passed { came: Some(item), ..Passed::default() });
     }
 
-    /// Shows some of the items with what `follow` says of them.
+    /// Publishes a sample of the items, using `follow` to determine the outcome of each.
     pub(crate) fn look<S: Signal>(&self, data: &S::Data<'_>, follow: impl Fn(Item) -> Passed) {
         if !self.is_open() || !self.has_time() {
             return;
         }
-        // The series of a target come in one order: not always the same ones. Lines are read in theirs.
+        // A target's series always arrive in the same order, so rotate the offset to sample different ones.
+        // Log lines keep their order.
         let has_order = S::around(data, 0).is_some();
         let turn = if has_order { 0 } else { self.0.turn.fetch_add(SHOWN as usize, Ordering::Relaxed) };
         let first = turn % S::count(data).max(1);
@@ -207,25 +209,25 @@ impl Tap {
         }
     }
 
-    /// Whether a viewer wants to see an item.
+    /// Whether any viewer's filter matches the item.
     pub(crate) fn wants(&self, item: &ItemRef<'_>) -> bool {
-        // Each is asked: it counts its time by that.
+        // Do not short-circuit: each call also counts against that viewer's budget.
         self.0.viewers.lock().iter_mut().map(|viewer| viewer.wants(item)).fold(false, BitOr::bitor)
     }
 
-    /// Whether a viewer has time left in this second; if none has, nothing need be looked at.
+    /// Whether any viewer has budget left in this second. If none has, the data need not be inspected.
     pub(crate) fn has_time(&self) -> bool {
         self.0.viewers.lock().iter_mut().any(Viewer::has_time)
     }
 
-    /// Hands on what has passed to those who want it.
+    /// Sends an item to the viewers whose filters match it.
     pub(crate) fn show(&self, passed: &Passed) {
         let mut viewers = self.0.viewers.lock();
         viewers.retain_mut(|viewer| {
             viewer.followed += 1;
             if viewer.shown < SHOWN && viewer.wanted.has(passed) {
                 viewer.shown += 1;
-                // Who does not read misses something.
+                // A slow viewer misses items.
                 let _ = viewer.to.try_send(passed.clone());
             }
             !viewer.to.is_closed()
@@ -267,7 +269,7 @@ mod tests {
         let tap = Tap::default();
         let mut all = tap.open(Wanted::default());
         (0..1000).for_each(|_| tap.sends::<Samples>(&batch()));
-        // Unless a second has passed meanwhile.
+        // The count can exceed 20 if a second elapsed during the loop.
         assert!((20..=40).contains(&seen(&mut all)));
     }
 

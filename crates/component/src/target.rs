@@ -1,4 +1,4 @@
-//! A target as the language passes it: a capsule over a label set that can be read like an object.
+//! A target as a configuration value: a capsule around a label set that can be read like an object.
 
 use std::any::Any;
 
@@ -36,8 +36,8 @@ impl Capsule for Target {
 }
 
 impl FromValue for Target {
-    /// From another target, or from an object whose values are strings or can be shown as such; null and
-    /// secrets are refused.
+    /// Converts another target, or an object whose values can be formatted as strings. Null and secrets are
+    /// rejected.
     fn from_value(value: &Value) -> Result<Self, ValueError> {
         if let Some(target) = value.downcast::<Self>() {
             return Ok((*target).clone());

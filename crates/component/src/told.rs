@@ -1,11 +1,11 @@
-//! What is wrong, in the log: once, and when it is over.
+//! Deduplicated logging of failures and recoveries.
 
-/// What the log was last told.
+/// The last failure that was logged.
 #[derive(Debug, Default)]
 pub struct Told(String);
 
 impl Told {
-    /// Logs a failure that is new, or that there is none any more. An empty text is none.
+    /// Logs each new failure once, and logs recovery. An empty `failure` means that there is no failure.
     pub fn tell(&mut self, component_id: &str, failure: &str) {
         if failure == self.0 {
             return;

@@ -1,5 +1,7 @@
-//! The shape of components that data passes through on its way: a file gives arguments and what is done with
-//! the data, this one the rest: receiver, fan-out, health, and new arguments while data passes.
+//! The base for components that process data in a pipeline.
+//!
+//! An implementation provides arguments and the processing. This module provides the receiver, the fan-out
+//! and health, and applies new arguments while data is flowing.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -21,47 +23,48 @@ use crate::receiver::Receiver;
 use crate::tap::Tap;
 use crate::watched;
 
-/// One generation of a component that edits, drops or counts data: made anew for new arguments.
+/// A processor that modifies, drops or counts data. Each set of arguments gets a new instance.
 pub trait Transform: Sized + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name used in configurations.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// What it does, as its health says: `relabelling`.
+    /// The health message while the component works, such as `relabelling`.
     const ACTIVITY: &'static str;
-    /// How often [`Transform::release`] is called; never for those that keep nothing.
+    /// How often [`Transform::release`] is called, or `None` if the transform buffers nothing.
     const TICK: Option<Duration> = None;
-    /// What it hands on, if that is data of its own making and not what came.
+    /// The kind of data that the transform emits, if it generates new data instead of forwarding its input.
     const MAKES: Option<<Self::Signal as Signal>::Kind> = None;
-    /// The kind of data.
+    /// The signal that the transform processes.
     type Signal: Signal;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What other blocks may refer to; at least the receiver.
+    /// The component's exports, which include at least its receiver.
     type Exports: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// What it asks of Kubernetes; all that it may ask for without arguments.
+    /// Returns the required Kubernetes API permissions. Without arguments, the result covers all possible
+    /// ones.
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
 
-    /// Prepares for data. Metrics that are asked for by name go on counting over new arguments.
+    /// Creates the transform. Metrics that are looked up by name keep their values across argument updates.
     ///
     /// # Errors
-    /// The arguments can't work; those of before stay.
+    /// Fails if the arguments are unusable. On an update, the previous arguments stay in effect.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
-    /// Where the data goes on.
+    /// Returns the downstream receivers.
     fn outputs(arguments: &Self::Arguments) -> Vec<Receiver<Self::Signal>>;
 
-    /// The exports, with the receiver that leads here.
+    /// Builds the exports from the component's own receiver.
     fn exports(&self, receiver: Receiver<Self::Signal>) -> Self::Exports;
 
-    /// Hands on what becomes of the data. Runs in the task of whoever sends it, and in several at a time.
+    /// Processes the data and forwards the result. Runs in the sender's task and may be called concurrently.
     fn apply(&self, data: <Self::Signal as Signal>::Data<'_>, next: &Fanout<Self::Signal>);
 
-    /// Does with one item what [`Transform::apply`] does, and says what part of it has dropped the item. For
-    /// live debugging, from transforms that have parts.
+    /// Processes one item like [`Transform::apply`], and returns the name of the stage that dropped it.
+    /// Transforms that have stages implement this for live debugging.
     fn follow(
         &self,
         data: <Self::Signal as Signal>::Data<'_>,
@@ -71,26 +74,26 @@ pub trait Transform: Sized + Send + Sync + 'static {
         None
     }
 
-    /// Does to the labels of an item what [`Transform::apply`] does to them; false if it drops the item. For
-    /// live debugging, from transforms that look at nothing but labels.
+    /// Edits an item's labels like [`Transform::apply`], and returns `Some(false)` if the item is dropped.
+    /// Transforms that use only labels implement this for live debugging.
     fn edit(&self, _labels: &mut LabelsBuilder) -> Option<bool> {
         None
     }
 
-    /// [`Transform::TICK`] for these arguments: none if they keep nothing for a time.
+    /// Returns [`Transform::TICK`] for the current arguments, or `None` if they do not enable buffering.
     fn tick(&self) -> Option<Duration> {
         Self::TICK
     }
 
-    /// Hands on what was kept for long enough, or everything.
+    /// Forwards the buffered data that is due, or all of it.
     fn release(&self, _all: bool, _next: &Fanout<Self::Signal>) {}
 
-    /// Whether it has something that [`Transform::release`] will hand on.
+    /// Whether there is buffered data for [`Transform::release`] to forward.
     fn keeps(&self) -> bool {
         false
     }
 
-    /// Whether whoever sends has to wait for this one.
+    /// Returns whether the transform itself applies backpressure to senders.
     fn room(&self) -> Room {
         Room::Free
     }
@@ -99,26 +102,27 @@ pub trait Transform: Sized + Send + Sync + 'static {
     fn count_rejected(&self, _kind: <Self::Signal as Signal>::Kind, _items: usize) {}
 }
 
-/// Longer than any data is in a transform.
+/// A delay longer than any call into a transform takes.
 const ON_THE_WAY: Duration = Duration::from_millis(50);
 
-/// A transform as a component.
+/// Adapts a `Transform` to the `Component` trait.
 pub struct Transformer<T: Transform> {
     receiver: Receiver<T::Signal>,
     stage: Arc<ArcSwap<Stage<T>>>,
 }
 
-/// How the health ends of a component that drops everything.
+/// The suffix of the health message of a component that drops all of its input.
 const NOTHING_PASSES: &str = " in the last minute none has passed";
-/// How often it is looked at whether anything passes.
+/// The interval between checks for whether any data passes.
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 
-/// Replaced as a whole, so that no data is edited by old rules and sent to new receivers.
+/// A transform and its outputs. They are replaced together, so that data edited by old rules never goes to
+/// new receivers.
 struct Stage<T: Transform> {
     transform: T,
     next: Fanout<T::Signal>,
     tap: Tap,
-    /// How many items came.
+    /// The number of items received since the last check.
     taken: AtomicU64,
 }
 
@@ -133,11 +137,12 @@ impl<T: Transform> Stage<T> {
         })
     }
 
-    /// Says so if much has come since the last look and nothing has passed: `passed` is what had until then.
+    /// Reports degraded health if items arrived since the last check but none was forwarded. `passed` holds
+    /// the forwarded count at the last check.
     fn look(&self, passed: &mut u64, health: &HealthCell) {
         let (taken, before) = (self.taken.swap(0, Ordering::Relaxed), *passed);
         *passed = self.next.forwarded();
-        // What the transform itself has said of its data stays.
+        // Do not overwrite a health message that the transform set itself.
         let is_own = |message: &str| message == T::ACTIVITY || message.ends_with(NOTHING_PASSES);
         if self.next.is_nobody() || !is_own(&health.get().message) {
             return;
@@ -214,7 +219,7 @@ impl<T: Transform> Component for Transformer<T> {
         self.receiver.close();
         self.stage.load().release(true);
         if T::TICK.is_some() {
-            // Those who were on their way in may have left something.
+            // Calls that were already in progress may have buffered more data.
             tokio::time::sleep(ON_THE_WAY).await;
             self.stage.load().release(true);
         }
@@ -225,18 +230,18 @@ impl<T: Transform> Component for Transformer<T> {
 }
 
 impl<T: Transform> Transformer<T> {
-    /// Takes up new arguments.
+    /// Applies new arguments.
     ///
     /// # Errors
-    /// They can't work; everything is as before.
+    /// Fails if the arguments are unusable, in which case nothing changes.
     pub fn update(&self, arguments: &T::Arguments, setup: &Setup) -> Result<T::Exports, BuildError> {
         let mut stage = Stage::<T>::new(arguments, setup)?;
         stage.next.backlog = self.stage.load().next.backlog.clone();
         let exports = stage.transform.exports(self.receiver.clone());
-        setup.health().healthy(T::ACTIVITY); // before the data says what is odd about the new arguments
+        setup.health().healthy(T::ACTIVITY); // before the new transform reports warnings
         let mut before = self.stage.swap(Arc::new(stage));
         if T::TICK.is_some() {
-            // Data that still passes may leave something there.
+            // Wait for calls in progress, which may still buffer data in the old transform.
             while Arc::get_mut(&mut before).is_none() {
                 std::thread::yield_now();
             }
@@ -262,7 +267,7 @@ impl<T: Transform> Consume<T::Signal> for Entrance<T> {
     fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let stage = self.0.load();
         if let Some(made) = T::MAKES {
-            // Only room counts: what came is done with here.
+            // The input ends at this component, so only downstream capacity matters.
             return visit(&NoQueue(stage.next.room(made)));
         }
         if T::TICK.is_none() {

@@ -1,4 +1,4 @@
-//! What becomes of data in a transform, for whoever looks.
+//! Traces items through a transform for live debugging.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use crate::fanout::Fanout;
 use crate::tap::{Passed, Tap};
 use crate::transform::Transform;
 
-/// The data of a transform.
+/// The data type of a transform's signal.
 type Data<'a, T> = <<T as Transform>::Signal as Signal>::Data<'a>;
 
-/// Has a transform do its work, and shows what it makes of some items.
+/// Applies a transform and publishes the outcome for a sample of the items.
 pub(crate) fn apply<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::Signal>, tap: &Tap) {
     if next.is_nobody() {
         tap.receives::<T::Signal>(&data);
@@ -31,8 +31,8 @@ pub(crate) fn apply<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanou
     }
 }
 
-/// Gives the items that are looked at to the transform one by one, between the others, so that what it hands
-/// on meanwhile is what it makes of them.
+/// Passes each sampled item to the transform separately and in order, so that the output of that call can be
+/// attributed to the item.
 fn one_by_one<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::Signal>, tap: &Tap) {
     let unwatched = next.unwatched();
     let give = |data: Data<'_, T>, next: &Fanout<T::Signal>| {
@@ -51,7 +51,7 @@ fn one_by_one<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::S
         let by = transform.follow(one, &next.noting(&notes));
         let went = std::mem::take(&mut *notes.lock());
         if kept_before || transform.keeps() {
-            // It may be kept, and what went on be of others.
+            // The item may have been buffered, and the output may belong to earlier items.
             tap.show(&Passed { came: Some(came), ..Passed::default() });
             let others = went.into_iter().map(|went| Passed { went: Some(vec![went]), ..Passed::default() });
             others.for_each(|other| tap.show(&other));
@@ -64,7 +64,7 @@ fn one_by_one<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::S
     give(rest, &unwatched);
 }
 
-/// What a transform that edits labels and nothing else makes of an item.
+/// Computes the outcome of an item for a transform that only edits labels.
 fn edited<T: Transform>(transform: &T, came: Item) -> Passed {
     let mut labels = came.labels.to_builder();
     let is_kept = transform.edit(&mut labels) != Some(false) && !labels.is_empty();
@@ -72,7 +72,7 @@ fn edited<T: Transform>(transform: &T, came: Item) -> Passed {
     Passed { came: Some(came), went: Some(went.into_iter().collect()), by: None }
 }
 
-/// A consumer at the end of the way, which is watched as data comes to it.
+/// Wraps a consumer at the end of a pipeline and publishes its input to live debugging.
 pub(crate) struct Watched<C> {
     pub consumer: C,
     pub tap: Tap,

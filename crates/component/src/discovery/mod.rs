@@ -1,5 +1,7 @@
-//! The shape of a discovery: arguments plus one `refresh`. This file does the rest: when to refresh, that the
-//! last targets stay when it fails, that events are attended to in the meantime, health, metrics, debug info.
+//! The base for discovery components. An implementation provides arguments and a `refresh` method.
+//!
+//! This module schedules refreshes, keeps the previous targets after a failure, handles events during a
+//! refresh, and provides health, metrics and debug info.
 
 mod refreshes;
 
@@ -18,105 +20,108 @@ use crate::context::{Attended, Context, Setup};
 use crate::permission::Permission;
 use crate::target::Target;
 
-/// After a change was seen: how long to wait for the writer to finish, as Alloy's `local.file` does.
+/// The delay between a detected change and the refresh, which lets the writer finish. Alloy's `local.file`
+/// does the same.
 const SETTLE: Duration = Duration::from_millis(30);
 
-/// Something that can be asked for targets.
+/// A source of targets.
 pub trait Discovery: Sized + Send + 'static {
     /// The component's name.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// Metrics besides those of every discovery. Made once per component, as arguments come and go.
+    /// Metrics in addition to the common discovery metrics. They are created once and survive argument
+    /// updates.
     type Metrics: Send + Sync + 'static;
 
     /// Registers the metrics.
     ///
     /// # Errors
-    /// The registry refuses one of them.
+    /// Fails if the registry rejects a metric.
     fn metrics(registry: &Registry) -> Result<Self::Metrics, prometheus::Error>;
 
-    /// As [`Component::permissions`].
+    /// See [`Component::permissions`].
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
 
-    /// Prepares for `refresh`; asks nobody yet.
+    /// Creates the discovery without sending any requests.
     ///
     /// # Errors
-    /// The arguments can't work; the message names the argument.
+    /// Fails if the arguments are unusable. The message names the argument.
     fn new(arguments: Self::Arguments) -> Result<Self, String>;
 
-    /// How much time lies between two refreshes.
+    /// Returns the refresh interval.
     fn interval(&self) -> Duration;
 
-    /// How far refreshes that changes ask for are apart at least, so that what always changes costs little.
+    /// Returns the minimum time between refreshes that changes trigger, which limits the cost of frequent
+    /// changes.
     fn min_gap(&self) -> Duration {
         Duration::from_millis(250)
     }
 
-    /// What is asked for targets, for messages: a URL, files, names. Without secrets.
+    /// Describes the source for messages, such as a URL, files or names. Must not contain secrets.
     fn source(&self) -> String;
 
-    /// Finds the targets. Dropped in the middle if new arguments come or the component is stopped.
+    /// Fetches the targets. The future is dropped if new arguments arrive or the component stops.
     fn refresh(&mut self, metrics: &Self::Metrics) -> impl Future<Output = Refreshed> + Send;
 
-    /// Waits for something that makes a refresh worthwhile before its time. Cancel-safe.
+    /// Waits for a change that warrants an early refresh. Must be cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {
         pending()
     }
 }
 
-/// What a refresh brought.
+/// The result of a refresh.
 #[derive(Debug, Default)]
 pub struct Refreshed {
-    /// All targets; `None` if those of before stay.
+    /// All targets, or `None` to keep the previous ones.
     pub targets: Option<Vec<Target>>,
-    /// What went wrong, each with its place and cause; the discovery is unhealthy while there is any.
+    /// Errors, each with its location and cause. The component is unhealthy while there are any.
     pub failures: Vec<String>,
-    /// What else is worth knowing, shown with the health.
+    /// A warning that is appended to the health message.
     pub remark: String,
 }
 
 impl Refreshed {
-    /// The refresh failed as a whole: targets stay as they are.
+    /// Creates the result of a failed refresh, which keeps the previous targets.
     pub fn failed(cause: impl ToString) -> Self {
         Self { failures: vec![cause.to_string()], ..Self::default() }
     }
 }
 
-/// What every discovery exports.
+/// The exports of every discovery component.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
-    /// The targets that were found.
+    /// The discovered targets.
     pub targets: Vec<Target>,
 }
 
-/// A discovery as a component.
+/// Adapts a `Discovery` to the `Component` trait.
 pub struct Discoverer<D: Discovery> {
     discovery: D,
     metrics: D::Metrics,
     refreshes: RefreshMetrics,
-    /// What was last remarked, so that it is logged once.
+    /// The last remark, kept so that it is logged only once.
     remark: String,
-    /// The last refresh found what is exported.
+    /// Whether the exported targets come from the last refresh.
     is_current: bool,
 }
 
-/// How the discovery is doing.
+/// The status of the discovery.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
-    /// How many targets are exported.
+    /// Number of exported targets.
     targets: usize,
-    /// How long the last refresh took.
+    /// Duration of the last refresh.
     last_refresh_duration: Duration,
-    /// Why the last refresh failed; empty if it did not.
+    /// Error of the last refresh, or empty if it succeeded.
     last_error: String,
-    /// Why the newest arguments could not be used; empty if they are in use.
+    /// Reason why the newest arguments were rejected, or empty if they are in effect.
     arguments_error: String,
-    /// Where the targets come from, if that is no longer where new ones are looked for.
+    /// Source of the exported targets, if it differs from the currently configured source.
     former_source: String,
 }
 
@@ -168,7 +173,7 @@ impl<D: Discovery> Component for Discoverer<D> {
 impl<D: Discovery> Discoverer<D> {
     fn publish(&mut self, refreshed: Refreshed, info: &mut DebugInfo, context: &mut Context<Self>) {
         let Refreshed { mut targets, failures, remark } = refreshed;
-        // New arguments that found nothing but trouble don't take away what the old ones found.
+        // If new arguments produce errors and no targets, keep the targets from the previous source.
         targets =
             targets.filter(|found| info.former_source.is_empty() || failures.is_empty() || !found.is_empty());
         let error = failures.join("; ");
@@ -196,7 +201,7 @@ impl<D: Discovery> Discoverer<D> {
         self.remark = remark;
     }
 
-    /// Takes up new arguments. The targets of the old ones stay until the new ones have found some.
+    /// Applies new arguments. The previous targets stay until a refresh with the new arguments replaces them.
     fn update(&mut self, arguments: D::Arguments, info: &mut DebugInfo, context: &Context<Self>) {
         match D::new(arguments) {
             Ok(discovery) => {
@@ -233,7 +238,7 @@ fn report<D: Discovery>(info: &DebugInfo, remark: &str, is_current: bool, contex
     }
 }
 
-/// What is exported while nothing new can be found, or not everything.
+/// Describes the exported targets after a complete or partial failure.
 fn stay(info: &DebugInfo, is_current: bool) -> String {
     if is_current {
         return format!("{} targets, some from before or missing", info.targets);
@@ -246,7 +251,7 @@ fn stay(info: &DebugInfo, is_current: bool) -> String {
     format!("{} targets stay from before{from}", info.targets)
 }
 
-/// Waits until the next refresh is due, by the clock or because something changed.
+/// Waits until the interval has elapsed or a change triggers an early refresh.
 async fn due<D: Discovery>(discovery: &mut D, started: Instant) {
     let by_clock = started + discovery.interval();
     let earliest = started + discovery.min_gap();
@@ -256,10 +261,10 @@ async fn due<D: Discovery>(discovery: &mut D, started: Instant) {
     }
 }
 
-/// Refuses intervals at which nothing would ever rest.
+/// Validates `refresh_interval`.
 ///
 /// # Errors
-/// It is one.
+/// Fails if the interval is zero.
 pub fn check_interval(interval: Duration) -> Result<(), String> {
     if interval.is_zero() { Err("refresh_interval must be greater than 0".to_owned()) } else { Ok(()) }
 }

@@ -1,4 +1,4 @@
-//! Metrics of discoveries under Prometheus' names.
+//! Discovery metrics, named as in Prometheus.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType, Summary};
 use prometheus::{Histogram, HistogramOpts, IntCounter, Opts, Registry};
 
-/// What Prometheus counts of every discovery that refreshes.
+/// The refresh metrics that Prometheus exposes for every polling discovery mechanism.
 pub(crate) struct RefreshMetrics {
     failures: IntCounter,
     duration: Durations,
@@ -15,7 +15,7 @@ pub(crate) struct RefreshMetrics {
 }
 
 impl RefreshMetrics {
-    /// Registers them for one mechanism: `http`, `dns`.
+    /// Registers the metrics for a mechanism, such as `http` or `dns`.
     pub(crate) fn new(registry: &Registry, mechanism: &str) -> Result<Self, prometheus::Error> {
         let opts = |name: &str, help: &str| Opts::new(name, help).const_label("mechanism", mechanism);
         let failures = IntCounter::with_opts(
@@ -52,18 +52,18 @@ impl RefreshMetrics {
     }
 }
 
-/// A counter in `registry`.
+/// Registers a counter in `registry`.
 ///
 /// # Errors
-/// Another metric has the name.
+/// Fails if the name is invalid or already registered.
 pub fn counter(registry: &Registry, name: &str, help: &str) -> Result<IntCounter, prometheus::Error> {
     let counter = IntCounter::new(name, help)?;
     registry.register(Box::new(counter.clone()))?;
     Ok(counter)
 }
 
-/// A summary of durations without quantiles: count and sum, as far as such summaries can be added up over
-/// instances.
+/// A summary of durations with only a count and a sum. Quantiles are omitted because they cannot be
+/// aggregated across instances.
 #[derive(Clone)]
 pub struct Durations {
     desc: Desc,
@@ -71,16 +71,16 @@ pub struct Durations {
 }
 
 impl Durations {
-    /// A summary with this name.
+    /// Creates a summary.
     ///
     /// # Errors
-    /// The name is none.
+    /// Fails if the name is invalid.
     pub fn new(opts: Opts) -> Result<Self, prometheus::Error> {
         let desc = Desc::new(opts.fq_name(), opts.help, Vec::new(), opts.const_labels)?;
         Ok(Self { desc, total: std::sync::Arc::default() })
     }
 
-    /// Adds a duration.
+    /// Records a duration.
     pub fn observe(&self, duration: Duration) {
         let mut total = self.total.lock();
         *total = (total.0 + 1, total.1 + duration.as_secs_f64());

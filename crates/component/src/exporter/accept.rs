@@ -1,19 +1,19 @@
-//! Which format a scraper wants, by its `Accept` header (RFC 9110 §12.5.1), as client_golang decides it
-//! between OpenMetrics and text.
+//! Content negotiation between OpenMetrics and the text format. The `Accept` header (RFC 9110 §12.5.1) is
+//! interpreted as in client_golang.
 
 use http::HeaderMap;
 use http::header::ACCEPT;
 
-/// Whether OpenMetrics is wanted rather than text. A scraper that would take anything gets text.
+/// Whether the scraper prefers OpenMetrics. A wildcard selects the text format.
 pub(super) fn wants_open_metrics(headers: &HeaderMap) -> bool {
     let value = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let mut clauses: Vec<Clause<'_>> =
         value.split(',').map(Clause::parse).filter(|clause| clause.weight > 0.0).collect();
-    clauses.sort_by(|a, b| b.weight.total_cmp(&a.weight)); // of equals, the first one
+    clauses.sort_by(|a, b| b.weight.total_cmp(&a.weight)); // stable sort: the first clause wins a tie
     clauses.iter().find_map(Clause::open_metrics).unwrap_or(false)
 }
 
-/// One of the formats that are asked for.
+/// One media range of the `Accept` header.
 struct Clause<'a> {
     media: &'a str,
     version: Option<&'a str>,
@@ -34,7 +34,7 @@ impl<'a> Clause<'a> {
         clause
     }
 
-    /// Whether it is one of the two: true for OpenMetrics, false for text.
+    /// Returns `true` for OpenMetrics, `false` for the text format and `None` for any other format.
     fn open_metrics(&self) -> Option<bool> {
         match (self.media, self.version) {
             ("application/openmetrics-text", None | Some("0.0.1" | "1.0.0")) => Some(true),

@@ -1,12 +1,12 @@
-//! What an exporter shows: metric families as `expfmt` has them, samples of summaries and histograms joined
-//! under one name.
+//! The metric families that an exporter exposes. As in `expfmt`, the samples of a summary or histogram are
+//! grouped under one name.
 
 use std::borrow::Cow;
 
-/// What is written in our code as a rule, and comes from elsewhere now and then.
+/// A string that is usually static but is sometimes built at run time.
 pub type Word = Cow<'static, str>;
 
-/// The families of one look, in the order in which they are shown.
+/// The metric families of one scrape, in output order.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Families(pub Vec<Family>, pub(super) Vec<String>, pub(super) String);
 
@@ -17,40 +17,41 @@ impl From<Vec<Family>> for Families {
 }
 
 impl Families {
-    /// Begins a gauge.
+    /// Starts a gauge family.
     pub fn gauge(&mut self, name: impl Into<Word>, help: impl Into<Word>) -> &mut Family {
         self.family(name, help, Kind::Gauge)
     }
 
-    /// Begins a counter.
+    /// Starts a counter family.
     pub fn counter(&mut self, name: impl Into<Word>, help: impl Into<Word>) -> &mut Family {
         self.family(name, help, Kind::Counter)
     }
 
-    /// Begins a family of which nobody knows the type.
+    /// Starts an untyped family.
     pub fn untyped(&mut self, name: impl Into<Word>, help: impl Into<Word>) -> &mut Family {
         self.family(name, help, Kind::Untyped)
     }
 
-    /// Says what can't be measured now, and why: the component shows it, and the log when it is new.
+    /// Reports what could not be collected and why. The message appears in the component's health and is
+    /// logged when it is new.
     pub fn trouble(&mut self, what: impl Into<String>) {
         self.1.push(what.into());
     }
 
-    /// Takes the text of a [`Page`](super::Page), which is shown before the families. Whoever scrapes gets
-    /// text 0.0.4 then.
+    /// Sets the text of a [`Page`](super::Page), which is written before the families. The response then
+    /// always uses text format 0.0.4.
     pub fn written(&mut self, text: String) {
         self.2 = text;
     }
 
-    /// All as text 0.0.4.
+    /// Encodes everything in text format 0.0.4.
     #[must_use]
     pub fn into_text(self) -> String {
         let text = super::text(&self.0);
         if self.2.is_empty() { text } else { self.2 + &text }
     }
 
-    /// Begins a family; there must be none of that name yet.
+    /// Starts a family. The name must not be in use yet.
     pub fn family(&mut self, name: impl Into<Word>, help: impl Into<Word>, kind: Kind) -> &mut Family {
         let family =
             Family { name: name.into(), help: Some(help.into()), kind: Some(kind), metrics: Vec::new() };
@@ -59,7 +60,7 @@ impl Families {
         &mut self.0[at]
     }
 
-    /// The family of that name, begun if there is none. It looks through all of them.
+    /// Returns the family with this name, creating it if necessary. The search is linear.
     pub fn more(&mut self, name: impl Into<Word>, help: impl Into<Word>, kind: Kind) -> &mut Family {
         let name = name.into();
         match self.0.iter().rposition(|family| family.name == name) {
@@ -69,16 +70,16 @@ impl Families {
     }
 }
 
-/// A family.
+/// A metric family.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Family {
-    /// As samples have it.
+    /// The name as it appears in samples.
     pub name: Word,
-    /// What it is.
+    /// The help text.
     pub help: Option<Word>,
-    /// None until a TYPE line or the first sample.
+    /// The type, or `None` before a TYPE line or the first sample.
     pub kind: Option<Kind>,
-    /// Its metrics.
+    /// The family's metrics.
     pub metrics: Vec<Metric>,
 }
 
@@ -89,31 +90,31 @@ impl Family {
         self.metrics.push(Metric { labels, timestamp: None, points: Points::One(value) });
     }
 
-    /// Adds the only value.
+    /// Adds a value without labels.
     pub fn one(&mut self, value: f64) {
         self.add(&[], value);
     }
 }
 
-/// Types that the text can name.
+/// The metric types of the text format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Only grows.
+    /// A value that only increases.
     Counter,
-    /// Goes up and down.
+    /// A value that can increase and decrease.
     Gauge,
-    /// Quantiles.
+    /// A distribution described by quantiles.
     Summary,
-    /// Nothing was said.
+    /// A value of unspecified type.
     Untyped,
-    /// Buckets.
+    /// A distribution described by buckets.
     Histogram,
-    /// Buckets that go up and down.
+    /// A histogram whose buckets can increase and decrease.
     GaugeHistogram,
 }
 
 impl Kind {
-    /// In any case, as `expfmt` tolerates it.
+    /// Parses a type name, ignoring case as `expfmt` does.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         match text.to_ascii_lowercase().as_str() {
@@ -127,7 +128,7 @@ impl Kind {
         }
     }
 
-    /// The label that tells a summary's or histogram's samples apart.
+    /// Returns the label that distinguishes the samples of a summary or histogram.
     #[must_use]
     pub fn own_label(self) -> Option<&'static str> {
         match self {
@@ -141,26 +142,26 @@ impl Kind {
 /// One metric of a family: a sample, or all samples of a summary or histogram.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Metric {
-    /// In the order of the text, without the family's own label.
+    /// The labels in their original order, excluding `quantile` or `le` for a summary or histogram.
     pub labels: Vec<(Word, String)>,
     /// Milliseconds since the epoch.
     pub timestamp: Option<i64>,
-    /// What was measured.
+    /// The metric's values.
     pub points: Points,
 }
 
-/// The values.
+/// The values of a metric.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Points {
     /// One value.
     One(f64),
-    /// Quantiles or buckets with their values, in the order of the text.
+    /// The quantiles or buckets of a distribution, in their original order.
     Many {
-        /// Quantile or upper bound, and its value.
+        /// Pairs of a quantile or upper bound and its value.
         parts: Vec<(f64, f64)>,
         /// The sum of all observations.
         sum: f64,
-        /// How many there were.
+        /// The number of observations.
         count: f64,
     },
 }

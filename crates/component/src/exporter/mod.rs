@@ -1,5 +1,7 @@
-//! The shape of `prometheus.exporter.*`: a file gives arguments and what is measured; this one the target
-//! that leads to the component's own path, the formats, and new arguments while it is scraped.
+//! The base for `prometheus.exporter.*` components.
+//!
+//! An implementation provides arguments and collects metrics. This module exports the target that points to
+//! the component's HTTP path, encodes responses and applies new arguments while scrapes are running.
 
 mod accept;
 mod family;
@@ -33,12 +35,12 @@ use crate::serve::{ComponentHttp, HttpReply, HttpRequest};
 use crate::target::Target;
 use troubles::Troubles;
 
-/// The collector's own metrics in the text format; a service that the product offers.
+/// A service that provides the collector's own metrics in the text format.
 #[derive(Clone)]
 pub struct SelfMetrics {
     /// Renders `/metrics`.
     pub exposition: Arc<dyn Fn() -> Bytes + Send + Sync>,
-    /// The address under which components reach the own listener (`--server.http.memory-addr`).
+    /// The address at which components reach the collector's own HTTP server (`--server.http.memory-addr`).
     pub memory_addr: Arc<str>,
 }
 
@@ -50,51 +52,51 @@ pub struct Exports {
     pub targets: Vec<Target>,
 }
 
-/// One generation of an exporter: made anew for new arguments.
+/// An exporter. Each set of arguments gets a new instance.
 pub trait Exporter: Sized + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name used in configurations.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// See [`Component::INSTEAD`].
     const INSTEAD: Option<&'static str> = None;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// Prepares for the first look; asks nobody yet.
+    /// Creates the exporter without sending any requests.
     ///
     /// # Errors
-    /// The arguments can't work; those of before stay.
+    /// Fails if the arguments are unusable. On an update, the previous arguments stay in effect.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
-    /// The label `instance`, by default the component's ID.
+    /// Returns the value of the `instance` label. Defaults to the component's ID.
     fn instance(&self, setup: &Setup) -> String {
         setup.id().to_owned()
     }
 
-    /// What of it does not work with these arguments, though the rest does.
+    /// Describes any feature that is unavailable with these arguments while the rest of the exporter works.
     fn trouble(&self) -> Option<String> {
         None
     }
 
-    /// The targets that lead to it, made of the one that every exporter has.
+    /// Returns the exported targets, derived from the default target `base`.
     fn targets(&self, base: Target) -> Vec<Target> {
         vec![base]
     }
 
-    /// Works between scrapes, for those who take what others send. The next generation begins when this one
-    /// has ended.
+    /// Runs background work between scrapes, for exporters that receive pushed data. This future is dropped
+    /// before that of the next instance starts.
     ///
     /// # Errors
-    /// It can't go on, and is begun anew after a while.
+    /// Fails if the work cannot continue. It is restarted after a delay.
     fn run(&self) -> impl Future<Output = Result<(), String>> + Send {
         std::future::pending()
     }
 
-    /// Measures; called for each scrape.
+    /// Collects the metrics for one scrape.
     ///
     /// # Errors
-    /// Nothing can be said: the scrape fails with this.
+    /// Fails if no metrics can be collected. The scrape then fails with this message.
     fn collect(
         &self,
         scrape: &Scrape,
@@ -102,17 +104,17 @@ pub trait Exporter: Sized + Send + Sync + 'static {
     ) -> impl Future<Output = Result<(), String>> + Send;
 }
 
-/// A scrape, as an exporter sees it.
+/// The parameters of a scrape request.
 #[derive(Clone, Debug)]
 pub struct Scrape {
-    /// Until when whoever scrapes waits.
+    /// The time at which the scraper stops waiting.
     pub deadline: Instant,
-    /// What the URL says after its path.
+    /// The URL's query parameters.
     pub parameters: BTreeMap<String, String>,
 }
 
 impl Scrape {
-    /// One without parameters that waits so long.
+    /// Creates a scrape with a timeout of `limit` and no parameters.
     #[must_use]
     pub fn within(limit: Duration) -> Self {
         Self { deadline: Instant::now() + limit, parameters: BTreeMap::new() }
@@ -125,10 +127,10 @@ impl Scrape {
     }
 }
 
-/// An exporter as a component.
+/// Adapts an `Exporter` to the `Component` trait.
 pub struct Exporting<E: Exporter>(Arc<Current<E>>);
 
-/// The generation that works, and what it can't do.
+/// The active exporter instance and its errors.
 struct Current<E> {
     id: String,
     health: HealthCell,
@@ -193,7 +195,7 @@ impl<E: Exporter> Component for Exporting<E> {
 }
 
 impl<E: Exporter> Exporting<E> {
-    /// What one generation does between scrapes.
+    /// Runs the background work of the active instance and restarts it when it ends.
     async fn work(&self) -> Infallible {
         let exporter = self.0.exporter.load_full();
         loop {
@@ -203,7 +205,7 @@ impl<E: Exporter> Exporting<E> {
                     Ok(ended) => break ended,
                     Err(_) => {
                         let mut troubles = self.0.troubles.lock();
-                        // It works, after failures perhaps.
+                        // The work is still running, so clear any earlier failure.
                         let is_over = troubles.ended.take().is_some();
                         let is_new = troubles.forget() || is_over;
                         drop(troubles);
@@ -270,7 +272,7 @@ impl<E: Exporter> ComponentHttp for Pages<E> {
     }
 }
 
-/// How long whoever scrapes waits, less the way back; 10 s if it does not say.
+/// Returns the scraper's timeout minus an allowance for the response, or 10 s if the header is missing.
 fn patience(headers: &HeaderMap) -> Duration {
     const WAY_BACK: f64 = 0.5;
     let given = headers
@@ -282,16 +284,16 @@ fn patience(headers: &HeaderMap) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or(Duration::from_secs(10))
 }
 
-/// What the product offers to exporters.
+/// Returns the `SelfMetrics` service.
 ///
 /// # Errors
-/// This process has no listener.
+/// Fails if this process has no HTTP server.
 pub fn offered(setup: &Setup) -> Result<Arc<SelfMetrics>, BuildError> {
     let own = setup.services().get::<SelfMetrics>();
     own.ok_or_else(|| BuildError::new("components are not reached over HTTP here"))
 }
 
-/// The target of the component `name` with this ID, reached through the own listener.
+/// Builds the target that scrapes the component `id` of type `name` through the collector's own HTTP server.
 #[must_use]
 pub fn target(id: &str, name: &str, instance: &str, memory_addr: &str) -> Target {
     let kind = name.rsplit('.').next().unwrap_or(name);
@@ -308,7 +310,7 @@ pub fn target(id: &str, name: &str, instance: &str, memory_addr: &str) -> Target
     Target(labels.into_iter().collect())
 }
 
-/// Which program shows these metrics, as the reference exporter says it of itself.
+/// Adds a `*_build_info` metric like that of the reference exporter.
 pub fn build_info(exporter: &str, out: &mut Families) {
     let architecture = match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -321,7 +323,7 @@ pub fn build_info(exporter: &str, out: &mut Families) {
         .add(&labels, 1.0);
 }
 
-/// An answer with a content type.
+/// Builds a response with a content type.
 #[must_use]
 pub fn reply(status: StatusCode, content_type: &'static str, body: Bytes) -> HttpReply {
     let mut reply = Response::new(body);
@@ -330,13 +332,13 @@ pub fn reply(status: StatusCode, content_type: &'static str, body: Bytes) -> Htt
     reply
 }
 
-/// The answer to requests for other pages.
+/// Builds the 404 response for paths other than `/metrics`.
 #[must_use]
 pub fn not_found() -> HttpReply {
     reply(StatusCode::NOT_FOUND, TEXT, "only /metrics is here\n".into())
 }
 
-/// After how long an exporter that can't work tries again.
+/// The delay before an exporter's background work is restarted.
 const AGAIN: Duration = Duration::from_secs(5);
 /// The content type of the text format.
 pub const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";

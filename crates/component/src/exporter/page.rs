@@ -1,53 +1,53 @@
-//! Text 0.0.4 that is written while it is measured, for an exporter whose scrapes are so short that making
-//! [`Families`](super::Families) first would be a large part of them.
+//! Writes text format 0.0.4 directly during collection. This is for exporters whose scrapes are so fast that
+//! building [`Families`](super::Families) first would be a large part of the cost.
 
 use std::fmt::{Display, Write as _};
 use std::ops::Range;
 
 use super::family::Kind;
 
-/// A page of counters and gauges. Help texts are our own: one line, without backslashes.
+/// A page of counters and gauges. Help texts are not escaped, so they must be one line without backslashes.
 #[derive(Debug, Default)]
 pub struct Page {
     text: String,
-    /// Where the name of each family stands in the text.
+    /// The byte range of each family's name in the text.
     names: Vec<Range<usize>>,
-    /// Where each run of lines begins, and whose they are. Values go to the last one.
+    /// The start offset and family index of each run of lines. Values are appended to the last run.
     runs: Vec<(usize, usize)>,
-    /// Whether the last run is no more than the heading of a family.
+    /// Whether the last run contains only a family's header.
     is_bare: bool,
 }
 
-/// How far a page was written.
+/// A saved position in a page.
 #[derive(Clone, Copy, Debug)]
 pub struct Mark([usize; 3]);
 
 impl Page {
-    /// An empty one with room for so many bytes.
+    /// Creates an empty page with capacity for `bytes` bytes.
     #[must_use]
     pub fn with_capacity(bytes: usize) -> Self {
-        // Hardly a family has fewer bytes.
+        // Few families take less than 100 bytes.
         let families = bytes / 100;
         let (names, runs) = (Vec::with_capacity(families), Vec::with_capacity(families));
         Self { text: String::with_capacity(bytes), names, runs, is_bare: false }
     }
 
-    /// Begins a gauge.
+    /// Starts a gauge family.
     pub fn gauge(&mut self, name: impl Display, help: impl Display) -> &mut Self {
         self.begin(&name, &help, Kind::Gauge)
     }
 
-    /// Begins a counter.
+    /// Starts a counter family.
     pub fn counter(&mut self, name: impl Display, help: impl Display) -> &mut Self {
         self.begin(&name, &help, Kind::Counter)
     }
 
-    /// Begins a family; there must be none of that name yet. One that gets no value is left out.
+    /// Starts a family. The name must not be in use yet. A family without values is omitted.
     pub fn family(&mut self, name: impl Display, help: impl Display, kind: Kind) -> &mut Self {
         self.begin(&name, &help, kind)
     }
 
-    /// Goes on with the family of that name, begun if there is none. It looks through all of them.
+    /// Continues the family with this name, creating it if necessary. The search is linear.
     pub fn more(&mut self, name: impl AsRef<str>, help: impl Display, kind: Kind) -> &mut Self {
         let name = name.as_ref();
         if self.resume(name) { self } else { self.begin(&name, &help, kind) }
@@ -80,7 +80,7 @@ impl Page {
         true
     }
 
-    /// Adds a value with its labels to the family.
+    /// Adds a value with its labels to the current family.
     pub fn add(&mut self, labels: &[(&str, &str)], value: f64) {
         let Some((_, family)) = self.runs.last() else { return };
         self.is_bare = false;
@@ -94,7 +94,7 @@ impl Page {
         }
         self.text.push_str(if labels.is_empty() { " " } else { "} " });
         let _ = match value {
-            // Most are whole numbers, which are written much faster as such.
+            // Most values are whole numbers, which are much faster to format as integers.
             _ if (value as i32 as f64) == value || (value as u64 as f64) == value && value < 1e18 => {
                 writeln!(self.text, "{}", value as i64)
             }
@@ -104,12 +104,12 @@ impl Page {
         };
     }
 
-    /// Adds the only value.
+    /// Adds a value without labels.
     pub fn one(&mut self, value: f64) {
         self.add(&[], value);
     }
 
-    /// Adds whole families that are text already.
+    /// Appends complete families that are already encoded.
     pub fn append(&mut self, text: &str) {
         self.mark();
         self.runs.push((self.text.len(), self.names.len()));
@@ -117,7 +117,7 @@ impl Page {
         self.text.push_str(text);
     }
 
-    /// Ends the family, and says how far that is.
+    /// Ends the current family and returns the current position.
     pub fn mark(&mut self) -> Mark {
         if std::mem::take(&mut self.is_bare)
             && let Some((start, _)) = self.runs.pop()
@@ -128,7 +128,7 @@ impl Page {
         Mark([self.text.len(), self.names.len(), self.runs.len()])
     }
 
-    /// Forgets what came after the mark.
+    /// Discards everything that was written after the mark.
     pub fn back_to(&mut self, Mark([text, names, runs]): Mark) {
         self.is_bare = false;
         self.text.truncate(text);
@@ -136,7 +136,7 @@ impl Page {
         self.runs.truncate(runs);
     }
 
-    /// The text, with the lines of each family together.
+    /// Returns the text, with the lines of each family grouped together.
     #[must_use]
     pub fn finish(mut self) -> String {
         self.mark();

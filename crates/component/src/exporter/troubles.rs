@@ -1,5 +1,5 @@
-//! What exporters can't do or measure. What a scrape lacked is wrong until the next one of its kind has it,
-//! or there is none any more.
+//! Tracks an exporter's errors. A scrape's error persists until a scrape with the same query succeeds or that
+//! query is no longer scraped.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -7,23 +7,24 @@ use std::time::{Duration, Instant};
 use crate::health::HealthCell;
 use crate::told::Told;
 
-/// Scrapes that are told apart, by their query. That comes from outside.
+/// The maximum number of distinct queries that are tracked. Clients control the query, so a limit is needed.
 const MAX_KINDS: usize = 1000;
-/// Nobody waits longer from one scrape to the next, as a rule: Prometheus forgets a series after 5 minutes.
+/// Errors expire after this time without a scrape. Scrape intervals are normally shorter, because Prometheus
+/// considers a series stale after 5 minutes.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 
 #[derive(Default)]
 pub(super) struct Troubles {
-    /// Why the last arguments were refused.
+    /// The reason why the last arguments were rejected.
     pub refused: Option<String>,
-    /// Why it does not work between scrapes.
+    /// The error that ended the background work.
     pub ended: Option<String>,
     of_scrapes: BTreeMap<String, (Vec<String>, Instant)>,
     told: Told,
 }
 
 impl Troubles {
-    /// Takes what a scrape lacked, and gives whether that is new.
+    /// Records the errors of a scrape and returns whether they changed.
     pub fn take(&mut self, query: &str, lacking: Vec<String>) -> bool {
         let now = Instant::now();
         let known = self.of_scrapes.get_mut(query);
@@ -42,20 +43,21 @@ impl Troubles {
         true
     }
 
-    /// Forgets scrapes that do not come any more, and gives whether there were some.
+    /// Removes the errors of queries that are no longer scraped, and returns whether there were any.
     pub fn forget(&mut self) -> bool {
         let before = self.of_scrapes.len();
         self.of_scrapes.retain(|_, (_, at)| at.elapsed() < FORGOTTEN_AFTER);
         self.of_scrapes.len() < before
     }
 
-    /// Forgets what was wrong with other arguments.
+    /// Clears the errors of the previous arguments.
     pub fn clear(&mut self) {
         (self.refused, self.ended) = (None, None);
         self.of_scrapes.clear();
     }
 
-    /// Says all that is wrong, in the log when it is new. `own` is what does not work with these arguments.
+    /// Reports all errors as health, and logs them if they changed. `own` describes features that are
+    /// unavailable with the current arguments.
     pub fn tell(&mut self, id: &str, own: Option<String>, health: &HealthCell) {
         let lacking = self.of_scrapes.values().flat_map(|(lacking, _)| lacking).cloned();
         let faults: Vec<String> = self.refused.iter().chain(&self.ended).cloned().collect();

@@ -1,11 +1,11 @@
-//! Families as text 0.0.4 and as OpenMetrics 1.0, the way `expfmt` writes them.
+//! Encodes metric families in text format 0.0.4 and OpenMetrics 1.0, matching the output of `expfmt`.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use super::family::{Family, Kind, Metric, Points};
 
-/// The text format.
+/// Encodes families in the text format.
 #[must_use]
 pub fn text(families: &[Family]) -> String {
     let mut page = Page { out: String::new(), open_metrics: false };
@@ -13,7 +13,8 @@ pub fn text(families: &[Family]) -> String {
     page.out
 }
 
-/// OpenMetrics; none if a histogram has fractional counts, which it does not allow.
+/// Encodes families as OpenMetrics. Returns `None` if a histogram has fractional counts, which OpenMetrics
+/// does not allow.
 #[must_use]
 pub fn open_metrics(families: &[Family]) -> Option<String> {
     let mut page = Page { out: String::new(), open_metrics: true };
@@ -23,7 +24,8 @@ pub fn open_metrics(families: &[Family]) -> Option<String> {
         {
             return None;
         }
-        // A counter's family has no suffix, its samples have; without it, it can be no counter here.
+        // In OpenMetrics, a counter's samples end in `_total` but its family name does not. A counter without
+        // the suffix is written with the type `unknown`.
         let is_counter = family.kind == Some(Kind::Counter);
         let described = family
             .name
@@ -132,7 +134,7 @@ impl Page {
     }
 
     fn value(&mut self, value: f64) {
-        // Most are small whole numbers.
+        // Most values are small whole numbers.
         if value.fract() == 0.0 && value.abs() < 1e6 {
             let end = if self.open_metrics { ".0" } else { "" };
             let _ = write!(self.out, "{}{end}", value as i64);
