@@ -1,4 +1,4 @@
-//! APIs that answer in JSON.
+//! A client for JSON APIs.
 
 use std::time::Duration;
 
@@ -9,33 +9,33 @@ use url::Url;
 use crate::headers::sensitive;
 use crate::{Answer, Client, HttpUrl, NoAnswer};
 
-/// Pages of one list, far above what a service has.
+/// The maximum number of pages per list, far more than any service returns.
 const MAX_PAGES: usize = 10_000;
 
-/// An API at an address.
+/// A JSON API at a base URL.
 #[derive(Clone)]
 pub struct Api {
-    /// How it is asked.
+    /// The HTTP client.
     pub client: Client,
-    /// Where it is.
+    /// The base URL.
     pub url: HttpUrl,
-    /// What each request says besides.
+    /// Additional headers for every request.
     pub headers: Vec<(HeaderName, String)>,
 }
 
-/// Why there is no answer.
+/// An error from an API request.
 #[derive(Debug, thiserror::Error)]
 pub enum Missing {
-    /// The service gives none.
+    /// The request failed or was rejected.
     #[error(transparent)]
     NoAnswer(#[from] NoAnswer),
-    /// It is none that can be read.
+    /// The request could not be built, or the response could not be used.
     #[error("{0}")]
     NoJson(String),
 }
 
 impl Api {
-    /// The URL of a path below the address, each part of which is any text.
+    /// Appends `path` to the base URL, percent-encoding each segment.
     #[must_use]
     pub fn below(&self, path: &[&str], query: &str) -> Url {
         let mut url = self.url.parsed().clone();
@@ -46,20 +46,20 @@ impl Api {
         url
     }
 
-    /// What is at a path below the address, each part of which is any text.
+    /// Fetches the JSON at `path` under the base URL. Each segment is percent-encoded.
     ///
     /// # Errors
-    /// There is no answer in time, or it is no JSON.
+    /// Fails if the request fails or times out, or the response is not JSON.
     pub async fn get(&self, path: &[&str], query: &str, limit: Duration) -> Result<Value, Missing> {
         self.at(uri(&self.below(path, query))?, limit).await.map(|(_, value)| value)
     }
 
-    /// A list whose pages name the next one: `next` finds it, given the page's own URL, its headers and what
-    /// it says. `limit` is for each page.
+    /// Fetches all pages of a list. `next` returns the URL of the next page, given the current page's URL,
+    /// response and JSON. The timeout `limit` applies to each page.
     ///
     /// # Errors
-    /// One page can't be had, as half a list would take away what is in the other half; or the next page is
-    /// at another server, which shall not see the credentials of this one.
+    /// Fails if any page fails, because a partial list would remove the missing items. Also fails if the next
+    /// page is on another host, which must not receive the credentials.
     pub async fn pages(
         &self,
         first: Url,
@@ -74,7 +74,8 @@ impl Api {
             match following {
                 None => return Ok(pages),
                 Some(next) if next.host() == url.host() => {
-                    // Scheme and port stay: a service behind a proxy may not know its own.
+                    // Keep the scheme and port, because a service behind a proxy may not know its external
+                    // ones.
                     url.set_path(next.path());
                     url.set_query(next.query());
                 }
@@ -87,16 +88,16 @@ impl Api {
         Err(Missing::NoJson(format!("{}: more than {MAX_PAGES} pages", url.path())))
     }
 
-    /// What is at a place that another answer has named, with the whole answer.
+    /// Fetches an absolute URL and returns the response with its parsed JSON.
     ///
     /// # Errors
-    /// There is no answer in time, or it is no JSON.
+    /// Fails if the request fails or times out, or the response is not JSON.
     pub async fn at(&self, url: Uri, limit: Duration) -> Result<(Answer, Value), Missing> {
         let path = url.path().to_owned();
         let mut request = Request::new(Default::default());
         *request.uri_mut() = url;
         for (name, value) in &self.headers {
-            // Tokens, as a rule, which other hosts do not get after a redirect.
+            // These are usually tokens. Marking them as sensitive removes them from redirects to other hosts.
             let value = sensitive(value)
                 .ok_or_else(|| Missing::NoJson(format!("the header {name} can't have its value")))?;
             request.headers_mut().insert(name, value);
@@ -112,7 +113,7 @@ fn uri(url: &Url) -> Result<Uri, Missing> {
     url.as_str().parse().map_err(|_| Missing::NoJson(format!("{} is no path", url.path())))
 }
 
-/// A URL with a parameter that is new, or has another value from now on.
+/// Returns the URL with a query parameter added or replaced.
 #[must_use]
 pub fn with_parameter(url: &Url, name: &str, value: &str) -> Url {
     let kept: Vec<(String, String)> =

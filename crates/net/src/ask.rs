@@ -1,4 +1,4 @@
-//! One question to an API and its whole answer: what discoveries and exporters that ask over HTTP share.
+//! Sends one API request and buffers its response. Shared by the discoveries and exporters that use HTTP.
 
 use std::fmt::Display;
 use std::time::Duration;
@@ -9,43 +9,43 @@ use http_body_util::Full;
 
 use crate::{Client, read_body};
 
-/// How much is shown of an answer that refuses.
+/// The maximum number of characters of an error response that are included in messages.
 const MAX_SHOWN: usize = 300;
-/// The longest answer, decoded: some hundred thousand machines.
+/// The maximum decoded response size, enough for several hundred thousand machines.
 const MAX_ANSWER: usize = 256 << 20;
 
-/// A successful answer.
+/// A successful response.
 #[derive(Clone, Debug)]
 pub struct Answer {
-    /// Its headers: where the next page is, how many questions are left.
+    /// The response headers, which may contain pagination links or rate limits.
     pub headers: HeaderMap,
-    /// What it says.
+    /// The decoded response body.
     pub body: Bytes,
 }
 
-/// Why there is none.
+/// An error from a request.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum NoAnswer {
-    /// The server refuses, or has nothing there.
+    /// The server responded with a status other than 2xx.
     #[error("{url}: {status}{}{said}", if .said.is_empty() { "" } else { ": " })]
     Refused {
-        /// What was asked, without what may be secret.
+        /// The request URL, without userinfo and query.
         url: String,
-        /// As which kind of refusal.
+        /// The response status.
         status: StatusCode,
-        /// The beginning of what it says.
+        /// The beginning of the response body.
         said: String,
     },
-    /// There was no answer, or a part of one.
+    /// No complete response was received.
     #[error("{0}")]
     Failed(String),
 }
 
 impl Client {
-    /// Sends a request and reads the answer, within `limit` for both.
+    /// Sends a request and reads the response. The timeout `limit` covers both.
     ///
     /// # Errors
-    /// Names the URL without userinfo and query. Any status but 2xx is an error.
+    /// Any status other than 2xx is an error. Messages contain the URL without userinfo and query.
     pub async fn ask(&self, request: Request<Full<Bytes>>, limit: Duration) -> Result<Answer, NoAnswer> {
         let url = crate::error::shown(request.uri());
         let failed = |error: &dyn Display| NoAnswer::Failed(format!("{url}: {error}"));
@@ -64,7 +64,7 @@ impl Client {
     }
 }
 
-/// The first characters, in one line.
+/// Returns the beginning of a body as a single line.
 fn beginning(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(&body[..body.len().min(4 * MAX_SHOWN)]);
     let mut text = text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -1,4 +1,4 @@
-//! Requests signed for AWS with credentials from wherever AWS' tools find them.
+//! Signs requests for AWS, with credentials from the same sources that the AWS tools use.
 
 mod chain;
 mod instance;
@@ -24,24 +24,24 @@ use chain::Chain;
 pub(crate) use instance::Instance;
 pub(crate) use sign::{Scope, host, sign};
 
-/// The first word of errors.
+/// The prefix of error messages.
 pub(crate) const WHO: &str = "sigv4";
-/// The service that is signed for if none is configured: Amazon Managed Service for Prometheus.
+/// The default service name in signatures: Amazon Managed Service for Prometheus.
 const DEFAULT_SERVICE: &str = "aps";
 /// Keys are renewed this long before they expire (30 to 60 seconds in Prometheus).
 const EARLY: Duration = Duration::from_secs(60);
 
-/// Keys for signing.
+/// AWS credentials for signing.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Keys {
     pub(crate) id: String,
     pub(crate) secret: Secret,
-    /// What temporary keys come with.
+    /// The session token of temporary credentials.
     pub(crate) session_token: Option<Secret>,
 }
 
 impl Keys {
-    /// A lease of these keys until `expiry`, in RFC 3339.
+    /// Creates a lease on these keys that ends at `expiry`, an RFC 3339 timestamp.
     fn until(self, expiry: Option<&str>) -> Result<Lease<Self>, StepError> {
         let Some(expiry) = expiry else { return Ok(Lease::new(self, None, EARLY)) };
         let at: Timestamp = expiry.parse().map_err(|_| failed(WHO, "the credentials' expiry is no time"))?;
@@ -53,22 +53,22 @@ impl Keys {
     }
 }
 
-/// The URL of a service: `monitoring`, `ec2`. As AWS' own tools, it goes by `AWS_ENDPOINT_URL` if that is set
-/// (<https://docs.aws.amazon.com/sdkref/latest/guide/feature-ss-endpoints.html>).
+/// Returns the URL of a service such as `monitoring` or `ec2`. As in the AWS tools, `AWS_ENDPOINT_URL`
+/// overrides it (<https://docs.aws.amazon.com/sdkref/latest/guide/feature-ss-endpoints.html>).
 #[must_use]
 pub fn endpoint(service: &str, region: &str) -> String {
     let given = std::env::var("AWS_ENDPOINT_URL").ok().filter(|url| !url.is_empty());
     // <https://docs.aws.amazon.com/general/latest/gr/rande.html>
     let suffix = if region.starts_with("cn-") { ".cn" } else { "" };
-    // One for all regions, which is signed for as the first of them.
+    // IAM has one global endpoint, whose requests are signed for the partition's first region.
     let place = if service == "iam" { String::new() } else { format!(".{region}") };
     given.unwrap_or_else(|| format!("https://{service}{place}.amazonaws.com{suffix}/"))
 }
 
-/// The region to ask: the configured one, that of the environment or the profile, or the instance's own.
+/// Resolves the region from the configuration, the environment, the profile or the instance metadata.
 ///
 /// # Errors
-/// None of them is known.
+/// Fails if none of them provides a region.
 pub async fn region(config: &SigV4Config) -> Result<String, String> {
     let chain = Chain::new(config, &ClientOptions::default()).map_err(|error| error.to_string())?;
     let own = |error: StepError| error.cause;
@@ -78,11 +78,11 @@ pub async fn region(config: &SigV4Config) -> Result<String, String> {
     }
 }
 
-/// Signs one request that no client of ours sends, such as a proof that another server passes on to AWS.
-/// Keys are looked for anew each time; a client with `sigv4` keeps them.
+/// Signs a request that this process does not send itself, such as a proof of identity that another server
+/// forwards to AWS. Unlike a client with `sigv4`, this does not cache credentials.
 ///
 /// # Errors
-/// There are no credentials or no region, or they can't be had now.
+/// Fails if the credentials or the region are missing or currently unavailable.
 pub async fn signed(
     request: Request<Full<Bytes>>,
     config: &SigV4Config,
@@ -102,25 +102,25 @@ pub(crate) struct Signer {
 }
 
 impl Signer {
-    /// Nothing is read or asked yet.
+    /// Creates the signer without reading files or sending requests.
     ///
     /// # Errors
-    /// The client for AWS' own services can't be built.
+    /// Fails if the HTTP clients for the AWS credential services cannot be built.
     pub(crate) fn new(config: &SigV4Config, options: &ClientOptions) -> Result<Self, ConfigError> {
         let service = if config.service_name.is_empty() { DEFAULT_SERVICE } else { &config.service_name };
         Ok(Self { chain: Chain::new(config, options)?, service: service.to_owned(), keys: Leased::new() })
     }
 
-    /// Assumes the configured role in such a session.
+    /// Sets the session options for assuming the configured role.
     pub(crate) fn with_session(mut self, session: &RoleSession) -> Self {
         self.chain.session = session.clone();
         self
     }
 
-    /// Adds the signature. The path is cleaned first, as a signature is for a clean one.
+    /// Signs a request. The path is normalized first, because the signature covers the normalized path.
     ///
     /// # Errors
-    /// There are no credentials or no region, or they can't be had now.
+    /// Fails if the credentials or the region are missing or currently unavailable.
     pub(crate) async fn sign(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
         let region = self.chain.region()?;
         let keys = self.keys.get(|_| true, || self.chain.keys()).await?;
@@ -129,7 +129,7 @@ impl Signer {
     }
 }
 
-/// What a body holds. It is in memory: there at once and whole.
+/// Returns the bytes of an in-memory body. This never waits.
 async fn bytes_of(body: &Full<Bytes>) -> Bytes {
     let Ok(collected) = body.clone().collect().await;
     collected.to_bytes()

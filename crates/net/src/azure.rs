@@ -1,5 +1,4 @@
-//! Tokens of Microsoft Entra ID (Azure AD): for an application with its secret, for a workload identity, or
-//! for the identity that Azure gives the machine.
+//! Microsoft Entra ID (Azure AD) tokens for a client secret, a workload identity or a managed identity.
 
 mod identity;
 
@@ -19,18 +18,19 @@ use crate::lease::{Lease, Leased};
 use crate::token::{self, Token, ask, failed, form};
 use identity::MachineIdentity;
 
-/// The first word of errors.
+/// The prefix of error messages.
 const WHO: &str = "azuread";
-/// Where Azure's webhook puts the service account's token (`DefaultWorkloadIdentityTokenPath` in Prometheus).
+/// The path at which Azure's webhook mounts the service account token (`DefaultWorkloadIdentityTokenPath` in
+/// Prometheus).
 const TOKEN_FILE: &str = "/var/run/secrets/azure/tokens/azure-identity-token";
 /// RFC 7523 §2.2.
 const ASSERTION_TYPE: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer";
 
-/// Fetches and keeps a token.
+/// Fetches and caches an access token.
 pub(crate) struct AzureTokens {
     config: AzureAdConfig,
     scope: String,
-    /// Of the token server, without a slash at the end.
+    /// The base URL of the token server, without a trailing slash.
     authority: String,
     client: Client,
     machine: MachineIdentity,
@@ -38,18 +38,18 @@ pub(crate) struct AzureTokens {
     known: Leased<HeaderValue>,
 }
 
-/// How an application shows that it is what it says.
+/// The credential that an application authenticates with.
 enum Proof {
     Secret(Secret),
-    /// A token in a file, which is read anew each time.
+    /// The path of a token file, which is read for each token request.
     TokenFile(String),
 }
 
 impl AzureTokens {
-    /// Nothing is read or asked yet.
+    /// Creates the token source without reading files or sending requests.
     ///
     /// # Errors
-    /// The client for the token server can't be built.
+    /// Fails if the HTTP client for the token server cannot be built.
     pub(crate) fn new(config: &AzureAdConfig, options: &ClientOptions) -> Result<Self, ConfigError> {
         let http = HttpClientConfig { proxy: ProxyConfig::of_environment(), ..HttpClientConfig::default() };
         let options =
@@ -67,11 +67,11 @@ impl AzureTokens {
         })
     }
 
-    /// The `Authorization` header with a token that is still valid. Renewed at half of its lifetime, as in
-    /// Prometheus.
+    /// Returns the `Authorization` header with a valid token. As in Prometheus, the token is renewed after
+    /// half of its lifetime.
     ///
     /// # Errors
-    /// No token can be had.
+    /// Fails if no token can be obtained.
     pub(crate) async fn header(&self) -> Result<HeaderValue, StepError> {
         let fetch = || async {
             let token = self.fetch().await?;
@@ -105,8 +105,8 @@ impl AzureTokens {
         self.of_environment(tenant).await
     }
 
-    /// As Azure's own libraries go about it (`DefaultAzureCredential`), but for certificates, passwords and
-    /// developers' tools.
+    /// Follows the Azure SDK's `DefaultAzureCredential`, without support for certificates, passwords and
+    /// developer tools.
     async fn of_environment(&self, tenant: &str) -> Result<Token, StepError> {
         let variable = |name| self.environment.get(name);
         let client = variable("AZURE_CLIENT_ID");
@@ -153,7 +153,7 @@ fn federated(path: &str) -> Result<Secret, StepError> {
         .map_err(|error| failed(WHO, format!("token_file_path: {error}")))
 }
 
-/// The token server of a cloud.
+/// Returns the token server of a cloud.
 const fn authority(cloud: AzureCloud) -> &'static str {
     match cloud {
         AzureCloud::Public => "https://login.microsoftonline.com",
@@ -162,7 +162,7 @@ const fn authority(cloud: AzureCloud) -> &'static str {
     }
 }
 
-/// What tokens are asked for: Azure Monitor in a cloud.
+/// Returns the default scope, which is the cloud's Azure Monitor.
 const fn scope(cloud: AzureCloud) -> &'static str {
     match cloud {
         AzureCloud::Public => "https://monitor.azure.com//.default",
@@ -171,7 +171,7 @@ const fn scope(cloud: AzureCloud) -> &'static str {
     }
 }
 
-/// Metadata services answer at once or not at all.
+/// Kept short, because a metadata service responds immediately or not at all.
 const MACHINE_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[cfg(test)]

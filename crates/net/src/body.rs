@@ -1,4 +1,5 @@
-//! Bodies read into memory, decoded on the way and never beyond a bound, however small they were on the wire.
+//! Reads and decodes response bodies into memory. The size limit applies to the decoded data, however small
+//! the compressed body is.
 
 use std::error::Error as StdError;
 
@@ -11,38 +12,37 @@ use http_body_util::BodyExt;
 use crate::decode::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 use crate::error::chain;
 
-/// Why a body could not be read.
+/// An error from reading a body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
-    /// It is longer than the caller's limit, decoded or on the wire.
+    /// The decoded or encoded body exceeds the caller's limit.
     #[error("the body is larger than {limit} bytes")]
     TooLarge {
         /// The limit in bytes.
         limit: usize,
     },
-    /// `Content-Encoding` is none of `gzip`, `deflate` and `zstd`.
+    /// `Content-Encoding` is not `gzip`, `deflate` or `zstd`.
     #[error("unsupported content encoding {0:?}")]
     Encoding(Box<str>),
-    /// It can't be decoded.
+    /// The body cannot be decoded.
     #[error(transparent)]
     Decode(#[from] DecodeError),
-    /// The connection broke before the end.
+    /// The connection failed before the end of the body.
     #[error("the body broke off: {0}")]
     Broken(String),
 }
 
-/// How much longer than its content an encoded body may be: headers, checksums, incompressible data.
+/// How far an encoded body may exceed the limit, to allow for headers, checksums and incompressible data.
 const WIRE_SLACK: usize = 64 << 10;
-/// How much is allocated on the strength of a declaration alone.
+/// The maximum allocation based on `Content-Length` alone.
 const MAX_RESERVED: usize = 1 << 20;
-/// Compressed data is decoded in pieces of this size, and between them other tasks get their turn.
+/// Compressed data is decoded in chunks of this size, and the task can yield between chunks.
 const PIECE: usize = 8 << 10;
 
-/// Reads the body of `response`, at most `limit` bytes after decoding. Understands `gzip`, `deflate` and
-/// `zstd`.
+/// Reads the body of `response`, up to `limit` bytes after decoding. Supports `gzip`, `deflate` and `zstd`.
 ///
 /// # Errors
-/// It is too large, can't be decoded, or breaks off.
+/// Fails if the body is too large, cannot be decoded or is truncated.
 pub async fn read_body<B>(response: Response<B>, limit: usize) -> Result<Bytes, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
@@ -60,7 +60,7 @@ where
     }
     let mut decoder = Decoder::new(encoding);
     let mut output = vec![0; OUTPUT_BUFFER];
-    // Corrupt data may make no output for ever; then the wire is the bound.
+    // Corrupt data may never produce output, so the encoded size is limited too.
     let mut on_wire = 0_usize;
     while let Some(data) = next(&mut body).await? {
         on_wire = on_wire.saturating_add(data.len());
@@ -73,12 +73,12 @@ where
         }
     }
     if on_wire > 0 {
-        decoder.finish()?; // an empty body was not encoded, whatever its header says
+        decoder.finish()?; // an empty body is accepted with any encoding
     }
     Ok(sink.data.into())
 }
 
-/// The next piece of data.
+/// Returns the next data frame.
 async fn next<B>(body: &mut B) -> Result<Option<Bytes>, BodyError>
 where
     B: Body<Data = Bytes> + Unpin,
@@ -92,8 +92,8 @@ where
     Ok(None)
 }
 
-/// Reads away what is left of a body, so that its connection can be used again; a longer one costs the
-/// connection.
+/// Discards the rest of a body so that its connection can be reused. If more than `at_most` bytes remain, the
+/// connection is given up instead.
 pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, at_most: u64) {
     if body.size_hint().lower() > at_most {
         return;
@@ -106,14 +106,15 @@ pub(crate) async fn drain<B: Body<Data = Bytes> + Unpin>(mut body: B, at_most: u
     }
 }
 
-/// Collects up to a limit.
+/// A buffer with a size limit.
 struct Sink {
     data: Vec<u8>,
     limit: usize,
 }
 
 impl Sink {
-    /// What is declared need not come.
+    /// Checks `Content-Length` against the limit. Preallocation is capped, because the declared data may
+    /// never arrive.
     fn declare(&mut self, headers: &HeaderMap) -> Result<(), BodyError> {
         let declared = headers
             .get(CONTENT_LENGTH)
@@ -132,7 +133,7 @@ impl Sink {
         }
         let needed = self.data.len() + data.len();
         if needed > self.data.capacity() {
-            // Doubled as a vector does it, but never beyond the limit.
+            // Double the capacity like `Vec`, but never beyond the limit.
             let capacity = needed.max(self.data.capacity().saturating_mul(2)).min(self.limit);
             self.data.reserve_exact(capacity - self.data.len());
         }

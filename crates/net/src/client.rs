@@ -1,4 +1,4 @@
-//! The client: one per component or endpoint, shared by all of its requests.
+//! The HTTP client. Each component or endpoint has one, which all of its requests share.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -32,73 +32,71 @@ use crate::stream::Open;
 use crate::tls::TlsSource;
 use crate::url::decoded;
 
-/// What may be done with Google's token if a component does not say it, as in Prometheus: write to Cloud
-/// Monitoring.
+/// The default scope of Google tokens. As in Prometheus, it allows writing to Cloud Monitoring.
 pub(crate) const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/monitoring.write";
-/// What we call ourselves to servers.
+/// The default `User-Agent` header.
 pub const USER_AGENT: &str = concat!("collector/", env!("CARGO_PKG_VERSION"));
 
-/// So much of a redirect's body is read so that its connection can be used again (as in Go), and so long it
-/// may take.
+/// The size and time limits for draining a redirect's body so that its connection can be reused. The size is
+/// the same as in Go.
 const MAX_DRAINED: u64 = 2 << 10;
 const MAX_DRAINING: Duration = Duration::from_millis(100);
 
-/// How often a request is sent again that servers have not processed: at once, then after 1, 2, 4 … seconds,
-/// as Go's HTTP/2 client does.
+/// The maximum number of retries of a request that the server did not process. As in Go's HTTP/2 client, the
+/// first is immediate and the others follow after 1, 2, 4 … seconds.
 const MAX_REFUSED: u32 = 6;
 
-/// When a client speaks HTTP/2.
+/// When a client uses HTTP/2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Http2Use {
-    /// Never.
+    /// Only HTTP/1.1 is used.
     Never,
-    /// If the server takes it up over TLS.
+    /// HTTP/2 is used if the server selects it in the TLS handshake.
     Offered,
-    /// Without TLS as well, unasked ("prior knowledge", RFC 9113, 3.3): for gRPC.
+    /// HTTP/2 is also used without TLS, by prior knowledge (RFC 9113, 3.3), as gRPC requires.
     Always,
 }
 
-/// What a component decides about its client; the rest is configuration.
+/// Client settings that the component chooses, as opposed to those in the user's configuration.
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
     /// The `User-Agent` header of requests that have none.
     pub user_agent: &'static str,
-    /// Whether connections are kept for further requests.
+    /// Whether connections are reused.
     pub keep_alive: bool,
-    /// How long a connection is kept open without a request: 5 minutes, so that it outlives the usual scrape
-    /// intervals.
+    /// How long an idle connection stays open. The default of 5 minutes outlasts common scrape intervals.
     pub idle_timeout: Duration,
-    /// How many idle connections are kept per host: 1000, as in Prometheus.
+    /// The maximum number of idle connections per host. Defaults to 1000, as in Prometheus.
     pub max_idle_per_host: usize,
-    /// While more connections than this are open, idle or not, further ones are closed after one request:
-    /// 20,000, as in Prometheus.
+    /// While more connections than this are open, idle or not, connections are closed after their request.
+    /// Defaults to 20,000, as in Prometheus.
     pub max_kept: usize,
-    /// How long look-up, connecting and handshakes may take together.
+    /// The combined timeout for the DNS lookup, connecting and handshakes.
     pub connect_timeout: Duration,
-    /// How long [`Client::send`] may take, redirects included, until the head of the answer is there. `None`:
-    /// the caller sees to it.
+    /// The timeout of [`Client::send`] until the response head arrives, including redirects. With `None`, the
+    /// caller must enforce a timeout.
     pub timeout: Option<Duration>,
     /// Enables TCP keepalive and sets the timing of HTTP/2 pings, for responses that stream for a long time.
     /// With `None`, only HTTP/2 connections are probed, after 60 s.
     pub liveness: Option<Liveness>,
-    /// The largest read buffer of an HTTP/1.1 connection, in bytes; it also bounds the head of an answer. At
+    /// The maximum read buffer of an HTTP/1.1 connection in bytes, which also limits the response head. At
     /// least 8192.
     pub max_buffer: usize,
-    /// Whether a redirect is the answer if following it, as Go does, would leave out the request's body (301,
-    /// 302 and 303 to a POST).
+    /// Whether to return a redirect instead of following it when following would drop the request body, as Go
+    /// does for a 301, 302 or 303 response to a POST.
     pub keeps_body: bool,
-    /// When HTTP/2 is spoken, if `enable_http2` is not set.
+    /// When HTTP/2 is used if `enable_http2` is not set.
     pub http2: Http2Use,
-    /// The Unix socket that all connections go to, whatever the URL's host; for a Docker Engine, say.
+    /// A Unix socket, such as Docker's, that is used for all connections regardless of the URL's host.
     pub socket: Option<PathBuf>,
-    /// Whether each connection goes to one of the host's addresses by chance, and to no other
-    /// (`round_robin_dns` of remote write).
+    /// Whether each connection uses one randomly chosen address of the host, without fallback
+    /// (`round_robin_dns` in remote write).
     pub round_robin_dns: bool,
-    /// The name of the collector's own listener, if requests may go there.
+    /// The internal address of the collector's own HTTP server, if requests may go there.
     pub internal: Option<InternalAddress>,
-    /// What a token of Google Cloud shall be good for; writing to Cloud Monitoring, as in Prometheus.
+    /// The scope of Google Cloud tokens. Defaults to writing to Cloud Monitoring, as in Prometheus.
     pub google_scope: &'static str,
-    /// The variables that name proxies and credentials.
+    /// The environment variables that configure proxies and credentials.
     pub environment: Environment,
 }
 
@@ -148,18 +146,18 @@ impl fmt::Debug for Client {
 }
 
 impl Client {
-    /// A client with these arguments. Nothing is read or connected yet, so files may come later.
+    /// Creates a client. No files are read and no connections are opened, so the files need not exist yet.
     ///
     /// # Errors
-    /// An argument can't work or is not supported; the error names it.
+    /// Fails if an argument is unusable or unsupported. The error names the argument.
     pub fn new(config: &HttpClientConfig, options: ClientOptions) -> Result<Self, ConfigError> {
         Self::with_cloud_auth(config, &CloudAuthConfig::default(), options)
     }
 
-    /// A client that authenticates as a cloud wants it, if `cloud` says so.
+    /// Creates a client that uses the cloud provider authentication in `cloud`, if any is configured.
     ///
     /// # Errors
-    /// As for [`Client::new`].
+    /// See [`Client::new`].
     pub fn with_cloud_auth(
         config: &HttpClientConfig,
         cloud: &CloudAuthConfig,
@@ -193,15 +191,16 @@ impl Client {
         })))
     }
 
-    /// Sends a request to an absolute URL and gives the head of the answer; its body is still to be read.
-    /// Headers and credentials of the configuration are added; an `Authorization` header or userinfo in the
-    /// URL goes before them. Redirects are followed until ten requests have been made; credentials,
-    /// configured headers, and headers whose values are marked as sensitive are sent to the request's host
-    /// and what is below it only.
+    /// Sends a request to an absolute URL and returns the response before its body is read.
+    ///
+    /// The configured headers and credentials are added. An `Authorization` header or userinfo in the URL
+    /// takes precedence over them. Redirects are followed for up to ten requests in total. Credentials,
+    /// configured headers and headers marked as sensitive are sent only to the original host and its
+    /// subdomains.
     ///
     /// # Errors
-    /// No answer came; the error names the step. Any status is an answer.
-    // Boxed, so that the way to the answer is compiled here and not in each crate that asks.
+    /// Fails if no response arrives. The error names the failed step. No HTTP status is an error.
+    // The future is boxed so that it is compiled once here instead of in every calling crate.
     pub fn send(&self, request: Request<Full<Bytes>>) -> BoxFuture<'_, Result<Response<AnswerBody>, Error>> {
         Box::pin(async move {
             let uri = request.uri().clone();
@@ -236,7 +235,8 @@ impl Inner {
                 _ => return Ok(response),
             };
             visited.push(parts.uri.clone());
-            // Who asks there needs no login, so that others may not lead there.
+            // Requests to the internal address bypass authentication, so other servers must not redirect to
+            // it.
             let own = self.connector.0.internal.as_ref();
             if own.is_some_and(|own| own.is_at(&next.uri) && !own.is_at(&visited[0])) {
                 let error = StepError::new(Step::Redirect, "it leads to the collector itself");
@@ -245,10 +245,10 @@ impl Inner {
             if visited.len() >= MAX_REQUESTS {
                 return Err(too_many(&visited, &next).at(&parts.uri));
             }
-            // A body that is not at its end then costs the connection.
+            // If the body is not drained in time, its connection is closed.
             let _ = tokio::time::timeout(MAX_DRAINING, drain(response.into_body(), MAX_DRAINED)).await;
             if !redirect::may_know_secrets(&visited[0], &next.uri) {
-                is_trusted = false; // and stays so, even if a later redirect leads back
+                is_trusted = false; // even if a later redirect returns to the original host
                 redirect::remove_secrets(&mut parts.headers);
             }
             if !next.keeps_body {
@@ -260,7 +260,7 @@ impl Inner {
         }
     }
 
-    /// One request and its answer, whatever connections are closed under it.
+    /// Sends one request, retrying if the connection was stale or the server did not process the request.
     async fn repeat(
         &self,
         parts: &Parts,
@@ -271,7 +271,8 @@ impl Inner {
         loop {
             match self.exchange(parts.clone(), body.clone(), is_trusted).await {
                 Ok(response) => return Ok(response),
-                // Each time an idle connection is used up, and a new one is not stale.
+                // This terminates: each attempt consumes an idle connection, and a new connection is never
+                // stale.
                 Err(failure) if failure.is_stale => {}
                 Err(failure) if failure.is_refused && refused < MAX_REFUSED => {
                     tokio::time::sleep(Duration::from_secs((1 << refused) / 2)).await;
@@ -322,7 +323,7 @@ fn too_many(visited: &[Uri], next: &Redirect) -> StepError {
     StepError::new(Step::Redirect, format!("stopped after {MAX_REQUESTS} redirects{circle}"))
 }
 
-/// Takes `user:password@` out of the URL, so that it is in no request line, and makes a header of it.
+/// Moves `user:password@` from the URL into a header, so that it never appears in a request line.
 fn take_userinfo(parts: &mut Parts) -> Result<Option<HeaderValue>, StepError> {
     let Some((userinfo, host)) =
         parts.uri.authority().and_then(|authority| authority.as_str().rsplit_once('@'))

@@ -1,4 +1,4 @@
-//! Who we are to a service of a cloud.
+//! Authentication with cloud providers.
 
 use bytes::Bytes;
 use http::header::AUTHORIZATION;
@@ -12,7 +12,7 @@ use crate::config::{CloudAuthConfig, HttpClientConfig};
 use crate::error::{ConfigError, StepError};
 use crate::google::GoogleTokens;
 
-/// The way of one of the clouds.
+/// A cloud provider's authentication method.
 pub(crate) enum Cloud {
     SigV4(Signer),
     AzureAd(AzureTokens),
@@ -20,7 +20,7 @@ pub(crate) enum Cloud {
 }
 
 impl Cloud {
-    /// The one that is configured, if any is.
+    /// Creates the configured method, if there is one.
     pub(crate) fn new(
         config: &HttpClientConfig,
         cloud: &CloudAuthConfig,
@@ -37,10 +37,10 @@ impl Cloud {
         })
     }
 
-    /// Adds a signature or a token to a request, in place of any `Authorization` header that it has.
+    /// Adds a signature or token to a request, replacing any `Authorization` header.
     ///
     /// # Errors
-    /// Keys or a token can't be had.
+    /// Fails if the keys or the token cannot be obtained.
     pub(crate) async fn authorize(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
         match self {
             Self::SigV4(signer) => signer.sign(request, body).await,

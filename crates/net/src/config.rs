@@ -1,4 +1,4 @@
-//! The arguments of every HTTP client, as Alloy names and checks them.
+//! The arguments shared by all HTTP clients, with the same names and validation as in Alloy.
 
 mod cloud;
 mod further;
@@ -21,39 +21,40 @@ pub use tls::{TlsConfig, TlsVersion};
 
 use crate::headers;
 
-/// How to reach an HTTP server: credentials, TLS, proxies, headers. Squash it into a component's arguments.
+/// HTTP client settings: authentication, TLS, proxies and headers. At most one authentication method may be
+/// set.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "HttpClientConfig::validate")]
 pub struct HttpClientConfig {
-    /// Authenticates with user name and password.
+    /// Authenticates with a user name and password (HTTP basic authentication).
     #[syntax(block)]
     pub basic_auth: Option<BasicAuth>,
-    /// Authenticates with any other `Authorization` header.
+    /// Authenticates with a custom scheme and credentials in the `Authorization` header.
     #[syntax(block)]
     pub authorization: Option<Authorization>,
-    /// Authenticates with a token that OAuth 2.0 gives for client credentials.
+    /// Authenticates with a token from the OAuth 2.0 client credentials flow.
     #[syntax(block)]
     pub oauth2: Option<OAuth2Config>,
     /// Bearer token to authenticate with.
     pub bearer_token: Secret,
     /// File containing a bearer token to authenticate with. It is read again when it changes.
     pub bearer_token_file: String,
-    /// Which proxy to use.
+    /// Proxy settings.
     #[syntax(squash)]
     pub proxy: ProxyConfig,
     /// TLS settings for connections to the server.
     #[syntax(block)]
     pub tls_config: TlsConfig,
-    /// Whether redirects returned by the server should be followed. Credentials are not sent on to other
-    /// hosts.
+    /// Whether to follow HTTP redirects. Credentials are sent only to the original host and its subdomains.
     #[syntax(default = true)]
     pub follow_redirects: bool,
-    /// Whether HTTP/2 is offered over TLS. If it is not set, the component decides: yes, except for
+    /// Whether to offer HTTP/2 on TLS connections. If unset, HTTP/2 is offered by all components except
     /// `prometheus.remote_write`.
     pub enable_http2: Option<bool>,
-    /// Custom HTTP headers to be sent along with each request. The map key is the header name.
+    /// Additional headers for every request, as a map from header name to values. Reserved headers such as
+    /// `Authorization` and `Host` are not allowed.
     pub http_headers: BTreeMap<String, Vec<Secret>>,
-    /// What only some components have arguments for.
+    /// Settings that only some components expose as arguments.
     #[syntax(squash)]
     pub further: Further,
 }
@@ -91,10 +92,11 @@ impl HttpClientConfig {
         headers::parse(&self.http_headers).map(drop)
     }
 
-    /// [`TlsConfig::check_for_client`] for the server, and for the one that gives tokens.
+    /// Runs [`TlsConfig::check_for_client`] on the TLS settings for the server and for the OAuth 2.0 token
+    /// server.
     ///
     /// # Errors
-    /// Names the argument that can't be used.
+    /// The message names the unusable argument.
     pub fn check_tls(&self) -> Result<(), String> {
         if let Some(oauth2) = &self.oauth2 {
             oauth2.tls_config.check_for_client().map_err(|error| format!("oauth2: {error}"))?;
@@ -102,7 +104,7 @@ impl HttpClientConfig {
         self.tls_config.check_for_client()
     }
 
-    /// Whether a way to authenticate is configured.
+    /// Whether an authentication method is configured.
     #[must_use]
     pub fn authenticates(&self) -> bool {
         let has_token = !self.bearer_token.is_empty() || !self.bearer_token_file.is_empty();
@@ -110,7 +112,7 @@ impl HttpClientConfig {
     }
 }
 
-/// User name and password.
+/// Authenticates with a user name and password (HTTP basic authentication).
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "BasicAuth::validate")]
 pub struct BasicAuth {
@@ -131,16 +133,16 @@ impl BasicAuth {
     }
 }
 
-/// A scheme and its credentials.
+/// Authenticates with a custom scheme and credentials in the `Authorization` header.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Authorization::validate")]
 pub struct Authorization {
-    /// Authorization type, for example, "Bearer".
+    /// Authorization scheme, such as `Bearer`. `Basic` is not allowed; use `basic_auth` instead.
     #[syntax(name = "type", default = "Bearer")]
     pub scheme: String,
-    /// Secret value.
+    /// Credentials that follow the scheme in the header. Cannot be combined with `credentials_file`.
     pub credentials: Secret,
-    /// File containing the secret value. It is read again when it changes.
+    /// Path of a file that contains the credentials. The file is reread when it changes.
     pub credentials_file: String,
 }
 

@@ -1,5 +1,5 @@
-//! Opens connections step by step, so that an error can say which step failed: look up, connect, ask the
-//! proxy, TLS.
+//! Opens connections in separate steps (DNS, TCP, proxy and TLS), so that errors can name the step that
+//! failed.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -31,20 +31,20 @@ use crate::tls::{TlsSource, explain};
 #[derive(Clone)]
 pub(crate) struct Connector(pub(crate) Arc<Parts>);
 
-/// What connections are made with.
+/// The settings and shared state of a connector.
 pub(crate) struct Parts {
     pub(crate) tls: TlsSource,
     pub(crate) proxy: Option<Proxy>,
-    /// Where all connections go, if not over the network.
+    /// The Unix socket for all connections, if one is set.
     pub(crate) socket: Option<PathBuf>,
-    /// Whether HTTP/2 is spoken without TLS.
+    /// Whether HTTP/2 is used without TLS.
     pub(crate) is_http2: bool,
-    /// For look-up, connecting and handshakes together.
+    /// The combined timeout for the DNS lookup, connecting and handshakes.
     pub(crate) timeout: Duration,
     /// The settings of TCP keepalive, if it is enabled.
     pub(crate) liveness: Option<Liveness>,
     pub(crate) internal: Option<InternalAddress>,
-    /// Whether each connection goes to one of the host's addresses by chance.
+    /// Whether each connection uses a randomly chosen address of the host.
     pub(crate) round_robin_dns: bool,
     pub(crate) resolver: Arc<Resolver>,
     pub(crate) open: Open,
@@ -54,7 +54,7 @@ impl Connector {
     /// Opens a connection for requests to `uri`.
     ///
     /// # Errors
-    /// The step that failed, or that there was no connection in time.
+    /// Returns the step that failed, or a timeout.
     pub(crate) async fn connect(&self, uri: &Uri) -> Result<Stream, StepError> {
         let (timeout, deadline) = (self.0.timeout, Instant::now() + self.0.timeout);
         tokio::time::timeout_at(deadline, self.0.open(uri, deadline)).await.unwrap_or_else(|_| {
@@ -91,7 +91,7 @@ impl Parts {
         Ok(Stream::new(Box::new(io), false, is_http2, self.open.clone()))
     }
 
-    /// A connection to the proxy, and a tunnel to the host in it if one is needed.
+    /// Connects to the proxy and, if needed, opens a tunnel to the host.
     async fn through(
         &self,
         route: &Route,
@@ -108,7 +108,7 @@ impl Parts {
         let mut io: Box<dyn Io> = match route.kind {
             Kind::Http | Kind::Socks5 => Box::new(io),
             Kind::Https => {
-                // Requests are written to the proxy as HTTP/1.1.
+                // Requests to the proxy always use HTTP/1.1.
                 let mut config = ClientConfig::clone(&*self.tls_config()?);
                 config.alpn_protocols = vec![b"http/1.1".to_vec()];
                 Box::new(self.handshake(io, &route.host, Arc::new(config)).await.map_err(of_proxy)?)
@@ -130,8 +130,8 @@ impl Parts {
         self.tls.current().map(|material| material.config).map_err(|error| StepError::new(Step::Tls, error))
     }
 
-    /// TLS with `host`, or with the name that is configured; a proxy's certificate must bear that one too, as
-    /// in Go.
+    /// Performs the TLS handshake with `host` or the configured server name. As in Go, a configured name also
+    /// applies to a proxy's certificate.
     pub(crate) async fn handshake<I: Io>(
         &self,
         io: I,
@@ -177,7 +177,8 @@ impl Parts {
         }
         let unknown = |error: &dyn Display| StepError::new(Step::Dns, format!("{host}: {error}"));
         if host.contains('%') {
-            // Not a name: the system knows the number of its zone.
+            // This is an IPv6 address with a zone, which only the system resolver can map to an interface
+            // index.
             let addresses: Vec<_> =
                 tokio::net::lookup_host((host, port)).await.map_err(|error| unknown(&error))?.collect();
             return dial(&addresses, deadline).await;
@@ -192,11 +193,11 @@ impl Parts {
     }
 }
 
-/// Whether connections to other machines fail.
+/// Whether connections are restricted to loopback.
 static STAYS_HERE: AtomicBool = AtomicBool::new(false);
 
-/// Connections of this process to other machines fail from now on: for tests that run configurations with the
-/// addresses of real services.
+/// Makes all further connections to other machines fail. For tests that run configurations with the addresses
+/// of real services.
 pub fn stay_here() {
     STAYS_HERE.store(true, Ordering::Relaxed);
 }
@@ -205,8 +206,8 @@ fn is_here(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// Host and port of a URL, without brackets and with the zone of an IPv6 address as the system wants it
-/// (`fe80::1%eth0`).
+/// Returns the host and port of a URL. An IPv6 address loses its brackets, and its zone is in the system's
+/// notation (`fe80::1%eth0`).
 fn host_and_port(uri: &Uri) -> Result<(Cow<'_, str>, u16), StepError> {
     let host = uri
         .host()
@@ -214,7 +215,7 @@ fn host_and_port(uri: &Uri) -> Result<(Cow<'_, str>, u16), StepError> {
         .ok_or_else(|| StepError::new(Step::Request, "the URL has no host"))?;
     let port = uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 });
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    // In a URL, `%` stands as `%25` (RFC 6874); people write it as it is, too.
+    // RFC 6874 encodes `%` as `%25` in URLs, but users also write it unencoded.
     let host = if host.contains("%25") { host.replacen("%25", "%", 1).into() } else { host.into() };
     Ok((host, port))
 }
@@ -233,8 +234,8 @@ mod tests {
     use super::*;
     use crate::config::TlsConfig;
 
-    /// A host with two addresses, of which `answering` are listened on. Gives how to connect to it, its port,
-    /// and the listeners.
+    /// Sets up a host with two addresses and listens on those selected by `answering`. Returns the connector
+    /// parts, the port and the listeners.
     async fn host(answering: [bool; 2], round_robin_dns: bool) -> (Parts, u16, [Option<TcpListener>; 2]) {
         let ips: [IpAddr; 2] = [[127, 0, 0, 1].into(), [127, 0, 0, 2].into()];
         let first = TcpListener::bind((ips[0], 0)).await.unwrap();
@@ -255,7 +256,7 @@ mod tests {
         (parts, port, [Some(first).filter(|_| answering[0]), Some(second).filter(|_| answering[1])])
     }
 
-    /// Connects many times. Gives which of the addresses took it.
+    /// Connects repeatedly and returns which addresses accepted a connection.
     async fn taken(parts: &Parts, port: u16) -> [bool; 2] {
         let mut taken = [false; 2];
         for _ in 0..40 {

@@ -1,10 +1,9 @@
-//! A connection, and the answers that come on it.
+//! Client connections and their response bodies.
 //!
-//! With HTTP/1.1 a connection serves one request at a time, so it needs no task of its own: whoever waits for
-//! the answer, or reads its body, drives it. That saves two changes of tasks for each piece that comes, which
-//! for small answers cost more than reading them. And between requests only the stream is kept: hyper's
-//! buffers, 16 KiB and more, are taken anew for each. An HTTP/2 connection serves many requests at once and
-//! has its task.
+//! An HTTP/1.1 connection serves one request at a time, so the task that awaits the response or reads the
+//! body drives it. This saves two task switches per chunk, which cost more than reading a small response.
+//! Between requests only the stream is kept, and hyper's buffers (16 KiB or more) are allocated per request.
+//! An HTTP/2 connection multiplexes requests and has its own task.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -23,25 +22,24 @@ use crate::http2::Running;
 use crate::pool::Place;
 use crate::stream::Stream;
 
-/// So many headers an answer can have: far more than servers send, as Go's client has no bound on their
-/// number. While a head is read, room for each takes 64 bytes.
+/// The maximum number of response headers. It is generous because Go's client has no such limit. Each slot
+/// takes 64 bytes while the head is parsed.
 const MAX_HEADERS: usize = 1000;
 
 /// An HTTP/1.1 connection that serves a request.
 pub(crate) struct Http1 {
     sender: http1::SendRequest<Full<Bytes>>,
-    /// None when it has come to its end. It is dropped then, as that is what tells those who wait for
-    /// something of it.
+    /// `None` once the connection has ended. Dropping the driver is what wakes the tasks that wait on it.
     driver: Option<http1::Connection<Heads, Full<Bytes>>>,
 }
 
-/// No answer came.
+/// An error that occurred before a response arrived.
 pub(crate) struct Unanswered {
     pub(crate) error: hyper::Error,
-    /// The request was not sent, not even in part.
+    /// Whether no part of the request was sent.
     pub(crate) is_unsent: bool,
-    /// The server says that it has not processed it, so that it may be sent again whatever it does (RFC 9113,
-    /// 8.7).
+    /// Whether the server reported that it did not process the request, which makes any request safe to retry
+    /// (RFC 9113, 8.7).
     pub(crate) is_refused: bool,
 }
 
@@ -53,7 +51,7 @@ impl Http1 {
         Ok(Box::new(Self { sender, driver: Some(driver) }))
     }
 
-    /// Sends a request and waits for the head of its answer.
+    /// Sends a request and waits for the response head.
     pub(crate) async fn exchange(
         &mut self,
         request: Request<Full<Bytes>>,
@@ -70,37 +68,37 @@ impl Http1 {
         })
     }
 
-    /// Lets the connection read and write what it can.
+    /// Polls the connection to make progress on reads and writes.
     fn drive(&mut self, context: &mut Context<'_>) {
         if let Some(driver) = &mut self.driver
             && Pin::new(driver).poll(context).is_ready()
         {
-            self.driver = None; // if with an error, that has reached whoever waits for the answer
+            self.driver = None; // any error has been delivered to the response future
         }
     }
 
-    /// The stream, if it can serve another request: the answer has come to its end, nothing follows it, and
-    /// the server keeps it open.
+    /// Returns the stream if it can be reused: the response is complete, no extra data follows, and the
+    /// server keeps it open.
     fn into_free_stream(mut self) -> Option<Stream> {
         self.drive(&mut Context::from_waker(Waker::noop()));
-        // Ready: hyper has written all of the last request, as streams write vectored and so nothing is
-        // copied into a buffer of its own.
+        // A ready sender means that the last request was fully written. The streams support vectored writes,
+        // so hyper keeps no copy in its own buffer.
         let parts = self.driver.filter(|_| self.sender.is_ready())?.into_parts();
         parts.io.into_stream().filter(|_| parts.read_buf.is_empty())
     }
 }
 
-/// The body of an answer. Reading it to its end frees its connection for further requests; dropping it before
-/// closes an HTTP/1.1 connection.
+/// A response body. Reading it to the end frees the connection for reuse. Dropping it earlier closes an
+/// HTTP/1.1 connection.
 pub struct AnswerBody {
     incoming: Source,
-    /// What it holds until its end.
+    /// The connection resource that is held until the body ends.
     held: Option<Held>,
 }
 
 enum Source {
     Incoming(Incoming),
-    /// From the collector itself.
+    /// A response generated inside the collector.
     Own(Full<Bytes>),
 }
 
@@ -130,9 +128,9 @@ impl Source {
 }
 
 enum Held {
-    /// The connection that it comes on, and where that goes afterwards.
+    /// The HTTP/1.1 connection, and the pool entry to return it to.
     Connection(Box<Http1>, Place),
-    /// A place on an HTTP/2 connection.
+    /// A stream slot on an HTTP/2 connection.
     Place(#[expect(dead_code, reason = "it counts until it is dropped")] Running),
 }
 
@@ -141,7 +139,7 @@ impl AnswerBody {
         Self::holding(incoming, Held::Connection(connection, place))
     }
 
-    /// The body of an answer on an HTTP/2 connection, which has a task of its own.
+    /// Creates the body of an HTTP/2 response, whose connection has its own task.
     pub(crate) fn of_http2(incoming: Incoming, place: Running) -> Self {
         Self::holding(incoming, Held::Place(place))
     }
@@ -168,14 +166,14 @@ impl AnswerBody {
 }
 
 impl From<Incoming> for AnswerBody {
-    /// The body of an answer whose connection somebody else drives.
+    /// Wraps a body whose connection is driven elsewhere.
     fn from(incoming: Incoming) -> Self {
         Self { incoming: Source::Incoming(incoming), held: None }
     }
 }
 
 impl From<Bytes> for AnswerBody {
-    /// The body of an answer that came without a connection.
+    /// Wraps a body that was produced without a connection.
     fn from(body: Bytes) -> Self {
         Self { incoming: Source::Own(body.into()), held: None }
     }
@@ -228,7 +226,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_is_closed_before_the_request_is_seen_says_so_at_once() {
-        // As after a FIN: there is nothing to read any more, and writing works.
+        // Simulate a received FIN: reads return EOF, and writes succeed.
         let half_closed = tokio::io::join(tokio::io::empty(), tokio::io::sink());
         let mut connection =
             Http1::new(Stream::new(Box::new(half_closed), false, false, Open::new(0)), 8192).await.unwrap();

@@ -1,5 +1,5 @@
-//! Who we are to a server: what goes into the `Authorization` header. Files are read again when they change,
-//! so a rotated secret needs no reload.
+//! Builds the `Authorization` header. Credential files are reread when they change, so rotating a secret
+//! needs no reload.
 
 use std::path::Path;
 
@@ -29,7 +29,7 @@ pub(crate) enum SecretSource {
 }
 
 impl SecretSource {
-    /// `argument` names the file's argument in errors.
+    /// Creates the source. `argument` is the name of the file argument, for error messages.
     pub(crate) fn new(inline: &Secret, argument: &'static str, file: &str) -> Self {
         if file.is_empty() {
             Self::Inline(without_line_end(inline))
@@ -48,16 +48,15 @@ impl SecretSource {
     }
 }
 
-/// A secret that ends in a line break is the content of a file, as that of `local.file`, and is trimmed like
-/// one that is named. Any other is what the user wrote, spaces and all.
+/// Trims a secret that ends in a line break, since it is presumably file content, such as from `local.file`.
+/// Any other secret is used exactly as written, including spaces.
 #[must_use]
 pub fn without_line_end(secret: &Secret) -> Secret {
     let text = secret.expose();
     if text.ends_with(['\n', '\r']) { Secret::new(text.trim()) } else { secret.clone() }
 }
 
-/// What a variable of the environment says, or the file that the variable with `_FILE` at its end names,
-/// which comes first.
+/// Reads a secret from the file named by `<variable>_FILE`, or else from the environment variable itself.
 #[must_use]
 pub fn secret_of(variable: &str) -> Option<Secret> {
     let given = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -65,15 +64,15 @@ pub fn secret_of(variable: &str) -> Option<Secret> {
     file.or_else(|| given(variable).map(Secret::new))
 }
 
-/// The secret that a file has, however it was saved.
+/// Reads a secret from a file, regardless of its text encoding and surrounding whitespace.
 ///
 /// # Errors
-/// Names the file and why it can't be read.
+/// The message names the file and the cause.
 pub fn secret_in(path: &str) -> Result<Secret, String> {
     read_secret(Path::new(path)).map(|(_, secret)| secret)
 }
 
-/// Where the header comes from.
+/// The source of the `Authorization` header.
 pub(crate) enum Credentials {
     None,
     Basic {
@@ -131,11 +130,11 @@ impl Credentials {
         Ok(Self::Scheme { scheme: "Bearer".to_owned(), secret })
     }
 
-    /// Adds to a request what shows who we are. One that has an `Authorization` header keeps it, but for
-    /// those of the clouds.
+    /// Adds credentials to a request. An existing `Authorization` header is kept, except with cloud provider
+    /// authentication.
     ///
     /// # Errors
-    /// A secret can't be read or a token not be had.
+    /// Fails if a secret cannot be read or a token cannot be obtained.
     #[cfg_attr(not(feature = "all"), allow(unused_variables, reason = "only clouds sign the body"))]
     pub(crate) async fn authorize(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
         let header = match self {
@@ -146,7 +145,8 @@ impl Credentials {
             Self::Basic { username, password } => basic(username, password.secret()?.expose()),
             Self::Scheme { scheme, secret } => {
                 let secret = secret.secret()?;
-                // `Bearer` alone is malformed (RFC 6750, 2.1). Another `type` alone may be the key itself.
+                // `Bearer` without a token is malformed (RFC 6750, 2.1). Any other `type` may itself be the
+                // key.
                 if secret.expose().is_empty() && scheme.eq_ignore_ascii_case("Bearer") {
                     return Ok(());
                 }
@@ -163,10 +163,10 @@ impl Credentials {
     }
 }
 
-/// `Basic …`
+/// Builds a basic authentication header.
 pub(crate) fn basic(username: &str, password: &str) -> HeaderValue {
     let encoded = format!("Basic {}", STANDARD.encode(format!("{username}:{password}")));
-    // Base64 is always a valid value; the other arm can't be reached.
+    // Base64 is always a valid header value, so the fallback is unreachable.
     sensitive(&encoded).unwrap_or_else(|| HeaderValue::from_static("Basic"))
 }
 

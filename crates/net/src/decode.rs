@@ -1,5 +1,7 @@
-//! Decoding bodies while they come: `gzip`, `deflate`, `zstd`. A decoder gives pieces to a callback and keeps
-//! nothing of them, so the bound of a body is its caller's; what a decoder itself takes is bounded here.
+//! Streaming decoders for `gzip`, `deflate` and `zstd`.
+//!
+//! A decoder passes output chunks to a callback and does not retain them, so the caller must limit the body
+//! size. This module limits the decoder's own memory.
 
 mod deflate;
 mod gzip;
@@ -16,12 +18,12 @@ use gzip::Gunzip;
 pub use pushed::{BodyEncoding, UnpackError};
 use zstd::Unzstd;
 
-/// The best size of an output buffer: large enough that most bodies need few steps, as each step copies 32
-/// KiB of history.
+/// The recommended output buffer size. Each decoding step copies 32 KiB of history, so the buffer is large
+/// enough for most bodies to need few steps.
 pub const OUTPUT_BUFFER: usize = 64 << 10;
 
-/// What changes a body: IANA's HTTP Content Coding Registry
-/// (https://www.iana.org/assignments/http-parameters), without `identity`.
+/// The codings in IANA's HTTP Content Coding Registry (<https://www.iana.org/assignments/http-parameters>),
+/// except `identity`.
 const CODINGS: [&str; 12] = [
     "aes128gcm",
     "br",
@@ -40,22 +42,22 @@ const CODINGS: [&str; 12] = [
 /// A content encoding that can be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Encoding {
-    /// None.
+    /// No encoding.
     Identity,
     /// `gzip`, RFC 1952.
     Gzip,
-    /// `deflate`: zlib, RFC 1950, and the bare deflate data of RFC 1951 that some servers send.
+    /// `deflate`: zlib (RFC 1950), or the raw deflate data (RFC 1951) that some servers send.
     Deflate,
     /// `zstd`, RFC 8878.
     Zstd,
 }
 
 impl Encoding {
-    /// The encoding that `Content-Encoding` names; none is `identity`, and so is what names no encoding, as
-    /// the `utf-8` of some servers.
+    /// Parses `Content-Encoding`. A missing header means `identity`, as does an unregistered value such as
+    /// the `utf-8` that some servers send.
     ///
     /// # Errors
-    /// It is one that cannot be decoded, or there are several; the text is the header's.
+    /// Returns the header value if the encoding is unsupported or there are several.
     pub fn of(headers: &HeaderMap) -> Result<Self, Box<str>> {
         let given = headers
             .get_all(header::CONTENT_ENCODING)
@@ -91,28 +93,28 @@ impl fmt::Display for Encoding {
     }
 }
 
-/// A body that is not what its encoding says.
+/// An error from decoding a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// It doesn't begin like this encoding.
+    /// The header is invalid for this encoding.
     #[error("{0}: invalid header")]
     Header(Encoding),
-    /// The compressed data is damaged.
+    /// The compressed data is corrupt.
     #[error("{0}: corrupt data")]
     Data(Encoding),
-    /// The data is not what was compressed.
+    /// The checksum does not match the decoded data.
     #[error("{0}: invalid checksum")]
     Checksum(Encoding),
-    /// The body ends too early.
+    /// The body is truncated.
     #[error("{0}: unexpected end of the body")]
     Truncated(Encoding),
-    /// Decoding would take more memory than it may: zstd's window is larger than 8 MiB (RFC 9659).
+    /// Decoding would exceed the memory limit, as with a zstd window above 8 MiB (RFC 9659).
     #[error("{0}: decoding it would take more memory than it may")]
     Memory(Encoding),
 }
 
-/// A decoder for one body after the other. `gzip` and `deflate` take about 50 KiB, `zstd` up to 8 MiB if the
-/// body asks for it.
+/// A reusable decoder. `gzip` and `deflate` use about 50 KiB, and `zstd` uses up to 8 MiB, depending on the
+/// body's window size.
 pub struct Decoder(State);
 
 enum State {
@@ -123,7 +125,7 @@ enum State {
 }
 
 impl Decoder {
-    /// A decoder that is ready for a body.
+    /// Creates a decoder.
     #[must_use]
     pub fn new(encoding: Encoding) -> Self {
         Self(match encoding {
@@ -134,7 +136,7 @@ impl Decoder {
         })
     }
 
-    /// What it decodes.
+    /// Returns the encoding that this decoder handles.
     #[must_use]
     pub const fn encoding(&self) -> Encoding {
         match self.0 {
@@ -145,7 +147,7 @@ impl Decoder {
         }
     }
 
-    /// Makes it ready for another body, wherever in the last one it is.
+    /// Resets the decoder for another body, even if the last one is incomplete.
     pub fn reset(&mut self) {
         match &mut self.0 {
             State::Identity => {}
@@ -155,11 +157,11 @@ impl Decoder {
         }
     }
 
-    /// Decodes the next bytes of the body through `output`, which must not be empty and holds nothing between
-    /// two calls. Pieces of at most its size go to `sink`.
+    /// Decodes the next bytes of the body and passes the result to `sink` in chunks. `output` is scratch
+    /// space that limits the chunk size. It must not be empty and holds no state between calls.
     ///
     /// # Errors
-    /// The body is damaged, or `sink` returned an error, which ends the body.
+    /// Fails if the body is corrupt or `sink` returns an error. Either ends the body.
     pub fn feed<E: From<DecodeError>>(
         &mut self,
         input: &[u8],
@@ -174,10 +176,10 @@ impl Decoder {
         }
     }
 
-    /// Notes the end of the body.
+    /// Checks that the body is complete.
     ///
     /// # Errors
-    /// It ends too early.
+    /// Fails if the body is truncated.
     pub fn finish(&self) -> Result<(), DecodeError> {
         let is_whole = match &self.0 {
             State::Identity => true,

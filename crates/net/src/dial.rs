@@ -1,5 +1,5 @@
-//! Opens TCP connections as Go's dialer does: the addresses of one family after the other, and a race with
-//! the other family if that takes longer than 300 ms or fails ("happy eyeballs", RFC 6555).
+//! Opens TCP connections like Go's dialer. The addresses of one family are tried in order, and the other
+//! family starts after 300 ms or after they have all failed (Happy Eyeballs, RFC 6555).
 
 use std::future::Future;
 use std::io;
@@ -13,22 +13,22 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::error::{Step, StepError};
 
-/// How long the first family is alone (Go's `fallbackDelay`).
+/// The delay before the second address family is tried (Go's `fallbackDelay`).
 const HEAD_START: Duration = Duration::from_millis(300);
-/// However many addresses there are, each gets this long if there is so much time (Go's `saneMinimum`).
+/// The minimum timeout per address, if the deadline allows it (Go's `saneMinimum`).
 const MIN_SHARE: Duration = Duration::from_secs(2);
-/// How many addresses an error names.
+/// The maximum number of addresses listed in an error.
 const MAX_NAMED: usize = 3;
 
-/// A connection to one of these addresses, of which there must be one, within the time.
+/// Connects to one of `addresses`, which must not be empty, before the deadline.
 ///
 /// # Errors
-/// None of them answered; the error names them.
+/// Fails if no address accepts the connection. The error lists the addresses.
 pub(crate) async fn dial(addresses: &[SocketAddr], deadline: Instant) -> Result<TcpStream, StepError> {
     let io = race(addresses, deadline, TcpStream::connect)
         .await
         .map_err(|failures| StepError::new(Step::Connect, named(&failures)))?;
-    // Requests are written whole: waiting for more only delays them.
+    // Requests are written in full, so Nagle's algorithm would only delay them.
     io.set_nodelay(true).map_err(|error| StepError::new(Step::Connect, error))?;
     Ok(io)
 }
@@ -44,7 +44,7 @@ fn named(failures: &Failures) -> String {
     text.join("; ")
 }
 
-/// The first family is that of the first address, as the resolver has put them in order.
+/// Races both address families. The family of the resolver's first address starts first.
 async fn race<T, F>(
     addresses: &[SocketAddr],
     deadline: Instant,
@@ -74,7 +74,7 @@ where
     }
 }
 
-/// Each address gets its share of the time that is left.
+/// Tries the addresses in order, dividing the remaining time among them.
 async fn one_by_one<T, F>(
     addresses: &[SocketAddr],
     deadline: Instant,
@@ -109,11 +109,11 @@ mod tests {
     const LAN4: &str = "10.0.0.1:80";
     const LAN6: &str = "[fd00::1]:80";
 
-    /// What a modelled address does: answers after so many milliseconds, well or badly.
+    /// Simulated addresses, each with a delay in milliseconds and whether connecting succeeds.
     type Model = &'static [(&'static str, u64, bool)];
 
-    /// Races modelled addresses on a stopped clock. Gives the winner, the time it took, and who was asked
-    /// when, in milliseconds.
+    /// Races simulated addresses on a paused clock. Returns the winner, the elapsed time and the start of
+    /// each attempt, in milliseconds.
     async fn raced(model: Model) -> (Result<SocketAddr, Failures>, u64, Vec<(u64, String)>) {
         raced_within(Duration::from_secs(30), model).await
     }

@@ -1,5 +1,5 @@
-//! Environment variables that change how a client connects or authenticates. Given to a client rather than
-//! read by it, so that tests bring their own and a component's behaviour is what its options say.
+//! Environment variables that affect how a client connects or authenticates. They are injected into the
+//! client, so tests can supply their own and a client's behaviour depends only on its options.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 type Lookup = dyn Fn(&str) -> Option<String> + Send + Sync;
 
-/// Variables by name. Cheap to clone.
+/// A source of environment variables. Cheap to clone.
 #[derive(Clone)]
 pub struct Environment(Arc<Lookup>);
 
 impl Environment {
-    /// The process's own variables, read each time they are asked for.
+    /// Returns the process environment, which is read on each lookup.
     #[must_use]
     pub fn of_process() -> Self {
         Self(Arc::new(|name| std::env::var(name).ok()))
     }
 
-    /// These variables and no others.
+    /// Returns an environment that contains only these variables.
     #[must_use]
     pub fn of<const N: usize>(variables: [(&str, &str); N]) -> Self {
         let variables: HashMap<String, String> =
@@ -26,7 +26,8 @@ impl Environment {
         Self(Arc::new(move |name| variables.get(name).cloned()))
     }
 
-    /// The value of a variable. One that is empty counts as not set, as in the Go libraries that define them.
+    /// Returns the value of a variable. An empty value counts as unset, as in the Go libraries that define
+    /// these variables.
     #[must_use]
     pub fn get(&self, name: &str) -> Option<String> {
         (self.0)(name).filter(|value| !value.is_empty())
@@ -46,7 +47,7 @@ impl Default for Environment {
 
 impl fmt::Debug for Environment {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Values may be secrets.
+        // Values are omitted because they may be secrets.
         f.write_str("Environment")
     }
 }

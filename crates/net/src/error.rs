@@ -1,5 +1,5 @@
-//! What can go wrong with a client and with a request. Messages name the step and the URL, and never a
-//! secret: not the userinfo, not the query, not a header's value.
+//! Client and request errors. Messages name the failed step and the URL, but never include userinfo, the
+//! query or header values, which may be secret.
 
 use std::error::Error as StdError;
 use std::fmt;
@@ -10,9 +10,9 @@ use http::Uri;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{argument}: {cause}")]
 pub struct ConfigError {
-    /// The argument, as it is written in the configuration: `tls_config.ca_file`.
+    /// The argument's name in the configuration, such as `tls_config.ca_file`.
     pub argument: &'static str,
-    /// What is wrong with it.
+    /// The cause of the error.
     pub cause: String,
 }
 
@@ -22,7 +22,7 @@ impl ConfigError {
     }
 }
 
-/// Where a request failed.
+/// The step at which a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Step {
     /// The request itself can't be sent.
@@ -33,20 +33,20 @@ pub enum Step {
     Dns,
     /// Opening the connection.
     Connect,
-    /// Choosing a proxy, or asking it for a tunnel.
+    /// Selecting a proxy or opening a tunnel through it.
     Proxy,
     /// Reading certificates, or the handshake.
     Tls,
-    /// Sending the request or waiting for the head of the answer on an open connection.
+    /// Sending the request or waiting for the response head on an open connection.
     Exchange,
     /// Following redirects.
     Redirect,
-    /// The client's own timeout has passed.
+    /// The client's timeout expired.
     Timeout,
 }
 
 impl Step {
-    /// The step in messages and metric labels.
+    /// Returns the step's name for messages and metric labels.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -67,15 +67,15 @@ impl Step {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{url}: {}: {cause}", .step.as_str())]
 pub struct Error {
-    /// Where.
+    /// The step that failed.
     pub step: Step,
     /// The URL without userinfo and query.
     pub url: Box<str>,
-    /// Why.
+    /// The cause of the error.
     pub cause: Box<str>,
 }
 
-/// A step failed; the URL is added where it is known.
+/// A failed step. The caller that knows the URL adds it.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{}: {cause}", .step.as_str())]
 pub(crate) struct StepError {
@@ -92,13 +92,13 @@ impl StepError {
         self.of(shown(uri))
     }
 
-    /// Of a server that has no URL.
+    /// Converts to an error for a server that has an address instead of a URL.
     pub(crate) fn of(self, place: impl fmt::Display) -> Error {
         Error { step: self.step, url: place.to_string().into(), cause: self.cause.into() }
     }
 }
 
-/// An error with its causes, each once.
+/// Formats an error and its sources, omitting repeated messages.
 pub(crate) fn chain(error: &dyn StdError) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
@@ -113,7 +113,7 @@ pub(crate) fn chain(error: &dyn StdError) -> String {
     text
 }
 
-/// A URL without what may be secret.
+/// Formats a URL without userinfo and query, which may be secret.
 pub(crate) fn shown(uri: &Uri) -> String {
     let scheme = uri.scheme_str().unwrap_or("http");
     let authority = uri.authority().map_or("", |authority| authority.as_str());

@@ -1,5 +1,5 @@
-//! Files whose text is needed again and again and may be replaced at any time: read when their stamp has
-//! changed. However an editor saved them, the text is the same.
+//! Reads text files that are used repeatedly and can be replaced at any time. A file is reread when its stamp
+//! changes, and its text encoding is normalized.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
@@ -10,7 +10,8 @@ use std::time::SystemTime;
 use parking_lot::Mutex;
 use syntax::Secret;
 
-/// Secrets, certificates and keys are far smaller; anything larger is another file by mistake.
+/// The maximum file size. Secrets, certificates and keys are far smaller, so a larger file indicates a wrong
+/// path.
 const MAX_FILE: u64 = 4 << 20;
 /// Maximum number of entries in [`REPORTED_EMPTY`].
 const MAX_REPORTED: usize = 1024;
@@ -19,17 +20,18 @@ const MAX_REPORTED: usize = 1024;
 /// every request.
 static REPORTED_EMPTY: Mutex<BTreeMap<PathBuf, Stamp>> = Mutex::new(BTreeMap::new());
 
-/// What changes when a file is written or replaced.
+/// File metadata that changes when the file is written or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stamp {
     modified: Option<SystemTime>,
     len: u64,
-    /// A replaced file of the same size and age (Kubernetes swaps links) still has another number.
+    /// The inode number, which detects a replacement with the same size and time, as when Kubernetes swaps
+    /// symlinks.
     number: u64,
 }
 
 impl Stamp {
-    /// The present stamp; links are followed.
+    /// Returns the file's current stamp, following symlinks.
     pub(crate) fn of(path: &Path) -> Result<Self, String> {
         std::fs::metadata(path).map(|metadata| Self::from(&metadata)).map_err(|error| failed(path, &error))
     }
@@ -97,7 +99,7 @@ impl SecretFile {
         Self { path: path.into(), known: Mutex::new(None) }
     }
 
-    /// The content without surrounding white space. Costs a `stat` if the file has not changed.
+    /// Returns the content without surrounding whitespace. Costs one `stat` if the file is unchanged.
     pub(crate) fn secret(&self) -> Result<Secret, String> {
         let stamp = Stamp::of(&self.path)?;
         let mut known = self.known.lock();

@@ -1,4 +1,4 @@
-//! Tokens of Google Cloud: for what a credentials file describes, or from the machine's metadata server.
+//! Google Cloud access tokens from a credentials file or the metadata server.
 
 mod federation;
 mod impersonation;
@@ -25,36 +25,36 @@ use crate::file;
 use crate::lease::{Lease, Leased};
 use crate::token::{self, Token, ask, failed, form};
 
-/// The first word of errors.
+/// The prefix of error messages.
 const WHO: &str = "google_iam";
-/// What a token must be good for that another one is asked for with.
+/// The scope that a token needs to be exchanged for another token.
 const PLATFORM_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
-/// Where tokens are had if a file does not say it.
+/// The token URL to use if the credentials file has none.
 const TOKEN_URL: &str = "https://oauth2.googleapis.com/token";
 const METADATA: &str = "169.254.169.254";
-/// On a machine that is none of Google's, nobody answers.
+/// Kept short, because the metadata address does not respond outside Google Cloud.
 const METADATA_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// A token is renewed this long before it expires, as in Go.
 const EARLY: Duration = Duration::from_secs(10);
-/// The metadata server has a new token 4 minutes before; Go asks 15 seconds after that.
+/// The metadata server issues a new token 4 minutes before expiry. Go requests it 15 seconds after that.
 const METADATA_EARLY: Duration = Duration::from_secs(225);
-/// Names the project that pays for a request.
+/// The header that names the project billed for a request.
 const QUOTA_PROJECT: HeaderName = HeaderName::from_static("x-goog-user-project");
 
-/// Fetches and keeps a token.
+/// Fetches and caches an access token.
 pub(crate) struct GoogleTokens {
     credentials_file: String,
     scope: &'static str,
     client: Client,
-    /// For the metadata server, which is behind no proxy.
+    /// The client for the metadata server, which bypasses proxies.
     local: Client,
-    /// For identities that AWS gives.
+    /// The client for federated AWS identities.
     aws: Instance,
     environment: Environment,
     known: Leased<Headers>,
 }
 
-/// What a request needs.
+/// The headers that are added to each request.
 #[derive(Clone)]
 struct Headers {
     authorization: HeaderValue,
@@ -62,10 +62,10 @@ struct Headers {
 }
 
 impl GoogleTokens {
-    /// Nothing is read or asked yet.
+    /// Creates the token source without reading files or sending requests.
     ///
     /// # Errors
-    /// The client for the token server can't be built.
+    /// Fails if the HTTP client for the token server cannot be built.
     pub(crate) fn new(config: &GoogleIamConfig, options: &ClientOptions) -> Result<Self, ConfigError> {
         let http = HttpClientConfig { proxy: ProxyConfig::of_environment(), ..HttpClientConfig::default() };
         let direct = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
@@ -85,10 +85,10 @@ impl GoogleTokens {
         })
     }
 
-    /// Adds a token that is still valid.
+    /// Adds a valid token to a request.
     ///
     /// # Errors
-    /// No token can be had.
+    /// Fails if no token can be obtained.
     pub(crate) async fn authorize(&self, request: &mut Parts) -> Result<(), StepError> {
         let headers = self.known.get(|_| true, || self.fetch()).await?;
         request.headers.insert(AUTHORIZATION, headers.authorization);
@@ -119,7 +119,8 @@ impl GoogleTokens {
         Lease::new(Headers { authorization: token.header, quota_project }, token.lifetime, early)
     }
 
-    /// The file with credentials, and what names it. That of gcloud counts only if it is there.
+    /// Returns the setting that selects the credentials file, and its path. The `gcloud` file is used only if
+    /// it exists.
     fn file(&self) -> Option<(&'static str, PathBuf)> {
         if !self.credentials_file.is_empty() {
             return Some(("credentials_file", PathBuf::from(&self.credentials_file)));
@@ -132,7 +133,8 @@ impl GoogleTokens {
         path.exists().then_some(("application default credentials", path))
     }
 
-    /// A token for whom a file describes. Boxed, as the file of one who is impersonated holds another one.
+    /// Fetches a token for the identity in a credentials file. The future is boxed because impersonation
+    /// credentials are nested.
     fn of_file<'a>(
         &'a self,
         file: &'a Value,
@@ -152,7 +154,7 @@ impl GoogleTokens {
         })
     }
 
-    /// RFC 7523 §2.1: a claim that is signed with the account's key, in exchange for a token.
+    /// Exchanges a JWT signed with the account's key for a token (RFC 7523 §2.1).
     async fn of_service_account(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
         let url = field(file, "token_uri").unwrap_or(TOKEN_URL);
         let account = jwt::Account {
@@ -165,7 +167,7 @@ impl GoogleTokens {
         Ok(self.exchange(url, &[("grant_type", grant), ("assertion", &assertion)]).await?)
     }
 
-    /// RFC 6749 §6: the refresh token of a user's login.
+    /// Exchanges a user's refresh token for an access token (RFC 6749 §6).
     async fn of_user(&self, file: &Value) -> Result<Token, Fault> {
         let url = field(file, "token_uri").unwrap_or(TOKEN_URL);
         let given = |name: &'static str| needed(file, name).map(|value| (name, value));
@@ -200,7 +202,7 @@ impl GoogleTokens {
     }
 }
 
-/// What is wrong: the file, or a step that it leads to.
+/// An error in the credentials file or in a request based on it.
 enum Fault {
     File(String),
     Step(StepError),

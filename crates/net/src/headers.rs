@@ -1,4 +1,4 @@
-//! Headers that the configuration gives, as `name -> values`.
+//! Parses headers from the configuration, given as `name -> values`.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use syntax::Secret;
 
 use crate::credentials::without_line_end;
 
-/// Headers that nobody may set, as they belong to the connection, the credentials or the protocol
+/// Headers that users cannot set, because they belong to the connection, the credentials or the protocol
 /// (Prometheus' `reservedHeaders`).
 const RESERVED: [&str; 18] = [
     "authorization",
@@ -30,10 +30,11 @@ const RESERVED: [&str; 18] = [
     "x-amz-content-sha256",
 ];
 
-/// The headers of `http_headers`.
+/// Parses `http_headers`.
 ///
 /// # Errors
-/// A name is reserved or no header name, or a value holds control characters. Values are not repeated.
+/// Fails if a name is reserved or invalid, or a value contains control characters. Messages never contain
+/// values.
 pub(crate) fn parse(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap, String> {
     if let Some(name) = headers.keys().find(|name| RESERVED.contains(&name.to_ascii_lowercase().as_str())) {
         return Err(format!("setting header {name:?} is not allowed"));
@@ -41,10 +42,10 @@ pub(crate) fn parse(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap
     parse_any(headers)
 }
 
-/// Headers with any names.
+/// Parses headers, allowing reserved names.
 ///
 /// # Errors
-/// A name is no header name, or a value holds control characters. Values are not repeated.
+/// Fails if a name is invalid or a value contains control characters. Messages never contain values.
 pub(crate) fn parse_any(headers: &BTreeMap<String, Vec<Secret>>) -> Result<HeaderMap, String> {
     let mut map = HeaderMap::new();
     for (name, values) in headers {
@@ -59,8 +60,8 @@ pub(crate) fn parse_any(headers: &BTreeMap<String, Vec<Secret>>) -> Result<Heade
     Ok(map)
 }
 
-/// A value that HTTP/2 neither indexes nor anything prints, and that no redirect takes to another host. None
-/// if it can't be one.
+/// Creates a sensitive header value, which is not indexed by HTTP/2, printed, or sent to another host after a
+/// redirect. Returns `None` if the text is not a valid header value.
 #[must_use]
 pub fn sensitive(text: &str) -> Option<HeaderValue> {
     let mut value = HeaderValue::from_str(text).ok()?;

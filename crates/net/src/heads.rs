@@ -1,8 +1,9 @@
-//! Heads of HTTP/1 answers as servers write them, turned into what hyper reads. hyper refuses a whole answer
-//! for a status line or a header that is slightly wrong. Go's client, by which servers are judged, reads the
-//! body all the same: here heads are read as its `net/http.ReadResponse` and `net/textproto.Reader` read
-//! them, and what makes no sense is left out. What Go refuses, too, is handed on as it is, and hyper says
-//! what is wrong with it.
+//! Normalizes HTTP/1 response heads before hyper parses them.
+//!
+//! hyper rejects a response whose status line or headers are slightly malformed. Servers are usually tested
+//! against Go's client, which tolerates them. This module parses heads like Go's `net/http.ReadResponse` and
+//! `net/textproto.Reader` and drops invalid headers. A head that Go also rejects is passed through unchanged,
+//! so that hyper reports the error.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -13,21 +14,21 @@ use hyper::rt::{Read, ReadBuf, ReadBufCursor, Write};
 
 use crate::stream::Stream;
 
-/// With this begins every answer.
+/// The prefix of every response.
 const MAGIC: &[u8] = b"HTTP/";
-/// How much is read at a time until the head is there. Most answers come whole.
+/// The read size until the head is complete. Most responses arrive in one read.
 const PIECE: usize = 8 << 10;
 
-/// A connection on which an answer is expected.
+/// Wraps a connection and normalizes the head of the next response.
 pub(crate) struct Heads {
     stream: Stream,
-    /// The longest head that is looked at.
+    /// The maximum size of a head that is normalized.
     max: usize,
     /// Whether a head is expected, as opposed to a body.
     is_head: bool,
-    /// A head that is not complete.
+    /// The incomplete head read so far.
     begun: Vec<u8>,
-    /// What is to be handed on, and how much of it has been.
+    /// The data to pass to hyper. `handed` is the number of bytes already passed.
     ready: Vec<u8>,
     handed: usize,
 }
@@ -37,14 +38,14 @@ impl Heads {
         Self { stream, max, is_head: true, begun: Vec::new(), ready: Vec::new(), handed: 0 }
     }
 
-    /// The connection, unless something that was read from it is left over.
+    /// Returns the connection, unless buffered data remains.
     pub(crate) fn into_stream(self) -> Option<Stream> {
         (self.begun.is_empty() && self.handed == self.ready.len()).then_some(self.stream)
     }
 
-    /// Takes what has come while a head was expected.
+    /// Processes data that arrived while a head was expected.
     fn take(&mut self, piece: &[u8]) {
-        // The blank line may have begun before.
+        // The blank line may have started in the previous read.
         let mut looked_at = self.begun.len().saturating_sub(2);
         self.begun.extend_from_slice(piece);
         while self.is_head {
@@ -57,21 +58,21 @@ impl Heads {
             let Some((head, end)) = head else { break };
             self.ready.extend_from_slice(&head.text);
             self.begun.drain(..end);
-            // After an interim answer comes another one.
+            // An interim response is followed by another head.
             self.is_head = head.is_interim;
             looked_at = 0;
         }
         self.give_up();
     }
 
-    /// Hands everything on as it is, from now on.
+    /// Passes all further data through unchanged.
     fn give_up(&mut self) {
         self.is_head = false;
-        self.ready.append(&mut std::mem::take(&mut self.begun)); // and its memory is not needed while the body is read
+        self.ready.append(&mut std::mem::take(&mut self.begun)); // also frees the buffer
     }
 }
 
-/// The end of a head: after its first blank line, which begins at `from` or later.
+/// Returns the offset after the first blank line that starts at or after `from`.
 fn end(text: &[u8], from: usize) -> Option<usize> {
     let mut at = from;
     loop {
@@ -86,11 +87,11 @@ fn end(text: &[u8], from: usize) -> Option<usize> {
 
 struct Head {
     text: Vec<u8>,
-    /// It is that of a 1xx answer which another one follows.
+    /// Whether this is a 1xx response that another response follows.
     is_interim: bool,
 }
 
-/// A head without what hyper stumbles over; none if its status line cannot be read.
+/// Rewrites a head without the parts that hyper rejects. Returns `None` if the status line is invalid.
 fn rewritten(head: &[u8]) -> Option<Head> {
     let mut lines =
         head.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line)).peekable();
@@ -104,7 +105,7 @@ fn rewritten(head: &[u8]) -> Option<Head> {
     while let Some(line) = lines.next().filter(|line| !line.is_empty()) {
         let begin = text.len();
         let mut is_good = field(line, status.is_old, &mut text);
-        // A folded header goes on in lines that begin with a space.
+        // A folded header continues on lines that start with whitespace.
         while let Some(more) = lines.next_if(|line| line.starts_with(b" ") || line.starts_with(b"\t")) {
             text.push(b' ');
             text.extend_from_slice(more.trim_ascii());
@@ -120,14 +121,14 @@ fn rewritten(head: &[u8]) -> Option<Head> {
     Some(Head { text, is_interim: status.code[0] == b'1' && status.code != b"101" })
 }
 
-/// Writes a header, as far as it is in its first line. Whether it can be one.
+/// Writes the first line of a header and returns whether it is valid.
 fn field(line: &[u8], is_old: bool, text: &mut Vec<u8>) -> bool {
     let Some(colon) = line.iter().position(|byte| *byte == b':') else { return false };
     let (name, value) = (line[..colon].trim_ascii_end(), &line[colon + 1..]);
     text.extend_from_slice(name);
     text.extend_from_slice(b": ");
     text.extend_from_slice(value.trim_ascii());
-    // HTTP/1.0 knows no transfer encodings; Go reads such a body as if there were none.
+    // HTTP/1.0 has no transfer encodings, so Go ignores that header.
     !name.is_empty()
         && name.iter().all(is_token)
         && is_value(value)
@@ -152,7 +153,7 @@ struct Status<'a> {
 }
 
 impl<'a> Status<'a> {
-    /// Reads `HTTP/1.1 200 OK`, where version and reason may be any.
+    /// Parses a status line such as `HTTP/1.1 200 OK`, with any version and reason phrase.
     fn parse(line: &'a [u8]) -> Option<Self> {
         let [major @ b'0'..=b'9', b'.', minor @ b'0'..=b'9', b' ', rest @ ..] = line.strip_prefix(MAGIC)?
         else {
@@ -181,7 +182,7 @@ impl Read for Heads {
             let mut piece = ReadBuf::uninit(&mut piece);
             ready!(Pin::new(&mut this.stream).poll_read(cx, piece.unfilled()))?;
             if piece.filled().is_empty() {
-                this.give_up(); // it has ended
+                this.give_up(); // end of stream
                 if this.handed == this.ready.len() {
                     return Poll::Ready(Ok(()));
                 }
@@ -233,12 +234,12 @@ mod tests {
     use super::*;
     use crate::stream::Open;
 
-    /// What is handed on of a connection on which these pieces come.
+    /// Returns the data that is passed to hyper when these chunks arrive.
     fn handed(pieces: &[&[u8]]) -> Vec<u8> {
         let nothing = tokio::io::join(tokio::io::empty(), tokio::io::sink());
         let mut heads = Heads::new(Stream::new(Box::new(nothing), false, false, Open::new(0)), 200);
         for piece in pieces {
-            // As in reading: after the last head nothing is taken any more.
+            // As in `poll_read`, data after the last head is not processed.
             if heads.is_head { heads.take(piece) } else { heads.ready.extend_from_slice(piece) }
         }
         heads.give_up();

@@ -1,4 +1,4 @@
-//! HTTP/2 connections. Each serves many requests at once, as many as its server allows; what is more needs
+//! HTTP/2 connections. Each multiplexes as many requests as its server allows. Additional requests need
 //! another connection.
 
 use std::error::Error as StdError;
@@ -26,12 +26,12 @@ type Driver = Connection<Stream, Full<Bytes>, TokioExecutor>;
 #[derive(Clone)]
 pub(crate) struct Http2 {
     sender: SendRequest<Full<Bytes>>,
-    /// Knows how many requests the server allows at a time. None when the connection has come to its end.
+    /// The connection driver, which tracks the server's stream limit. `None` once the connection has ended.
     driver: Arc<Mutex<Option<Driver>>>,
     running: Arc<AtomicUsize>,
 }
 
-/// A request's place on a connection, free again when it is dropped.
+/// A request's stream slot on a connection, released on drop.
 pub(crate) struct Running(Arc<AtomicUsize>);
 
 impl Drop for Running {
@@ -41,7 +41,7 @@ impl Drop for Running {
 }
 
 impl Http2 {
-    /// Begins to speak HTTP/2. `max_head` bounds the headers of an answer.
+    /// Performs the HTTP/2 handshake. `max_head` limits the size of response headers.
     pub(crate) async fn new(stream: Stream, max_head: usize, pings: Liveness) -> hyper::Result<Self> {
         let (sender, driver) = Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
@@ -61,22 +61,23 @@ impl Http2 {
         self.sender.is_closed()
     }
 
-    /// Whether the server allows another request now. Until it has said how many it allows, that is the one
-    /// which the connection was opened for: if more came, it might refuse them.
+    /// Whether the server allows another concurrent request. Until its settings arrive the limit is one,
+    /// because the server might reject more.
     pub(crate) fn has_room(&self) -> bool {
         let allowed = self.driver.lock().as_ref().map_or(0, Driver::current_max_send_streams);
         !self.is_closed() && self.running.load(Ordering::Relaxed) < allowed
     }
 
-    /// Takes a place for a request, whether there is room or not; without, it waits for another one's end.
+    /// Reserves a stream slot even if none is free. In that case, the request waits for another one to
+    /// finish.
     pub(crate) fn entered(self) -> (Self, Running) {
         self.running.fetch_add(1, Ordering::Relaxed);
         let place = Running(self.running.clone());
         (self, place)
     }
 
-    /// Sends a request and waits for the head of its answer. `is_reused`: the connection has served others
-    /// before.
+    /// Sends a request and waits for the response head. `is_reused` is true if the connection has served
+    /// earlier requests.
     pub(crate) async fn exchange(
         mut self,
         request: Request<Full<Bytes>>,
@@ -90,28 +91,30 @@ impl Http2 {
     }
 }
 
-/// Lets a connection work until nobody has a sender or an answer any more, or it breaks; errors reach those
-/// who wait for answers.
+/// Drives a connection until it fails or all senders and responses are dropped. Errors are delivered to the
+/// pending responses.
 async fn drive(driver: Arc<Mutex<Option<Driver>>>) {
     poll_fn(|context| {
         let mut driver = driver.lock();
         let polled =
             driver.as_mut().map_or(Poll::Ready(()), |driver| Pin::new(driver).poll(context).map(drop));
         if polled.is_ready() {
-            *driver = None; // which is what tells senders that it is closed
+            *driver = None; // senders now see the connection as closed
         }
         polled
     })
     .await;
 }
 
-/// Whether the server says that it has not processed the request: by `REFUSED_STREAM`, or by a GOAWAY for an
-/// earlier one, which h2 makes the error of the later ones only. `PROTOCOL_ERROR` counts as well, as in Go
-/// (golang/go#47635): so servers refuse requests that crossed the settings which forbid them. A server that
-/// goes away with an error at the first request would do so again.
+/// Whether the server reported that it did not process the request.
+///
+/// This is the case after `REFUSED_STREAM`, or after a GOAWAY for an earlier stream, which h2 reports only to
+/// later streams. As in Go (golang/go#47635), `PROTOCOL_ERROR` also counts, because servers use it for
+/// requests that raced with the settings that forbid them. A GOAWAY with an error on the first request does
+/// not count, because a retry would fail in the same way.
 fn is_refused(error: &hyper::Error, is_reused: bool) -> bool {
     use h2::Reason;
-    // A request that still waited for its place when the connection was given up.
+    // The request was still waiting for a stream when the connection closed.
     if error.is_user() {
         return true;
     }

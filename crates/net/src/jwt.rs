@@ -1,4 +1,4 @@
-//! JSON Web Tokens (RFC 7519), signed with RSA: what Google, GitHub and token servers take for a login.
+//! RSA-signed JSON Web Tokens (RFC 7519), used to authenticate with Google, GitHub and OAuth token servers.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,21 +9,21 @@ use rustls_pki_types::pem::PemObject;
 use serde_json::{Value, json};
 
 syntax::text_enum! {
-    /// How a token is signed (RFC 7518 §3.3).
+    /// A signing algorithm (RFC 7518 §3.3).
     pub enum Algorithm {
-        /// With SHA-256.
+        /// RSA with SHA-256.
         Rs256 = "RS256",
-        /// With SHA-384.
+        /// RSA with SHA-384.
         Rs384 = "RS384",
-        /// With SHA-512.
+        /// RSA with SHA-512.
         Rs512 = "RS512",
     }
 }
 
-/// Signs claims by RS256 with an RSA key, given as PEM.
+/// Signs claims with RS256 and a PEM-encoded RSA key.
 ///
 /// # Errors
-/// The key can't be used. It is not repeated.
+/// Fails if the key is unusable. The message does not contain the key.
 pub fn signed(key: &str, key_id: Option<&str>, claims: &Value) -> Result<String, String> {
     signed_by(Algorithm::Rs256, key, key_id, claims)
 }
@@ -54,7 +54,7 @@ pub(crate) fn signed_by(
 
 fn rsa(key: &str) -> Result<RsaKeyPair, String> {
     let unusable = |cause: &dyn std::fmt::Display| format!("the private_key can't be used: {cause}");
-    // That error may hold parts of the key.
+    // Discard the error, because it may contain parts of the key.
     let der =
         PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| unusable(&"it is no PEM private key"))?;
     match &der {

@@ -1,4 +1,4 @@
-//! Something that is fetched, kept and renewed before it expires: a token, or keys that hold for an hour.
+//! Caches an expiring value, such as a token or temporary keys, and renews it before it expires.
 
 use std::future::Future;
 use std::time::Duration;
@@ -8,21 +8,21 @@ use tokio::time::Instant;
 
 use crate::error::StepError;
 
-/// How soon after a failure it is tried again. Requests in between get the same error, or the old value while
-/// it holds, so that many requests do not wait in a line for a server that is down.
+/// The backoff after a failed fetch. Meanwhile, callers get the old value if it is still valid, or else the
+/// same error, so that they do not queue up behind an unavailable server.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A value and how long it holds.
+/// A value and its period of validity.
 pub(crate) struct Lease<T> {
     pub(crate) value: T,
-    /// When a new one should be fetched; `None` if it holds for ever.
+    /// When to fetch a new value, or `None` if the value never expires.
     pub(crate) renew_at: Option<Instant>,
-    /// Until when the value can be used if no new one can be had.
+    /// When the value expires. Until then it can be used if renewal fails.
     pub(crate) expires_at: Option<Instant>,
 }
 
 impl<T> Lease<T> {
-    /// A value that holds for `lifetime`, or for ever, and is renewed so long before.
+    /// Creates a lease that is renewed `early` before `lifetime` ends. With `None`, it never expires.
     pub(crate) fn new(value: T, lifetime: Option<Duration>, early: Duration) -> Self {
         let at = |lifetime| Instant::now() + lifetime;
         Self {
@@ -33,7 +33,7 @@ impl<T> Lease<T> {
     }
 }
 
-/// The keeper of a lease. Requests that need a new value wait for one fetch.
+/// A cached lease. Concurrent callers that need a new value share one fetch.
 pub(crate) struct Leased<T>(Mutex<State<T>>);
 
 struct State<T> {
@@ -46,10 +46,10 @@ impl<T: Clone> Leased<T> {
         Self(Mutex::new(State { lease: None, failed: None }))
     }
 
-    /// The value, if `fits` finds nothing wrong with it; else what `fetch` gives.
+    /// Returns the cached value if it is fresh and `fits` accepts it. Otherwise calls `fetch`.
     ///
     /// # Errors
-    /// Those of `fetch`.
+    /// Returns the error of `fetch` if no valid value is cached.
     pub(crate) async fn get<F>(
         &self,
         fits: impl Fn(&T) -> bool,
@@ -95,7 +95,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Fetches numbers that hold for an hour, and fails while it is told to.
+    /// A source of numbers that are valid for an hour. Fetches fail while `fails` is set.
     struct Source {
         leased: Leased<u32>,
         fetched: Cell<u32>,

@@ -1,9 +1,11 @@
-//! The HTTP client of every component: its arguments as Alloy has them, credentials, TLS, proxies, redirects,
-//! connection reuse, and bodies read within a bound. What is asked, how often and what an answer means is
-//! left to the components. The server of those that are pushed to is in [`server`]; what peers that are both
-//! need for TLS is [`MutualTls`].
+//! The HTTP client that all components use.
 //!
-//! Cheap per request, so that thousands of targets can share one [`Client`] and hold an idle connection each.
+//! It provides Alloy-compatible arguments, authentication, TLS, proxies, redirects, connection reuse and
+//! size-limited body reading. Components decide what to request, how often, and how to interpret responses.
+//! [`server`] contains the HTTP server for components that receive pushed data, and [`MutualTls`] provides
+//! TLS for peers that are both client and server.
+//!
+//! Requests are cheap, so thousands of targets can share one [`Client`] with an idle connection each.
 
 #![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
 

@@ -1,7 +1,8 @@
-//! TLS between equals, such as the nodes of a cluster: each side shows a certificate and checks the other's
-//! against one authority, whichever of them dials. The files are read again when asked to; a set that can't
-//! work leaves the last good one in force. Sessions are never resumed, so that every connection is checked
-//! against what holds then.
+//! Mutual TLS between peers, such as cluster nodes.
+//!
+//! Both sides present a certificate and verify the other's against the same CA, regardless of which one
+//! connects. The files are reloaded on request, and an unusable set leaves the last good one in effect.
+//! Session resumption is disabled, so every connection is verified against the current files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -25,27 +26,27 @@ use crate::tls::{Pem, provider};
 /// A file, and the flag or argument that names it in errors.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamedFile {
-    /// As the user wrote it: `--cluster.tls-ca-path`.
+    /// The flag or argument name, such as `--cluster.tls-ca-path`.
     pub argument: &'static str,
-    /// Where it is.
+    /// The path of the file.
     pub path: String,
 }
 
-/// What both directions are made of.
+/// The files used for both incoming and outgoing connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MutualTlsFiles {
-    /// Certificates of the authorities that are trusted; several while one follows another.
+    /// The trusted CA certificates. There can be several during a CA rotation.
     pub ca: NamedFile,
-    /// The own certificate, and what leads from it to an authority.
+    /// This peer's certificate, followed by any intermediates.
     pub cert: NamedFile,
-    /// Its private key.
+    /// The certificate's private key.
     pub key: NamedFile,
 }
 
 /// TLS for connections in both directions.
 pub struct MutualTls {
     files: MutualTlsFiles,
-    /// The files as they were when the material was made of them.
+    /// The stamps of the files that `material` was loaded from.
     stamps: Mutex<[Stamp; 3]>,
     material: ArcSwap<Material>,
 }
@@ -56,12 +57,12 @@ struct Material {
     validity: Validity,
 }
 
-/// When others accept the own certificate, with what leads from it to an authority.
+/// The period in which this peer's whole certificate chain is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
-    /// From here on.
+    /// The start of the period.
     pub begin: UnixTime,
-    /// Up to here.
+    /// The end of the period.
     pub end: UnixTime,
 }
 
@@ -72,23 +73,23 @@ impl std::fmt::Debug for MutualTls {
 }
 
 impl MutualTls {
-    /// Reads the files.
+    /// Loads the files.
     ///
     /// # Errors
-    /// A file can't be read or used, or others would not accept the certificate: it is expired, of another
-    /// authority, or not for both directions. Names the argument and the file.
+    /// Fails if a file is unreadable or unusable, or if peers would reject the certificate because it is
+    /// expired, issued by another CA or not valid for both client and server use. The error names the
+    /// argument and the file.
     pub fn new(files: MutualTlsFiles) -> Result<Self, ConfigError> {
         let stamps = files.stamps()?;
         let material = ArcSwap::from_pointee(Material::read(&files)?);
         Ok(Self { files, stamps: Mutex::new(stamps), material })
     }
 
-    /// Reads the files again if one has changed; whether it has. Reads from disk: not for a thread that must
-    /// not wait.
+    /// Reloads the files if any has changed, and returns whether one had. This performs blocking disk I/O.
     ///
     /// # Errors
-    /// As for [`Self::new`], as also happens while files are being replaced one after the other. The last
-    /// good material stays in force, and the next call tries again.
+    /// See [`Self::new`]. Errors also occur while the files are being replaced one at a time. The last good
+    /// material stays in effect, and the next call retries.
     pub fn refresh(&self) -> Result<bool, ConfigError> {
         let mut known = self.stamps.lock();
         let stamps = self.files.stamps()?;
@@ -100,20 +101,20 @@ impl MutualTls {
         Ok(true)
     }
 
-    /// For connections that are opened now. Offers HTTP/2 and nothing else.
+    /// Returns the configuration for new outgoing connections, which offers only HTTP/2.
     #[must_use]
     pub fn client(&self) -> Arc<ClientConfig> {
         self.material.load().client.clone()
     }
 
-    /// How long the certificate that is in use is good for.
+    /// Returns the validity period of the certificate in use.
     #[must_use]
     pub fn validity(&self) -> Validity {
         self.material.load().validity
     }
 
-    /// For connections that are accepted now. Clients may come without a certificate; one that is shown must
-    /// be good, so whoever needs to know the client looks whether there is one.
+    /// Returns the configuration for new incoming connections. A client certificate is optional but is
+    /// verified if present, so callers that require authentication must check that there is one.
     #[must_use]
     pub fn server(&self) -> Arc<ServerConfig> {
         self.material.load().server.clone()
@@ -175,8 +176,8 @@ fn server(
     Ok(config)
 }
 
-/// Whether others that trust the same authorities accept this certificate, as a server's and as a client's.
-/// Their names for this node are their matter.
+/// Checks that peers with the same CAs would accept this certificate from both a server and a client. Host
+/// names are not checked, because only the peers know which name they use.
 fn check_own(
     chain: &[CertificateDer<'static>],
     roots: &RootCertStore,
@@ -198,11 +199,11 @@ fn check_own(
     verifier.verify_client_cert(own, intermediates, now).map(drop)
 }
 
-/// The last second that RFC 5280 (4.1.2.5) can say: a certificate without a well-defined end.
+/// The date that RFC 5280 (4.1.2.5) assigns to a certificate without a well-defined expiry.
 const NEVER: UnixTime = UnixTime::since_unix_epoch(Duration::from_secs(253_402_300_799));
 
-/// When a chain that is good now begins and ceases to be. The verifier tells: it names the date that a time
-/// is beyond.
+/// Returns the validity period of a currently valid chain. The dates come from the errors that the verifier
+/// returns for times outside that period.
 fn validity(chain: &[CertificateDer<'static>], roots: &RootCertStore, provider: &CryptoProvider) -> Validity {
     let mut begin = UnixTime::since_unix_epoch(Duration::ZERO);
     let mut end = NEVER;
@@ -211,7 +212,7 @@ fn validity(chain: &[CertificateDer<'static>], roots: &RootCertStore, provider: 
     let algorithms = provider.signature_verification_algorithms.all;
     let verdict =
         |now| verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, now, algorithms);
-    // Each certificate of the chain may end before the one below it.
+    // Repeat for each certificate, because an issuer may expire before the certificate that it signed.
     for _ in chain {
         if let Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
             not_after, ..

@@ -1,5 +1,5 @@
-//! Tokens for client credentials (RFC 6749 §4.4) or for an assertion (RFC 7523 §2.1): fetched when the first
-//! request needs one, kept until shortly before they expire.
+//! OAuth 2.0 tokens for client credentials (RFC 6749 §4.4) or an assertion (RFC 7523 §2.1). A token is
+//! fetched on first use and cached until shortly before it expires.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,27 +21,28 @@ use crate::token::{self, Token, ask, failed, form};
 const WHO: &str = "oauth2";
 /// A token is renewed this long before it expires, as in Go.
 const EARLY: Duration = Duration::from_secs(10);
-/// Token servers are asked seldom; as in Prometheus.
+/// Token requests are rare, so idle connections are closed early, as in Prometheus.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The grant for an assertion.
+/// The grant type for a JWT assertion.
 pub const JWT_BEARER: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-/// How long an assertion holds, in seconds; as in OpenTelemetry's `oauth2clientauthextension`.
+/// The lifetime of an assertion in seconds, as in OpenTelemetry's `oauth2clientauthextension`.
 const ASSERTION_LIFETIME: i64 = 30 * 60;
 
-/// Fetches and keeps a token.
+/// Fetches and caches an access token.
 pub(crate) struct TokenSource {
     client: Client,
     token_url: String,
     client_id: String,
     client_secret: SecretSource,
-    /// The parameters besides the credentials.
+    /// The request parameters other than the credentials.
     parameters: Vec<(String, String)>,
     assertion: Option<Assertion>,
-    /// How long before its end a token is renewed.
+    /// How long before expiry a token is renewed.
     early: Duration,
-    /// Whether the server wants the credentials in the body; found out at the first refusal of a header.
+    /// Whether the server requires the credentials in the body. Set when that works after the header was
+    /// rejected.
     in_body: AtomicBool,
-    /// The header, and the secret that it was got for.
+    /// The cached header, and the secret that it was obtained with.
     known: Leased<(HeaderValue, Secret)>,
 }
 
@@ -68,7 +69,8 @@ impl TokenSource {
         if !config.scopes.is_empty() {
             parameters.push(("scope".to_owned(), config.scopes.join(" ")));
         }
-        // As in Go (`clientcredentials.go`), `grant_type` may be replaced: servers refuse two of them.
+        // As in Go (`clientcredentials.go`), parameters can override `grant_type`, because servers reject
+        // duplicates.
         parameters.retain(|(name, _)| !config.endpoint_params.contains_key(name));
         parameters.extend(config.endpoint_params.clone());
         for (name, values) in &grant.parameters {
@@ -96,12 +98,12 @@ impl TokenSource {
         })
     }
 
-    /// The `Authorization` header with a token that is still valid and was got for the present secret.
+    /// Returns the `Authorization` header with a valid token that was obtained with the current secret.
     pub(crate) async fn header(&self) -> Result<HeaderValue, StepError> {
         let secret = self.client_secret.secret()?;
         let fetch = || async {
             let token = self.fetch(&secret).await?;
-            // One that lives shortly is not fetched again for each request.
+            // Cap the margin so that a short-lived token is not refetched for every request.
             let early = self.early.min(token.lifetime.unwrap_or_default() / 2).max(EARLY);
             Ok(Lease::new((token.header, secret.clone()), token.lifetime, early))
         };
@@ -142,7 +144,8 @@ impl TokenSource {
         }
         let mut request = form(WHO, &self.token_url, &fields)?;
         if !in_body {
-            // RFC 6749 §2.3.1: both are form-encoded before they become user and password.
+            // RFC 6749 §2.3.1: the ID and secret are form-encoded before they are used for basic
+            // authentication.
             let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
             request
                 .headers_mut()
@@ -152,7 +155,7 @@ impl TokenSource {
     }
 }
 
-/// An assertion for one request: servers refuse an ID that they have seen.
+/// Signs a new assertion for each request, because servers reject a repeated ID.
 fn signed(assertion: &Assertion, key: &Secret) -> Result<String, StepError> {
     let now = jiff::Timestamp::now().as_second();
     let id = format!("{:032x}", rand::random::<u128>());

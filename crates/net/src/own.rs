@@ -1,5 +1,5 @@
-//! How components of the collector reach each other: by the name of the own listener, and without a
-//! connection if possible.
+//! Requests between components of the same collector. They use the internal address of its HTTP server, and
+//! bypass the network if possible.
 
 use std::collections::HashSet;
 use std::fmt;
@@ -13,18 +13,18 @@ use http::{Response, Uri};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
-/// The name under which components reach the collector's own listener (`--server.http.memory-addr`), whatever
-/// address that has. A service that the product offers to components, which put it into their
-/// [`crate::ClientOptions`].
+/// The name under which components reach the collector's own HTTP server (`--server.http.memory-addr`),
+/// regardless of its listen address. The application provides it as a service, and components pass it in
+/// their [`crate::ClientOptions`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InternalAddress {
-    /// `host:port` as targets and URLs name it.
+    /// The `host:port` used in targets and URLs.
     pub name: String,
-    /// Where connections to it go.
+    /// The address that connections are opened to.
     pub dial: SocketAddr,
-    /// Those that are open.
+    /// The open internal connections.
     pub own: OwnConnections,
-    /// Who answers without one.
+    /// The handler that responds without a connection.
     pub answers: OwnAnswers,
 }
 
@@ -37,37 +37,38 @@ impl InternalAddress {
         uri.host().zip(uri.port_u16()).is_some_and(|(host, port)| self.is(host, port))
     }
 
-    /// The answer to a request without a body, if it is for a component here.
+    /// Handles a request without a body in process, if it is addressed to a local component.
     pub(crate) fn answer(&self, request: &Parts) -> Option<Answer> {
         let is_here = request.uri.scheme_str() == Some("http") && self.is_at(&request.uri);
         if is_here { (self.answers.0)(request) } else { None }
     }
 }
 
-/// By which the collector's listener knows connections of its own components: they pass though it asks others
-/// who they are. Clones are the same.
+/// The connections that the collector's own components have opened to its HTTP server, which exempts them
+/// from authentication. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct OwnConnections(Arc<Mutex<HashSet<SocketAddr>>>);
 
 impl OwnConnections {
-    /// Before anything is sent over it, so that the listener knows it by its first byte.
+    /// Registers a connection. Must be called before any data is sent, so that the server recognizes it at
+    /// the first byte.
     pub(crate) fn opened(&self, stream: &TcpStream) {
         self.0.lock().extend(stream.local_addr());
     }
 
-    /// Whether the connection that comes from this address is one.
+    /// Whether the connection from this address is internal.
     #[must_use]
     pub fn has(&self, from: SocketAddr) -> bool {
         self.0.lock().contains(&from)
     }
 
-    /// The connection has ended.
+    /// Unregisters a closed connection.
     pub fn closed(&self, from: SocketAddr) {
         self.0.lock().remove(&from);
     }
 }
 
-/// All are alike.
+/// All instances compare as equal.
 impl PartialEq for OwnConnections {
     fn eq(&self, _: &Self) -> bool {
         true
@@ -78,21 +79,22 @@ impl Eq for OwnConnections {}
 
 type Answer = BoxFuture<'static, Response<Bytes>>;
 
-/// Answers requests as the listener would, and those that it gives nothing for go there. Clones are the same.
+/// Handles requests in process, as the HTTP server would. Requests that it declines are sent to the server.
+/// Clones share the handler.
 #[derive(Clone)]
 pub struct OwnAnswers(Arc<Answering>);
 
 type Answering = dyn Fn(&Parts) -> Option<Answer> + Send + Sync;
 
 impl OwnAnswers {
-    /// By this function.
+    /// Wraps a handler function.
     pub fn new(answer: impl Fn(&Parts) -> Option<Answer> + Send + Sync + 'static) -> Self {
         Self(Arc::new(answer))
     }
 }
 
 impl Default for OwnAnswers {
-    /// There are none.
+    /// Creates a handler that declines every request.
     fn default() -> Self {
         Self::new(|_| None)
     }
@@ -104,7 +106,7 @@ impl fmt::Debug for OwnAnswers {
     }
 }
 
-/// All are alike.
+/// All instances compare as equal.
 impl PartialEq for OwnAnswers {
     fn eq(&self, _: &Self) -> bool {
         true

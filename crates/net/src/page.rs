@@ -1,4 +1,4 @@
-//! A page that is fetched again and again: what `remote.http` and `import.http` have in common.
+//! Polls a URL. Shared by `remote.http` and `import.http`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,30 +10,30 @@ use syntax::Block;
 
 use crate::{Client, ClientOptions, HttpClientConfig, HttpUrl, read_body};
 
-/// The largest page that is read, decoded. What is meant for configurations is far smaller.
+/// The maximum decoded response size, far more than configuration content needs.
 const MAX_PAGE: usize = 16 << 20;
 
-/// What is asked, and how often.
+/// The request to send and the polling interval.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "PageConfig::check")]
 pub struct PageConfig {
     /// URL to poll.
     #[syntax(required)]
     pub url: HttpUrl,
-    /// Method of the requests.
+    /// HTTP method of the request, such as `GET` or `POST`.
     #[syntax(default = "GET")]
     pub method: String,
-    /// Headers of the requests.
+    /// Headers to add to the request, as a map from name to value.
     pub headers: BTreeMap<String, String>,
-    /// Body of the requests.
+    /// Body to send with the request.
     pub body: String,
-    /// How often to ask.
+    /// How often to poll the URL.
     #[syntax(default = Duration::from_secs(60))]
     pub poll_frequency: Duration,
-    /// How long that may take; less than `poll_frequency`.
+    /// Timeout for each poll. Must be greater than 0 and less than `poll_frequency`.
     #[syntax(default = Duration::from_secs(10))]
     pub poll_timeout: Duration,
-    /// How to reach the server.
+    /// HTTP client settings for requests to the server.
     #[syntax(block)]
     pub client: HttpClientConfig,
 }
@@ -54,42 +54,42 @@ impl PageConfig {
     fn headers(&self) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
         let header = |(name, value): (&String, &String)| {
             let parsed = name.parse().ok().zip(value.parse().ok());
-            // The value may be a key.
+            // Omit the value from the message, because it may be a secret.
             parsed.ok_or_else(|| format!("header {name:?} has a name or value that HTTP does not allow"))
         };
         self.headers.iter().map(header).collect()
     }
 }
 
-/// See the module.
+/// A URL that is polled with conditional requests.
 pub struct Page {
     config: PageConfig,
     client: Client,
-    /// By which the server knows what was fetched last.
+    /// The `ETag` of the last response.
     tag: Option<HeaderValue>,
 }
 
 impl Page {
-    /// Asks nobody yet.
+    /// Creates the poller without sending a request.
     ///
     /// # Errors
-    /// The client's arguments can't work.
+    /// Fails if the client arguments are unusable.
     pub fn new(config: PageConfig) -> Result<Self, String> {
         let client =
             Client::new(&config.client, ClientOptions::default()).map_err(|error| error.to_string())?;
         Ok(Self { config, client, tag: None })
     }
 
-    /// What is asked, and how often.
+    /// Returns the request and polling settings.
     #[must_use]
     pub const fn config(&self) -> &PageConfig {
         &self.config
     }
 
-    /// The page; none if the server says that it is as before.
+    /// Fetches the content, or returns `None` if the server responds with 304 Not Modified.
     ///
     /// # Errors
-    /// Names the URL, without its password, and what is wrong.
+    /// The message contains the redacted URL and the cause.
     pub async fn fetch(&mut self) -> Result<Option<Bytes>, String> {
         let limit = self.config.poll_timeout;
         let fetched = tokio::time::timeout(limit, self.answer()).await;

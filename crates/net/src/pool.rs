@@ -1,4 +1,4 @@
-//! Open connections, kept for further requests, with bounds on how many and how long, and new ones when the
+//! The connection pool. It limits the number and age of idle connections, and replaces connections when the
 //! TLS files change.
 
 use std::borrow::Cow;
@@ -24,8 +24,7 @@ use crate::error::{Step, StepError, chain};
 use crate::http2::{Http2, Running};
 use crate::stream::Stream;
 
-/// How often idle connections are looked through: for those that were idle for too long, and those that their
-/// server has closed.
+/// How often the pool removes connections that have timed out or were closed by the server.
 const SWEEP_EVERY: Duration = Duration::from_secs(30);
 
 /// The connections of a client.
@@ -35,10 +34,10 @@ pub(crate) struct Pool {
     kept: Arc<Kept>,
 }
 
-/// Whom connections are to: whether over TLS, and host and port.
+/// The pool key: whether TLS is used, and the host and port.
 type Peer = (bool, Authority);
 
-/// Connections that are free.
+/// The connections that are available for reuse.
 struct Kept {
     max_idle_per_host: usize,
     idle_timeout: Duration,
@@ -49,12 +48,12 @@ struct Kept {
 struct State {
     /// The generation of the TLS files that the connections were opened with.
     generation: u64,
-    /// Of each peer, the one that was used last at the end.
+    /// The idle HTTP/1.1 connections of each peer, with the most recently used last.
     http1: HashMap<Peer, Vec<Idle>>,
-    /// Of each peer, the first one with room serves the next request, so that those which are not needed come
-    /// to rest.
+    /// The HTTP/2 connections of each peer. The first one with capacity is used, so surplus connections
+    /// become idle.
     http2: HashMap<Peer, Vec<Shared>>,
-    /// A task looks through them.
+    /// Whether the sweeper task is running.
     is_swept: bool,
     sweeper: Option<AbortHandle>,
 }
@@ -70,23 +69,22 @@ struct Shared {
     used: Instant,
 }
 
-/// Where a connection belongs.
+/// The pool entry that a connection is returned to.
 pub(crate) struct Place {
     peer: Peer,
     generation: u64,
     kept: Weak<Kept>,
-    /// It is not kept: there are too many.
+    /// Whether to close the connection instead, because keep-alive is disabled or too many are open.
     is_surplus: bool,
 }
 
 /// A request failed.
 pub(crate) struct Failure {
     pub(crate) error: StepError,
-    /// Whether it may be sent again: a connection that had been idle was closed under it, and it only reads
-    /// or was not sent.
+    /// Whether a retry is safe because a reused connection was closed and the request was read-only or
+    /// unsent.
     pub(crate) is_stale: bool,
-    /// Whether it may be sent again as the server has not processed it; another connection may refuse it as
-    /// well.
+    /// Whether a retry is safe because the server did not process the request. The retry may be rejected too.
     pub(crate) is_refused: bool,
 }
 
@@ -108,7 +106,8 @@ impl Pool {
         Self { connector, options, kept: Arc::new(kept) }
     }
 
-    /// Sends a request on a free connection or on a new one. `uses_tls`: to the server, or to a proxy.
+    /// Sends a request on a pooled or new connection. `uses_tls` is true if the connection to the server or
+    /// to a proxy uses TLS.
     pub(crate) async fn send(
         &self,
         mut request: Request<Full<Bytes>>,
@@ -147,8 +146,8 @@ impl Pool {
         }
     }
 
-    /// The generation of the TLS files as they are now, if they matter. Connections that were opened with
-    /// others are closed, when their requests are done.
+    /// Returns the current generation of the TLS files, checking for changes if `uses_tls` is true.
+    /// Connections of older generations close when their requests finish.
     fn generation(&self, uses_tls: bool) -> Result<u64, StepError> {
         if uses_tls {
             let material =
@@ -158,12 +157,12 @@ impl Pool {
         Ok(self.kept.state.lock().generation)
     }
 
-    /// The bound on the head of an answer; hyper wants no less.
+    /// Returns the size limit of a response head, which is at least hyper's minimum.
     fn max_buffer(&self) -> usize {
         self.options.max_buffer.max(8 << 10)
     }
 
-    /// A new connection.
+    /// Opens a new connection.
     async fn open(&self, uri: &Uri, peer: &Peer, generation: u64) -> Result<Taken, StepError> {
         let stream = self.connector.connect(uri).await?;
         if !stream.is_http2() {
@@ -183,7 +182,7 @@ fn connect_error(error: hyper::Error) -> StepError {
 }
 
 impl State {
-    /// A place on an HTTP/2 connection to `peer`, if one has room.
+    /// Reserves a stream slot on an HTTP/2 connection to `peer`, if one has capacity.
     fn enter(&mut self, peer: &Peer) -> Option<(Http2, Running)> {
         let free = self.http2.get_mut(peer)?.iter_mut().find(|shared| shared.connection.has_room())?;
         free.used = Instant::now();
@@ -192,7 +191,7 @@ impl State {
 }
 
 impl Kept {
-    /// A connection to `peer` that is free.
+    /// Takes an available connection to `peer`.
     fn take(&self, peer: &Peer) -> Option<Taken> {
         loop {
             let mut idle = {
@@ -208,7 +207,8 @@ impl Kept {
         }
     }
 
-    /// Lets go what was opened with TLS files of an earlier generation. Gives the current one.
+    /// Drops the connections that use an older generation of the TLS files, and returns the current
+    /// generation.
     fn renew(&self, generation: u64) -> u64 {
         let mut state = self.state.lock();
         if state.generation < generation {
@@ -217,8 +217,7 @@ impl Kept {
         state.generation
     }
 
-    /// Offers an HTTP/2 connection to all requests, unless there is one with room already. Gives the one to
-    /// use.
+    /// Adds an HTTP/2 connection to the pool, unless another one has capacity. Returns the connection to use.
     fn share(self: &Arc<Self>, peer: &Peer, own: Http2, generation: u64) -> (Http2, Running) {
         let mut state = self.state.lock();
         if state.generation != generation {
@@ -248,16 +247,17 @@ impl Kept {
         }
     }
 
-    /// Starts the task that looks through the connections, unless it runs.
+    /// Starts the sweeper task if it is not running.
     fn see_to_sweeping(self: &Arc<Self>, state: &mut State) {
-        // A body may be read to its end outside of a runtime; the next one will see to it.
+        // A body can be read to its end outside a runtime. A later call then starts the task.
         if state.is_swept || tokio::runtime::Handle::try_current().is_err() {
             return;
         }
         state.is_swept = true;
         let kept = Arc::downgrade(self);
         let every = SWEEP_EVERY.min(self.idle_timeout);
-        // Unconstrained: where a task has used up its turn, no socket seems to be ready.
+        // Disable cooperative scheduling, because no socket appears ready once the task's budget is
+        // exhausted.
         let sweeping = tokio::spawn(tokio::task::unconstrained(async move {
             loop {
                 tokio::time::sleep(every).await;
@@ -269,8 +269,7 @@ impl Kept {
         state.sweeper = Some(sweeping.abort_handle());
     }
 
-    /// Closes what was idle for too long, and lets go what its server has closed. Whether anything is left to
-    /// look after.
+    /// Removes connections that have timed out or were closed by the server. Returns whether any remain.
     fn sweep(&self) -> bool {
         let mut state = self.state.lock();
         let lasts = |since: Instant| since.elapsed() < self.idle_timeout;
@@ -296,7 +295,7 @@ impl Drop for Kept {
 }
 
 impl Place {
-    /// Keeps a connection that is free, if there is room for it.
+    /// Returns an idle connection to the pool, if the pool has capacity.
     pub(crate) fn give_back(self, stream: Stream) {
         if let Some(kept) = self.kept.upgrade().filter(|_| !self.is_surplus) {
             kept.give_back(self.peer, self.generation, stream);
@@ -304,8 +303,8 @@ impl Place {
     }
 }
 
-/// Makes a request one of HTTP/1.1: `Host`, and the path alone unless a proxy needs the whole URL (RFC 9112,
-/// 3.2).
+/// Prepares a request for HTTP/1.1: sets `Host`, and reduces the URL to its path unless a proxy needs all of
+/// it (RFC 9112, 3.2).
 fn address(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
     let uri = request.uri().clone();
     if !request.headers().contains_key(HOST)
@@ -319,7 +318,7 @@ fn address(request: &mut Request<Full<Bytes>>, is_proxied: bool) {
     }
 }
 
-/// Makes a request one of HTTP/2, where `:authority` says what `Host` would (RFC 9113, 8.3.1).
+/// Prepares a request for HTTP/2, in which `:authority` replaces `Host` (RFC 9113, 8.3.1).
 fn address_for_http2(request: &mut Request<Full<Bytes>>) {
     *request.version_mut() = Version::HTTP_2;
     let named = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
@@ -332,7 +331,7 @@ fn address_for_http2(request: &mut Request<Full<Bytes>>) {
     }
 }
 
-/// Host and port of a URL, without a port that goes without saying.
+/// Returns the `Host` value for a URL, omitting the default port.
 fn host(uri: &Uri) -> Option<HeaderValue> {
     let host = without_zone(uri.host()?);
     let usual = if uri.scheme_str() == Some("https") { 443 } else { 80 };
@@ -342,13 +341,13 @@ fn host(uri: &Uri) -> Option<HeaderValue> {
     }
 }
 
-/// A host without the zone of an IPv6 address, which means something on this machine only (RFC 6874, 4).
+/// Strips the zone from an IPv6 address, because it is only meaningful locally (RFC 6874, 4).
 fn without_zone(host: &str) -> Cow<'_, str> {
     host.split_once('%').map_or(host.into(), |(address, _)| format!("{address}]").into())
 }
 
-/// Whether the connection was closed before it answered: servers close idle connections, and that may cross a
-/// request on its way.
+/// Whether the connection closed before the response. This happens when a server closes an idle connection
+/// while a request is in transit.
 fn is_closed(error: &hyper::Error) -> bool {
     let mut next: Option<&(dyn StdError + 'static)> = Some(error);
     while let Some(cause) = next {

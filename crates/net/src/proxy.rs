@@ -1,5 +1,5 @@
-//! Which requests go through which proxy. `http` requests are sent whole to proxies that speak HTTP; for
-//! `https`, and to SOCKS proxies, a tunnel is asked for.
+//! Proxy selection. Plain `http` requests are forwarded to HTTP proxies with their absolute URL. `https`
+//! requests, and all requests through SOCKS proxies, use a tunnel.
 
 mod no_proxy;
 pub(crate) mod socks5;
@@ -24,19 +24,19 @@ use socks5::Login;
 pub(crate) struct Proxy {
     http: Option<Arc<Route>>,
     https: Option<Arc<Route>>,
-    /// `None` if nothing is spared, not even loopback addresses: so it is, as in Go, with a fixed proxy and
-    /// no `no_proxy`.
+    /// The hosts that bypass the proxy. As in Go, a fixed proxy without `no_proxy` has no exceptions, not
+    /// even for loopback addresses.
     spared: Option<NoProxy>,
     /// Why the environment's proxy for `http` must not be used.
     forbidden: Option<&'static str>,
     connect_headers: HeaderMap,
 }
 
-/// What a proxy speaks.
+/// A proxy protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Http,
-    /// HTTP inside of TLS.
+    /// HTTP over TLS.
     Https,
     Socks5,
 }
@@ -45,20 +45,21 @@ pub(crate) enum Kind {
 #[derive(Debug)]
 pub(crate) struct Route {
     pub(crate) kind: Kind,
-    /// Without brackets.
+    /// The host, without IPv6 brackets.
     pub(crate) host: String,
     pub(crate) port: u16,
-    /// User and password for a proxy that speaks HTTP.
+    /// The `Proxy-Authorization` header for an HTTP proxy.
     pub(crate) authorization: Option<HeaderValue>,
     /// User and password for a SOCKS proxy.
     pub(crate) login: Option<Login>,
 }
 
 impl Proxy {
-    /// The proxies that the arguments or, if they say so, the environment name; `None` if they name none.
+    /// Creates the proxy settings from the arguments or, if they enable it, from the environment. Returns
+    /// `None` if no proxy is configured.
     ///
     /// # Errors
-    /// One can't be a proxy.
+    /// Fails if a proxy URL or a CONNECT header is invalid.
     pub(crate) fn new(config: &ProxyConfig, environment: &Environment) -> Result<Option<Self>, ConfigError> {
         let connect_headers = headers::parse_any(&config.proxy_connect_header)
             .map_err(|error| ConfigError::new("proxy_connect_header", error))?;
@@ -89,7 +90,7 @@ impl Proxy {
             http: route(["HTTP_PROXY", "http_proxy"])?,
             https: route(["HTTPS_PROXY", "https_proxy"])?,
             spared: Some(NoProxy::parse(&environment.first(&["NO_PROXY", "no_proxy"]).unwrap_or_default())),
-            // There a client's `Proxy` header becomes HTTP_PROXY (https://httpoxy.org).
+            // Under CGI, a client's `Proxy` header becomes HTTP_PROXY (https://httpoxy.org).
             forbidden: environment
                 .get("REQUEST_METHOD")
                 .map(|_| "refusing to use HTTP_PROXY in a CGI environment (REQUEST_METHOD is set)"),
@@ -97,10 +98,10 @@ impl Proxy {
         })
     }
 
-    /// The proxy for a request to `uri`; `None` if it goes straight to the host.
+    /// Returns the proxy for a request to `uri`, or `None` for a direct connection.
     ///
     /// # Errors
-    /// The environment's proxy must not be used.
+    /// Fails if the proxy from the environment must not be used.
     pub(crate) fn route(&self, uri: &Uri) -> Result<Option<Arc<Route>>, StepError> {
         let is_https = uri.scheme_str() == Some("https");
         let Some(route) = (if is_https { &self.https } else { &self.http }) else { return Ok(None) };
@@ -115,14 +116,14 @@ impl Proxy {
         Ok(Some(route.clone()))
     }
 
-    /// What a proxy is told besides its credentials when it is asked for a tunnel.
+    /// Returns the additional headers for CONNECT requests.
     pub(crate) fn connect_headers(&self) -> &HeaderMap {
         &self.connect_headers
     }
 }
 
 impl Route {
-    /// The proxy that a URL names.
+    /// Parses a proxy URL.
     pub(crate) fn parse(url: &Url) -> Result<Self, String> {
         let (kind, default_port) = match url.scheme() {
             "http" => (Kind::Http, 80),

@@ -1,4 +1,4 @@
-//! Redirects: where to go next, with which method, and whether credentials may come along.
+//! Redirect handling: the next URL, its method, and whether credentials are forwarded.
 
 use std::borrow::Cow;
 
@@ -7,7 +7,7 @@ use url::Url;
 
 use crate::error::{Step, StepError};
 
-/// How many requests are made at most, the first included: Go's client gives up when ten have been.
+/// The maximum number of requests, including the first. Go's client also stops after ten.
 pub(crate) const MAX_REQUESTS: usize = 10;
 
 /// The next request.
@@ -19,8 +19,7 @@ pub(crate) struct Redirect {
     pub(crate) keeps_body: bool,
 }
 
-/// Where `response` to a request for `uri` leads, if it is a redirect. One without a `Location` is none, as
-/// in Go.
+/// Returns the next request if `response` is a redirect. As in Go, a response without `Location` is not one.
 pub(crate) fn of<B>(
     response: &Response<B>,
     uri: &Uri,
@@ -53,15 +52,16 @@ pub(crate) fn of<B>(
     Ok(Some(Redirect { uri, method, keeps_body }))
 }
 
-/// A place as text. One that is in another encoding than UTF-8 is escaped byte by byte, as Go does it.
+/// Converts a `Location` value to text. As in Go, a value that is not UTF-8 is percent-encoded byte by byte.
 fn text(location: &[u8]) -> Cow<'_, str> {
     let escaped =
         |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("%{byte:02X}") };
     std::str::from_utf8(location).map_or_else(|_| location.iter().map(escaped).collect(), Cow::Borrowed)
 }
 
-/// Whether credentials for `original` may be sent to `next`: to the same host and what is below it, whatever
-/// the port, as Go and Prometheus (3.13) have it; but other than there, never from TLS to plain text.
+/// Whether credentials for `original` may be sent to `next`. As in Go and Prometheus (3.13), they go to the
+/// same host and its subdomains on any port. Unlike there, they are never sent after a downgrade from TLS to
+/// plain text.
 pub(crate) fn may_know_secrets(original: &Uri, next: &Uri) -> bool {
     let is_downgrade = original.scheme_str() == Some("https") && next.scheme_str() != Some("https");
     let name = |uri: &Uri| uri.host().unwrap_or_default().to_ascii_lowercase();
@@ -72,11 +72,11 @@ fn is_host_or_below(name: &str, host: &str) -> bool {
     if host.is_empty() || name == host {
         return !host.is_empty();
     }
-    // Nothing is below an address; a zone (`[fe80::1%25.example.org]`) could look so.
+    // An IP address has no subdomains, although a zone (`[fe80::1%25.example.org]`) can look like one.
     !name.contains([':', '%']) && name.strip_suffix(host).is_some_and(|above| above.ends_with('.'))
 }
 
-/// Takes away what another host must not see: credentials, and every header that is marked as sensitive.
+/// Removes the headers that another host must not receive: credentials and all values marked as sensitive.
 pub(crate) fn remove_secrets(headers: &mut HeaderMap) {
     for name in [
         header::AUTHORIZATION,
@@ -95,7 +95,7 @@ pub(crate) fn remove_secrets(headers: &mut HeaderMap) {
     }
 }
 
-/// Takes away what describes a body that is not sent again.
+/// Removes the headers that describe a body which is not resent.
 pub(crate) fn remove_body_headers(headers: &mut HeaderMap) {
     for name in [
         header::CONTENT_ENCODING,

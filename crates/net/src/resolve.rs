@@ -1,6 +1,7 @@
-//! Looks up host names, and remembers the answers for a few seconds, so that many connections to one host ask
-//! once. The system's resolver answers (`getaddrinfo`), as what it reads (hosts file, search domains,
-//! `nsswitch.conf`) is what the machine's owner configured; it tells no time to live, so the time is short.
+//! Resolves host names and caches the results briefly, so that many connections to one host share a lookup.
+//!
+//! The system resolver (`getaddrinfo`) is used because it honours the machine's hosts file, search domains
+//! and `nsswitch.conf`. It does not return a TTL, so entries are cached for only a few seconds.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,49 +14,49 @@ use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, Semaphore};
 use tokio::time::Instant;
 
-/// How long addresses are kept: shorter than the usual time to live, long enough for the connections of one
-/// scrape interval or one burst.
+/// How long addresses are cached. This is below typical TTLs but covers the connections of one scrape
+/// interval or burst.
 const KEPT: Duration = Duration::from_secs(5);
-/// How long it is kept that a name has none: a name may come into being at any moment.
+/// How long a failed lookup is cached. This is short because the name may be created at any time.
 const FAILURE_KEPT: Duration = Duration::from_secs(1);
-/// How many names are kept; more are looked up each time.
+/// The maximum number of cached names. Additional names are resolved every time.
 const MAX_NAMES: usize = 4096;
-/// How many look-ups run at a time. Each takes a thread, of which tokio has 512 for everything that blocks.
+/// The maximum number of concurrent lookups. Each occupies one of tokio's 512 blocking threads.
 const MAX_LOOKUPS: usize = 256;
 
 type Lookup = dyn Fn(String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> + Send + Sync;
 
-/// What a look-up gave: addresses in the order in which they should be tried, or what went wrong.
+/// The result of a lookup: the addresses in order of preference, or an error message.
 pub(crate) type Answer = Result<Arc<[IpAddr]>, Arc<str>>;
 
-/// A resolver with its memory.
+/// A caching resolver.
 pub(crate) struct Resolver {
     lookup: Box<Lookup>,
     lookups: Semaphore,
     known: Mutex<HashMap<Box<str>, Arc<Slot>>>,
 }
 
-/// The answer for one name and until when it holds. Whoever asks first looks up, the others wait for it.
+/// The expiry and cached result for one name. The first caller performs the lookup while the others wait.
 type Slot = AsyncMutex<Option<(Instant, Answer)>>;
 
 impl Resolver {
-    /// The one of all clients of this process.
+    /// Returns the resolver that all clients in the process share.
     pub(crate) fn shared() -> Arc<Self> {
         static SHARED: OnceLock<Arc<Resolver>> = OnceLock::new();
         SHARED.get_or_init(|| Arc::new(Self::new(system))).clone()
     }
 
-    /// One that asks `lookup` instead of the system.
+    /// Creates a resolver with a custom lookup function.
     pub(crate) fn new(
         lookup: impl Fn(String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> + Send + Sync + 'static,
     ) -> Self {
         Self { lookup: Box::new(lookup), lookups: Semaphore::new(MAX_LOOKUPS), known: Mutex::default() }
     }
 
-    /// The addresses of `host`, at least one. An address is its own.
+    /// Returns at least one address for `host`. An IP address resolves to itself.
     ///
     /// # Errors
-    /// What the system says; there are no addresses.
+    /// Fails if the lookup fails or returns no addresses.
     pub(crate) async fn resolve(&self, host: &str) -> Answer {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Ok(Arc::new([address]));
@@ -71,12 +72,12 @@ impl Resolver {
         answer
     }
 
-    /// Forgets a name whose addresses did not answer: it may have moved.
+    /// Evicts a name whose addresses were unreachable, since its records may have changed.
     pub(crate) fn forget(&self, host: &str) {
         self.known.lock().remove(host);
     }
 
-    /// The place for a name; none if too many are known.
+    /// Returns the cache slot for a name, or `None` if the cache is full.
     fn slot(&self, host: &str) -> Option<Arc<Slot>> {
         let mut known = self.known.lock();
         if let Some(slot) = known.get(host) {
@@ -84,7 +85,7 @@ impl Resolver {
         }
         if known.len() >= MAX_NAMES {
             let now = Instant::now();
-            // One that is locked is being looked up.
+            // A locked slot has a lookup in progress.
             known.retain(|_, slot| {
                 slot.try_lock().map_or(true, |slot| slot.as_ref().is_some_and(|(until, _)| now < *until))
             });
@@ -96,7 +97,7 @@ impl Resolver {
     }
 
     async fn ask(&self, host: &str) -> Answer {
-        // Never closed; if it were, asking is still right.
+        // The semaphore is never closed, and the lookup would be correct without a permit.
         let _permit = self.lookups.acquire().await;
         match (self.lookup)(host.to_owned()).await {
             Ok(addresses) if addresses.is_empty() => Err("it has no address".into()),
@@ -107,7 +108,7 @@ impl Resolver {
 }
 
 fn system(host: String) -> BoxFuture<'static, io::Result<Vec<IpAddr>>> {
-    // The port is of no account here.
+    // The port is irrelevant for the lookup.
     Box::pin(async move {
         tokio::net::lookup_host((host, 0)).await.map(|found| found.map(|address| address.ip()).collect())
     })
@@ -121,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    /// A resolver that knows names with a dot, and how often it was asked. An answer takes 10 ms.
+    /// Returns a resolver that resolves names with a dot in 10 ms, and its lookup counter.
     fn model() -> (Arc<Resolver>, Arc<AtomicUsize>) {
         let asked = Arc::new(AtomicUsize::new(0));
         let count = asked.clone();

@@ -1,4 +1,4 @@
-//! SCRAM: a proof of a password that does not show it (RFC 5802, RFC 7677).
+//! SCRAM authentication, which proves knowledge of a password without revealing it (RFC 5802, RFC 7677).
 
 use std::num::NonZeroU32;
 
@@ -6,17 +6,17 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ring::{digest, hmac, pbkdf2};
 
-/// A server could keep a client busy with more.
+/// The maximum iteration count, which limits the CPU time that a server can demand.
 const MAX_ROUNDS: u32 = 1_000_000;
 
-/// Which hash is used.
+/// The hash function of a SCRAM mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hash {
-    /// 160 bits, for MongoDB only.
+    /// SHA-1, used only for MongoDB.
     Sha1,
-    /// 256 bits.
+    /// SHA-256.
     Sha256,
-    /// 512 bits.
+    /// SHA-512.
     Sha512,
 }
 
@@ -60,24 +60,24 @@ impl Hash {
     }
 }
 
-/// The first message is sent.
+/// The state of an exchange after the client-first message.
 pub struct Begun {
     hash: Hash,
-    /// It, without its head.
+    /// The client-first message without its GS2 header.
     bare: String,
     nonce: String,
 }
 
-/// The second message, and what the server's last one must contain.
+/// The client-final message and the expected server signature.
 pub struct Proven {
-    /// It.
+    /// The client-final message.
     pub message: String,
-    /// `v=…`: that the server knows the password too.
+    /// The `v=…` attribute, which proves that the server also knows the password.
     pub expected: String,
 }
 
 impl Begun {
-    /// For a user.
+    /// Starts an exchange for a user.
     #[must_use]
     pub fn new(hash: Hash, user: &str) -> Self {
         Self::with_nonce(hash, user, BASE64_STANDARD.encode(rand::random::<[u8; 18]>()))
@@ -88,16 +88,16 @@ impl Begun {
         Self { hash, bare: format!("n={user},r={nonce}"), nonce }
     }
 
-    /// The first message.
+    /// Returns the client-first message.
     #[must_use]
     pub fn message(&self) -> String {
         format!("n,,{}", self.bare)
     }
 
-    /// The answer to the server's first message.
+    /// Computes the response to the server-first message.
     ///
     /// # Errors
-    /// That message is none, or asks for too much.
+    /// Fails if that message is malformed or requests too many iterations.
     pub fn prove(&self, password: &str, first: &str) -> Result<Proven, &'static str> {
         let part = |name: &str| first.split(',').find_map(|part| part.strip_prefix(name));
         let nonce = part("r=").filter(|nonce| nonce.starts_with(&self.nonce));

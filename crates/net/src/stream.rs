@@ -1,5 +1,4 @@
-//! A connection to a server, through whatever layers, as hyper wants it, and the count of those that are
-//! open.
+//! Adapts client connections to hyper's I/O traits and counts the open ones.
 
 use std::io;
 use std::pin::Pin;
@@ -11,12 +10,12 @@ use hyper::rt::{Read, ReadBufCursor, Write};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A socket, TLS over it, a tunnel in that, …
+/// A byte stream, such as a socket, a TLS session or a tunnel.
 pub trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
-/// How many connections of a client are open, and how many may be while they are kept for further requests.
+/// The number of open connections of a client, and the limit above which they are not reused.
 #[derive(Clone)]
 pub(crate) struct Open {
     now: Arc<AtomicUsize>,
@@ -28,7 +27,7 @@ impl Open {
         Self { now: Arc::default(), keeps_below }
     }
 
-    /// Whether there are more than are kept.
+    /// Whether the reuse limit is exceeded.
     pub(crate) fn is_too_many(&self) -> bool {
         self.now.load(Ordering::Relaxed) > self.keeps_below
     }
@@ -37,7 +36,7 @@ impl Open {
 /// A connection.
 pub(crate) struct Stream {
     io: TokioIo<Box<dyn Io>>,
-    /// Whether a proxy is at the other end, so that requests must name the whole URL.
+    /// Whether the peer is an HTTP proxy, which requires absolute URLs in requests.
     is_proxied: bool,
     is_http2: bool,
     open: Open,
@@ -49,11 +48,11 @@ impl Stream {
         Self { io: TokioIo::new(io), is_proxied, is_http2, open }
     }
 
-    /// Whether the other end has neither closed it nor sent anything that nobody asked for.
+    /// Whether the peer has neither closed the connection nor sent unsolicited data.
     pub(crate) fn is_quiet(&mut self) -> bool {
         let mut byte = [0];
         let mut context = Context::from_waker(Waker::noop());
-        // What has come is seen without a waker: the runtime knows which sockets are ready.
+        // A no-op waker suffices, because the runtime already tracks socket readiness.
         Pin::new(self.io.inner_mut()).poll_read(&mut context, &mut ReadBuf::new(&mut byte)).is_pending()
     }
 
@@ -79,8 +78,8 @@ impl Read for Stream {
         buf: ReadBufCursor<'_>,
     ) -> Poll<io::Result<()>> {
         match Pin::new(&mut self.io).poll_read(cx, buf) {
-            // Many servers end a TLS connection without saying so first. Where the end of a body depends on
-            // it, Go takes that for one, too.
+            // Many servers close TLS connections without `close_notify`. Like Go, treat that as a normal end
+            // of stream.
             Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
             polled => polled,
         }

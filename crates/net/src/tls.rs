@@ -1,6 +1,6 @@
-//! TLS for connections to servers: rustls with ring, checked against the system's roots or the CA that is
-//! configured. Certificate files are read again when they change; connections that were opened with the old
-//! ones serve their requests and no more.
+//! Client-side TLS with rustls and ring, verified against the system's roots or the configured CA.
+//! Certificate files are reloaded when they change. Connections that use the old files finish their requests
+//! and are not reused.
 
 mod der;
 mod explain;
@@ -28,13 +28,13 @@ pub(crate) use pem::Pem;
 pub(crate) use provider::provider;
 use verify::{Anything, PinnedToo};
 
-/// The provider of every connection, in both directions.
+/// Returns the crypto provider for all client and server connections.
 #[cfg(not(feature = "all"))]
 pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// Makes TLS configurations as the files change.
+/// Provides a TLS configuration and rebuilds it when its files change.
 pub(crate) struct TlsSource {
     config: TlsConfig,
     http2: bool,
@@ -44,17 +44,17 @@ pub(crate) struct TlsSource {
     known: Mutex<Option<(Vec<Stamp>, Material)>>,
 }
 
-/// What connections are opened with.
+/// A TLS configuration and its generation.
 #[derive(Clone)]
 pub(crate) struct Material {
-    /// Another number for another content of the files.
+    /// Increases whenever the files change.
     pub(crate) generation: u64,
     pub(crate) config: Arc<ClientConfig>,
 }
 
 impl TlsSource {
-    /// Checks what can be checked now. Files are read when the first connection is opened, as they may still
-    /// be missing; so are the system's roots, as a client that never speaks TLS needs none.
+    /// Validates the inline settings. Files are read at the first connection, because they may not exist yet.
+    /// The system's roots are also loaded lazily, because a client that never uses TLS does not need them.
     pub(crate) fn new(config: &TlsConfig, http2: bool) -> Result<Self, ConfigError> {
         let server_name = match config.server_name.as_str() {
             "" => None,
@@ -77,22 +77,22 @@ impl TlsSource {
         Ok(source)
     }
 
-    /// Takes certificates of any name, if a trusted authority has signed them.
+    /// Disables host name verification. The certificate must still be signed by a trusted CA.
     pub(crate) fn for_any_name(self) -> Self {
         Self { any_name: true, ..self }
     }
 
-    /// Trusts the system's roots beside the configured ones, if that is `wanted`.
+    /// Trusts the system's roots in addition to the configured CA if `wanted` is true.
     pub(crate) fn with_system_roots(self, wanted: bool) -> Self {
         if wanted { Self { system_roots_too: true, known: Mutex::new(None), ..self } } else { self }
     }
 
-    /// The name that the server's certificate must bear, if it is not the host's.
+    /// Returns the name to verify the server's certificate against, if it overrides the host.
     pub(crate) fn server_name(&self) -> Option<&ServerName<'static>> {
         self.server_name.as_ref()
     }
 
-    /// What a connection that is opened now is opened with. Costs a `stat` per file if they have not changed.
+    /// Returns the configuration for a new connection. Costs one `stat` per file if nothing has changed.
     pub(crate) fn current(&self) -> Result<Material, ConfigError> {
         let stamps: Vec<Stamp> = self
             .files()
@@ -167,7 +167,7 @@ impl TlsSource {
         Ok(builder.with_client_cert_resolver(chain.identity(&key)?))
     }
 
-    /// Who is trusted, and which certificates the configuration itself holds.
+    /// Returns the trusted roots and the certificates of the configured CA.
     fn roots(&self) -> Result<(Arc<RootCertStore>, Vec<CertificateDer<'static>>), ConfigError> {
         let Some(ca) =
             Pem::given("tls_config.ca_pem", &self.config.ca_pem, "tls_config.ca_file", &self.config.ca_file)?
@@ -184,7 +184,7 @@ impl TlsSource {
     }
 }
 
-/// The system's roots, read once: they are a few hundred certificates.
+/// Returns the system's roots, which are loaded only once because there are several hundred.
 fn system_roots() -> Result<Arc<RootCertStore>, ConfigError> {
     static ROOTS: OnceLock<Arc<RootCertStore>> = OnceLock::new();
     let roots = ROOTS.get_or_init(|| {

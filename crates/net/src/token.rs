@@ -1,4 +1,4 @@
-//! What token servers answer (RFC 6749 §5), made a header.
+//! Converts OAuth token responses (RFC 6749 §5) to headers.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use crate::connection::AnswerBody;
 use crate::error::{Step, StepError};
 use crate::headers::sensitive;
 
-/// Token answers are a few hundred bytes; Go reads as much.
+/// The maximum response size, as in Go. Token responses are usually a few hundred bytes.
 const MAX_ANSWER: usize = 1 << 20;
-/// A server that does not answer must not hold up requests for ever.
+/// The timeout of a token request, so that an unresponsive server cannot block requests indefinitely.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A token.
@@ -24,11 +24,11 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Token {
     /// The `Authorization` header.
     pub(crate) header: HeaderValue,
-    /// How long it holds from now on; `None` if the server doesn't say.
+    /// The remaining lifetime, or `None` if the server did not specify one.
     pub(crate) lifetime: Option<Duration>,
 }
 
-/// An answer that was read whole. Who it is from is said by the errors' first word.
+/// A buffered response. `who` is the prefix of its error messages.
 pub(crate) struct Answer {
     who: &'static str,
     pub(crate) status: StatusCode,
@@ -36,23 +36,23 @@ pub(crate) struct Answer {
     pub(crate) body: Bytes,
 }
 
-/// An error that is told as `who: cause`.
+/// Creates a credentials error with the message `who: cause`.
 pub(crate) fn failed(who: &str, cause: impl std::fmt::Display) -> StepError {
     StepError::new(Step::Credentials, format!("{who}: {cause}"))
 }
 
-/// Sends a request and reads the answer, whatever its status.
+/// Sends a request and reads the response, regardless of its status.
 ///
 /// # Errors
-/// No answer came in time.
+/// Fails if the request fails or times out.
 pub(crate) async fn ask(
     client: &Client,
     who: &'static str,
     request: Request<Full<Bytes>>,
 ) -> Result<Answer, StepError> {
     let exchange = async {
-        // Boxed, as the client itself may ask for a token: the type would be infinite. This client needs
-        // none.
+        // Boxed because `send` can itself request a token, which would make the future's type infinite. This
+        // client never does.
         let response = Box::pin(client.send(request)).await.map_err(|error| failed(who, error))?;
         Answer::read(who, response).await
     };
@@ -61,10 +61,10 @@ pub(crate) async fn ask(
         .unwrap_or_else(|_| Err(failed(who, format!("no answer within {TIMEOUT:?}"))))
 }
 
-/// A request with a form for a body.
+/// Builds a POST request with a form-encoded body.
 ///
 /// # Errors
-/// The URL can't be asked.
+/// Fails if the URL is invalid.
 pub(crate) fn form(who: &str, url: &str, fields: &[(&str, &str)]) -> Result<Request<Full<Bytes>>, StepError> {
     let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
     Request::post(url)
@@ -82,7 +82,7 @@ impl Answer {
             .and_then(|value| value.to_str().ok())
             .unwrap_or_default();
         let kind = content_type.split(';').next().unwrap_or_default().trim();
-        // So it is with a few old servers; Go's rule.
+        // Some old servers respond with a form. Go detects that by the same content types.
         let is_form = ["application/x-www-form-urlencoded", "text/plain"]
             .iter()
             .any(|form| kind.eq_ignore_ascii_case(form));
@@ -90,16 +90,16 @@ impl Answer {
         Ok(Self { who, status, is_form, body })
     }
 
-    /// The body as JSON; null if it is none.
+    /// Parses the body as JSON, or returns null if it is invalid.
     pub(crate) fn json(&self) -> Value {
         serde_json::from_slice(&self.body).unwrap_or_default()
     }
 
-    /// The token in the answer.
+    /// Extracts the token from the response.
     ///
     /// # Errors
-    /// There is none; the error says what the server's code for the reason is, and nothing else of the
-    /// answer.
+    /// Fails if there is no token. The message contains the status and the server's error code, but no other
+    /// part of the response.
     pub(crate) fn token(&self) -> Result<Token, StepError> {
         let answer = match self.is_form {
             true => Value::Object(
@@ -109,7 +109,7 @@ impl Answer {
         };
         let error = answer["error"].as_str();
         if !self.status.is_success() || error.is_some_and(|error| !error.is_empty()) {
-            // Error codes are public (RFC 6749 §5.2); the rest of the answer is not shown.
+            // Error codes are not secret (RFC 6749 §5.2), but the rest of the response may be.
             let code: String = error.unwrap_or("no reason given").chars().take(100).collect();
             return Err(failed(self.who, format!("cannot fetch token: {}: {code}", self.status)));
         }
@@ -128,7 +128,8 @@ impl Answer {
     }
 }
 
-/// `expires_in`, or Azure's `expires_on`, in seconds; as numbers or as text.
+/// Returns the lifetime from `expires_in` or Azure's `expires_on`. Both are in seconds, as a number or a
+/// string.
 fn lifetime(answer: &Value) -> Option<Duration> {
     let seconds = |value: &Value| {
         value.as_u64().or_else(|| value.as_str()?.parse().ok()).filter(|seconds| *seconds > 0)

@@ -1,4 +1,5 @@
-//! URLs as arguments: they keep their spelling (labels are made of it) and hide their secrets.
+//! URL arguments. They preserve their original text, from which labels are derived, and redact secrets in
+//! output.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -6,7 +7,7 @@ use std::str::FromStr;
 
 use ::url::{Url, form_urlencoded};
 
-/// An absolute URL of a known scheme, and how it was written.
+/// An absolute URL with a supported scheme, and its original text.
 #[derive(Clone, PartialEq, Eq)]
 struct Written {
     text: String,
@@ -15,7 +16,7 @@ struct Written {
 
 impl Written {
     fn parse(text: &str, schemes: &[&str], example: &str) -> Result<Self, String> {
-        // The text is not repeated in messages: it may hold a password.
+        // Messages omit the text, because it may contain a password.
         let parsed = Url::parse(text).map_err(|error| format!("is not a URL: {error}; write {example}"))?;
         if !schemes.contains(&parsed.scheme()) {
             let (last, others) = schemes.split_last().unwrap_or((&"", &[]));
@@ -49,7 +50,7 @@ impl fmt::Display for Written {
             return f.write_str(&self.text);
         }
         let mut shown = self.parsed.clone();
-        // As Go's `Redacted` shows it. Can't fail: there is a host.
+        // Use the same placeholder as Go's `Redacted`. This cannot fail, because the URL has a host.
         let _ = shown.set_password(Some("xxxxx"));
         f.write_str(shown.as_str())
     }
@@ -60,7 +61,8 @@ impl fmt::Display for Written {
 pub struct HttpUrl(Written);
 
 impl HttpUrl {
-    /// The URL as it was written, password and all: for labels that must equal it, and for requests.
+    /// Returns the original text, including any password. For requests, and for labels that must match it
+    /// exactly.
     #[must_use]
     pub fn as_written(&self) -> &str {
         &self.0.text
@@ -72,10 +74,11 @@ impl HttpUrl {
         &self.0.parsed
     }
 
-    /// The URL for a request.
+    /// Converts the URL to a request URI.
     ///
     /// # Errors
-    /// It has characters that no request line can hold, which parsing has already escaped in all known cases.
+    /// Fails if it contains characters that are invalid in a request line. Parsing escapes these in all known
+    /// cases.
     pub fn to_uri(&self) -> Result<http::Uri, http::uri::InvalidUri> {
         self.0.parsed.as_str().parse()
     }
@@ -103,7 +106,7 @@ impl fmt::Debug for HttpUrl {
 
 syntax::impl_text_value!(HttpUrl);
 
-/// A URL that may be left out or empty.
+/// A URL that may be omitted or empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OptionalUrl(pub Option<HttpUrl>);
 
@@ -123,8 +126,8 @@ impl fmt::Display for OptionalUrl {
 
 syntax::impl_text_value!(OptionalUrl);
 
-/// The URL of a proxy, which may be left out or empty: `http`, `https`, `socks5` or `socks5h`, as Go's client
-/// takes them; `host:port` alone means `http`. `Display` redacts its secrets.
+/// A proxy URL, which may be omitted or empty. As in Go's client, the scheme is `http`, `https`, `socks5` or
+/// `socks5h`, and a bare `host:port` means `http`. `Display` redacts secrets.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ProxyUrl(Option<Written>);
 
@@ -145,7 +148,7 @@ impl FromStr for ProxyUrl {
         }
         let parse =
             |text: &str| Written::parse(text, &["http", "https", "socks5", "socks5h"], "http://host:port");
-        // `proxy:3128` could be read as a scheme and what follows it.
+        // `proxy:3128` would otherwise be parsed as a URL with the scheme `proxy`.
         let parsed = parse(text).or_else(|error| {
             if text.contains(":/") { Err(error) } else { parse(&format!("http://{text}")) }
         })?;
@@ -167,9 +170,9 @@ impl fmt::Debug for ProxyUrl {
 
 syntax::impl_text_value!(ProxyUrl);
 
-/// Text of a URL's userinfo without percent-encoding.
+/// Percent-decodes the userinfo of a URL.
 pub(crate) fn decoded(text: &str) -> String {
-    // A form decoder reads `+` as a space and `&` and `=` as separators, which userinfo does not mean.
+    // Escape `+`, `&` and `=`, which are special to the form decoder but literal in userinfo.
     let plain = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
     form_urlencoded::parse(plain.as_bytes()).next().map_or_else(String::new, |(name, _)| name.into_owned())
 }

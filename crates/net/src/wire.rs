@@ -1,4 +1,4 @@
-//! Connections to servers that don't speak HTTP, with TLS or without.
+//! Connections for protocols other than HTTP, with or without TLS.
 
 use std::fmt;
 use std::path::Path;
@@ -16,22 +16,22 @@ use crate::resolve::Resolver;
 use crate::stream::{Io, Open};
 use crate::tls::TlsSource;
 
-/// A connection: bytes in both directions.
+/// A bidirectional byte stream.
 pub type Wire = Box<dyn Io>;
 
-/// Opens such connections.
+/// Opens TCP, Unix socket and TLS connections.
 pub struct Dialer(Parts);
 
-/// How a connection is secured, and by whose certificates.
+/// The negotiated parameters of a TLS connection.
 #[derive(Clone, Debug)]
 pub struct Secured {
-    /// `TLS 1.3`, as Go calls it.
+    /// The protocol version in Go's notation, such as `TLS 1.3`.
     pub version: &'static str,
-    /// `TLS_AES_128_GCM_SHA256`.
+    /// The cipher suite, such as `TLS_AES_128_GCM_SHA256`.
     pub cipher: String,
-    /// What the server has shown, its own certificate first.
+    /// The server's certificate chain, starting with the leaf.
     pub chain: Vec<CertificateDer<'static>>,
-    /// What is spoken over it, if that was agreed upon.
+    /// The protocol negotiated with ALPN, if any.
     pub protocol: Option<Vec<u8>>,
 }
 
@@ -42,10 +42,10 @@ impl fmt::Debug for Dialer {
 }
 
 impl Dialer {
-    /// Connects nowhere yet.
+    /// Creates a dialer without connecting.
     ///
     /// # Errors
-    /// The arguments for TLS can't work.
+    /// Fails if the TLS arguments are unusable.
     pub fn new(tls: &TlsConfig) -> Result<Self, ConfigError> {
         Ok(Self(Parts {
             tls: TlsSource::new(tls, false)?,
@@ -61,7 +61,7 @@ impl Dialer {
         }))
     }
 
-    /// Takes servers whose certificates bear another name, if a trusted authority has signed them.
+    /// Disables host name verification. The certificate must still be signed by a trusted CA.
     #[must_use]
     pub fn for_any_name(self) -> Self {
         Self(Parts { tls: self.0.tls.for_any_name(), ..self.0 })
@@ -83,7 +83,7 @@ impl Dialer {
     /// Connects to a Unix socket.
     ///
     /// # Errors
-    /// Nobody listens there, or not to us.
+    /// Fails if nothing listens on the socket or access is denied.
     pub async fn connect_unix(path: &Path) -> Result<Wire, Error> {
         match UnixStream::connect(path).await {
             Ok(stream) => Ok(Box::new(stream)),
@@ -91,10 +91,10 @@ impl Dialer {
         }
     }
 
-    /// Speaks TLS over a connection from here on. `offered` are the protocols that may be spoken over it.
+    /// Upgrades a connection to TLS. `offered` lists the ALPN protocols.
     ///
     /// # Errors
-    /// The handshake fails; the error says why.
+    /// Fails if the handshake fails or times out.
     pub async fn secure(
         &self,
         wire: Wire,

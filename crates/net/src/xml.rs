@@ -1,18 +1,18 @@
-//! Answers in XML.
+//! Helpers for XML responses.
 
 use std::str;
 
 use roxmltree::Document;
 
-/// A place in an answer.
+/// A node in an XML document.
 pub type Node<'a> = roxmltree::Node<'a, 'a>;
 
-/// An answer as text.
+/// Converts a response body to a UTF-8 string.
 pub fn text(body: &[u8]) -> Result<String, String> {
     str::from_utf8(body).map(str::to_owned).map_err(|_| "the answer is not UTF-8".to_owned())
 }
 
-/// The answer, read.
+/// Parses an XML document.
 pub fn read(text: &str) -> Result<Document<'_>, String> {
     Document::parse(text.trim_start()).map_err(|error| format!("the answer is no XML: {error}"))
 }
@@ -22,7 +22,7 @@ pub fn child<'a>(node: Node<'a>, path: &str) -> Option<Node<'a>> {
     path.split('/').try_fold(node, |node, name| all(node, name).next())
 }
 
-/// All elements of a name directly below another.
+/// Iterates over the child elements with this name.
 pub fn all<'a>(node: Node<'a>, name: &str) -> impl Iterator<Item = Node<'a>> {
     node.children().filter(move |child| child.tag_name().name() == name)
 }

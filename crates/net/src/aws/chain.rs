@@ -1,6 +1,8 @@
-//! Where keys come from, in the order of AWS' tools: the configuration, environment variables, a web identity
-//! token, profiles, the container's credentials, the instance's metadata. Looked for anew each time keys are
-//! needed, so that changed files count.
+//! The AWS credential chain.
+//!
+//! Sources are tried in the same order as in the AWS tools: the configuration, environment variables, a web
+//! identity token, profiles, container credentials and instance metadata. The chain runs on every renewal, so
+//! changed files take effect.
 
 use std::future::Future;
 use std::path::Path;
@@ -23,12 +25,12 @@ use crate::file;
 use crate::lease::Lease;
 use crate::token::failed;
 
-/// Keys of a file have no expiry; so often it is looked whether they are still the same.
+/// How often keys from a file are reread, since they have no expiry.
 const FILE_CHECKED: Duration = Duration::from_secs(60);
-/// How many profiles may refer to each other.
+/// The maximum length of a chain of profiles.
 const MAX_PROFILES: usize = 5;
 
-/// Finds keys.
+/// Resolves AWS credentials.
 pub(super) struct Chain {
     config: SigV4Config,
     environment: Environment,
@@ -36,7 +38,7 @@ pub(super) struct Chain {
     instance: Instance,
     sts: Sts,
     region: OnceLock<String>,
-    /// With the configured role.
+    /// The session options for the configured role.
     pub(super) session: RoleSession,
 }
 
@@ -53,7 +55,7 @@ impl Chain {
         })
     }
 
-    /// The region that is configured, here or for AWS' tools.
+    /// Returns the region from the configuration, the environment or the profile.
     pub(super) fn region(&self) -> Result<String, StepError> {
         if let Some(region) = self.region.get() {
             return Ok(region.clone());
@@ -71,12 +73,12 @@ impl Chain {
         Ok(self.region.get_or_init(|| region).clone())
     }
 
-    /// The region that this machine is in, if it is one of AWS.
+    /// Returns this machine's region from the EC2 instance metadata.
     pub(super) async fn own_region(&self) -> Result<String, StepError> {
         self.instance.of_path("latest/meta-data/placement/region").await
     }
 
-    /// The keys to sign with now; those of the configured role, if there is one.
+    /// Returns the current signing keys, assuming the configured role if there is one.
     pub(super) async fn keys(&self) -> Result<Lease<Keys>, StepError> {
         let found = self.find().await?;
         if self.config.role_arn.is_empty() {
@@ -137,7 +139,8 @@ impl Chain {
         self.profiles.read(name).map_err(|error| failed(WHO, error))
     }
 
-    /// Only the profile that nobody named may be missing. Boxed, as profiles refer to each other.
+    /// Resolves the credentials of a profile. Only the default profile may be missing. The future is boxed
+    /// because `source_profile` makes this recursive.
     fn of_profile(
         &self,
         name: String,
@@ -179,7 +182,8 @@ impl Chain {
         })
     }
 
-    /// What a profile says besides of roles, and if it says nothing, the container or the machine.
+    /// Resolves a profile's credentials without assuming a role. Falls back to the container credentials and
+    /// then to the instance metadata.
     async fn of_settings(&self, name: &str, profile: &Profile) -> Result<Lease<Keys>, StepError> {
         if let Some(keys) = profile.keys() {
             return Ok(Lease {

@@ -1,5 +1,4 @@
-//! Keys that the surroundings give: the container's agent (ECS, EKS) and the machine's metadata service
-//! (EC2).
+//! Credentials from the container agent (ECS, EKS) and the EC2 instance metadata service.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -22,30 +21,29 @@ use crate::headers::sensitive;
 use crate::lease::Lease;
 use crate::token::{Answer, ask, failed};
 
-/// The agent of ECS, to which `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` is relative.
+/// The base URL of the ECS agent, to which `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI` is appended.
 const CONTAINER: &str = "http://169.254.170.2";
-/// The agents of ECS and EKS, which may be reached without TLS, as may loopback.
+/// The addresses of the ECS and EKS agents. Like loopback addresses, they may be used without TLS.
 const AGENTS: [&str; 3] = ["169.254.170.2", "169.254.170.23", "fd00:ec2::23"];
 const METADATA: &str = "http://169.254.169.254";
 const METADATA_V6: &str = "http://[fd00:ec2::254]";
 const ROLES: &str = "latest/meta-data/iam/security-credentials/";
-/// How long the metadata service's own token shall hold, in seconds. One is asked for each time.
+/// The requested lifetime of a metadata token in seconds. Each lookup requests a new token.
 const TOKEN_SECONDS: HeaderValue = HeaderValue::from_static("60");
-/// The token's answer does not get into a container that is more than the hop limit away; what needs no token
-/// does. AWS' library for Go gives up after 500 ms, three times (feature/ec2/imds,
-/// `defaultResponseHeaderTimeout`).
+/// In a container beyond the hop limit, the token response never arrives, but requests without a token work.
+/// The AWS SDK for Go makes three attempts of 500 ms (feature/ec2/imds, `defaultResponseHeaderTimeout`).
 const TOKEN_TIMEOUT: Duration = Duration::from_millis(1500);
-/// On a machine that is none of AWS', nobody answers.
+/// Kept short, because the metadata address does not respond outside AWS.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The machine's keys are renewed at least so often.
+/// The maximum time between renewals of the instance credentials.
 const MAX_AGE: Duration = Duration::from_secs(3600);
 
 const TOKEN: HeaderName = HeaderName::from_static("x-aws-ec2-metadata-token");
-/// What helps in a container.
+/// The remedy for token failures in a container.
 const HOP_LIMIT: &str = "in a container, raise the instance's hop limit (aws ec2 modify-instance-metadata-options --http-put-response-hop-limit 2)";
 
-/// A client of both.
+/// A client for the container agent and the instance metadata service.
 pub(crate) struct Instance {
     client: Client,
     environment: Environment,
@@ -53,7 +51,7 @@ pub(crate) struct Instance {
 
 impl Instance {
     pub(crate) fn new(options: &ClientOptions) -> Result<Self, ConfigError> {
-        // Link-local addresses are behind no proxy.
+        // Link-local addresses are never reached through a proxy.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let options = ClientOptions {
             connect_timeout: CONNECT_TIMEOUT,
@@ -64,7 +62,7 @@ impl Instance {
         Ok(Self { environment: options.environment.clone(), client: Client::new(&http, options)? })
     }
 
-    /// The keys of the container, if variables say where they are.
+    /// Fetches the container credentials, if an environment variable specifies their URL.
     pub(super) async fn of_container(&self) -> Result<Option<Lease<Keys>>, StepError> {
         let relative = self
             .environment
@@ -102,19 +100,19 @@ impl Instance {
         Ok(Some(read.1))
     }
 
-    /// The keys of the machine's role.
+    /// Fetches the credentials of the instance role.
     pub(super) async fn of_metadata(&self) -> Result<Lease<Keys>, StepError> {
         let (base, token) = self.service().await?;
         self.of_role(&format!("{base}/{ROLES}"), token.as_ref()).await
     }
 
-    /// One text of this instance's metadata.
+    /// Fetches the instance metadata value at `path`.
     pub(super) async fn of_path(&self, path: &str) -> Result<String, StepError> {
         let (base, token) = self.service().await?;
         self.metadata(&format!("{base}/{path}"), token.as_ref()).await
     }
 
-    /// Where the metadata service is, and the token that it wants to see.
+    /// Returns the base URL of the metadata service and a session token for it.
     async fn service(&self) -> Result<(String, Option<HeaderValue>), StepError> {
         if self
             .environment
@@ -134,8 +132,8 @@ impl Instance {
         Ok((base, token))
     }
 
-    /// The token with which the metadata service wants to be asked (IMDSv2). `None` if there is none to be
-    /// had and it may be asked without (IMDSv1), as AWS' libraries do it.
+    /// Fetches an IMDSv2 session token. As in the AWS SDKs, returns `None` if no token is available and the
+    /// fallback to IMDSv1 is allowed.
     pub(crate) async fn token(&self, url: &str) -> Result<Option<HeaderValue>, StepError> {
         let mut wanted = request(Method::PUT, url)?;
         wanted.headers_mut().insert("x-aws-ec2-metadata-token-ttl-seconds", TOKEN_SECONDS);
@@ -167,7 +165,7 @@ impl Instance {
         Ok(None)
     }
 
-    /// The keys of the machine's role, below this URL.
+    /// Fetches the credentials of the instance role that is listed under `url`.
     pub(crate) async fn of_role(
         &self,
         url: &str,
@@ -183,7 +181,7 @@ impl Instance {
         Ok(lease)
     }
 
-    /// One text of the metadata.
+    /// Fetches one metadata value.
     pub(crate) async fn metadata(&self, url: &str, token: Option<&HeaderValue>) -> Result<String, StepError> {
         let mut request = request(Method::GET, url)?;
         request.headers_mut().extend(token.map(|token| (TOKEN, token.clone())));
@@ -198,7 +196,7 @@ impl Instance {
     }
 }
 
-/// An answer with the status 200.
+/// Returns the response if its status is 200.
 fn expected(url: &str, answer: Answer) -> Result<Answer, StepError> {
     match answer.status {
         StatusCode::OK => Ok(answer),
@@ -209,8 +207,8 @@ fn expected(url: &str, answer: Answer) -> Result<Answer, StepError> {
     }
 }
 
-/// Whether the host is an address of loopback or of an agent. A name other than `localhost` could be
-/// anything.
+/// Whether the host is a loopback or agent address. Names other than `localhost` are rejected because they
+/// can resolve to any address.
 fn is_near(url: &Url) -> bool {
     let is_agent = |address: IpAddr| AGENTS.iter().any(|agent| agent.parse() == Ok(address));
     match url.host() {
@@ -231,7 +229,7 @@ fn text(answer: &Answer) -> Result<String, StepError> {
     Ok(text.trim().to_owned())
 }
 
-/// Both give the same JSON.
+/// Parses the credentials JSON, which has the same format for containers and instances.
 fn keys(answer: &str) -> Result<Lease<Keys>, StepError> {
     let answer: Value = serde_json::from_str(answer).unwrap_or_default();
     if let Some(code) = answer["Code"].as_str().filter(|code| !code.eq_ignore_ascii_case("Success")) {

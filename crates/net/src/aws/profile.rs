@@ -1,4 +1,5 @@
-//! AWS' files: `~/.aws/credentials` with keys and `~/.aws/config` with the rest, in sections per profile.
+//! The shared AWS files: `~/.aws/credentials` for keys and `~/.aws/config` for other settings, each with one
+//! section per profile.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -9,17 +10,17 @@ use super::Keys;
 use crate::environment::Environment;
 use crate::file;
 
-/// What a profile says, by lower-case name. Of both files, the one with keys goes first.
+/// A profile's settings by lowercase name. The credentials file takes precedence over the config file.
 #[derive(Default)]
 pub(super) struct Profile(HashMap<String, String>);
 
 impl Profile {
-    /// A value that is not empty.
+    /// Returns a setting, treating an empty value as unset.
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// The keys that it holds itself.
+    /// Returns the static keys in this profile.
     pub(super) fn keys(&self) -> Option<Keys> {
         let (id, secret) = (self.get("aws_access_key_id")?, self.get("aws_secret_access_key")?);
         Some(Keys {
@@ -30,14 +31,14 @@ impl Profile {
     }
 }
 
-/// Both files.
+/// The paths of the config and credentials files.
 pub(super) struct Profiles {
     config: PathBuf,
     credentials: PathBuf,
 }
 
 impl Profiles {
-    /// Where the environment says that they are, or in the home directory.
+    /// Locates the files through environment variables, or else in the home directory.
     pub(super) fn new(environment: &Environment) -> Self {
         let home = environment.get("HOME").unwrap_or_default();
         let path = |variable: &str, name: &str| {
@@ -49,14 +50,14 @@ impl Profiles {
         }
     }
 
-    /// Reads a profile; `None` if neither file has it.
+    /// Reads a profile. Returns `None` if neither file contains it.
     ///
     /// # Errors
-    /// A file that is there can't be read.
+    /// Fails if a file exists but cannot be read.
     pub(super) fn read(&self, name: &str) -> Result<Option<Profile>, String> {
         let mut found: Option<Profile> = None;
-        // In the file of keys a section is a profile; in the other one, all but the default are called
-        // `profile NAME`.
+        // The credentials file names a section after its profile. The config file uses `profile NAME`, except
+        // for the default profile.
         for (path, has_prefix) in [(&self.config, true), (&self.credentials, false)] {
             if path.exists() {
                 let (_, text) = file::read(path)?;
@@ -68,13 +69,14 @@ impl Profiles {
         Ok(found)
     }
 
-    /// Both files, for errors.
+    /// Formats both paths for error messages.
     pub(super) fn shown(&self) -> String {
         format!("{} or {}", self.credentials.display(), self.config.display())
     }
 }
 
-/// The settings of a section. Those of one that is there and empty are told by an empty name.
+/// Returns the settings of a section. An entry with an empty name marks that the section exists, even if it
+/// is empty.
 fn section(text: &str, wanted: &str, has_prefix: bool) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut is_inside = false;
@@ -89,7 +91,7 @@ fn section(text: &str, wanted: &str, has_prefix: bool) -> Vec<(String, String)> 
                 found.push((String::new(), String::new()));
             }
         } else if is_inside
-            && !line.starts_with([' ', '\t']) // what is indented belongs to the setting before, as `s3 =` has it
+            && !line.starts_with([' ', '\t']) // indented lines are nested settings, as under `s3 =`
             && let Some((key, value)) = trimmed.split_once('=')
         {
             found.push((key.trim().to_lowercase(), without_comment(value).trim().to_owned()));
@@ -108,7 +110,7 @@ fn is_profile(section: &str, wanted: &str, has_prefix: bool) -> bool {
     }
 }
 
-/// A comment begins behind white space; keys may hold `#`.
+/// Strips a trailing comment. A comment must follow whitespace, because keys may contain `#`.
 fn without_comment(value: &str) -> &str {
     let begins = |at: &usize| value[..*at].ends_with([' ', '\t']);
     let at = value.match_indices(['#', ';']).map(|(at, _)| at).find(begins);

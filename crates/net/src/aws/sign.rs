@@ -1,6 +1,6 @@
-//! AWS Signature Version 4 in the `Authorization` header, after AWS' description of it ("Create a signed AWS
-//! API request"): a canonical form of the request is hashed, and the hash is signed with a key that is
-//! derived for day, region and service.
+//! AWS Signature Version 4 in the `Authorization` header, as described in "Create a signed AWS API request".
+//! The canonical request is hashed, and the hash is signed with a key derived from the date, region and
+//! service.
 
 use std::fmt::Write as _;
 
@@ -18,10 +18,10 @@ use super::Keys;
 use crate::headers::sensitive;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// The service whose paths are signed as they are sent, and which wants the body's hash in a header.
+/// S3 is special: its paths are signed exactly as sent, and it requires the body hash in a header.
 const S3: &str = "s3";
 
-/// Headers that are not signed, as they are changed on the way or belong to one connection.
+/// Headers that are not signed, because intermediaries change them or they are hop-by-hop.
 const UNSIGNED: [&str; 9] = [
     "authorization",
     "connection",
@@ -34,17 +34,17 @@ const UNSIGNED: [&str; 9] = [
     "x-amzn-trace-id",
 ];
 
-/// What a signature holds for.
+/// The region, service and time that a signature is valid for.
 pub(crate) struct Scope<'a> {
     pub(crate) region: &'a str,
     pub(crate) service: &'a str,
     pub(crate) at: Timestamp,
 }
 
-/// Adds `X-Amz-Date`, for temporary keys `X-Amz-Security-Token`, and the signature.
+/// Adds `X-Amz-Date`, the signature and, for temporary keys, `X-Amz-Security-Token`.
 ///
 /// # Errors
-/// The path is none that can be sent, or the keys hold characters that no header can hold.
+/// Fails if the path is invalid or the keys contain characters that are not allowed in a header.
 pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<'_>) -> Result<(), String> {
     let is_s3 = scope.service == S3;
     if !is_s3 {
@@ -78,7 +78,7 @@ pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<
     Ok(())
 }
 
-/// The request in its canonical form, and the names of the headers in it.
+/// Returns the canonical request and the names of the signed headers.
 fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
     let mut headers: Vec<(&str, String)> = Vec::with_capacity(request.headers.len() + 1);
     let named = request.headers.get(HOST).and_then(|host| host.to_str().ok());
@@ -111,7 +111,7 @@ fn canonical(request: &Parts, body: &[u8], is_s3: bool) -> (String, String) {
     (text, names)
 }
 
-/// As the client sends it: a scheme's own port is left out.
+/// Returns the `Host` value as the client sends it, without the scheme's default port.
 pub(crate) fn host(uri: &Uri) -> String {
     let name = uri.host().unwrap_or_default();
     match (uri.scheme_str(), uri.port_u16()) {
@@ -120,7 +120,7 @@ pub(crate) fn host(uri: &Uri) -> String {
     }
 }
 
-/// Parameters in order of name and value.
+/// Returns the canonical query string, sorted by name and value.
 fn query(uri: &Uri) -> String {
     let mut parameters: Vec<(String, String)> =
         form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
@@ -130,8 +130,8 @@ fn query(uri: &Uri) -> String {
     parameters.into_iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
 }
 
-/// Percent-encoded but for what RFC 3986 calls unreserved. A path that is encoded already is encoded again,
-/// as AWS wants it (but for S3).
+/// Percent-encodes everything except the unreserved characters of RFC 3986. An encoded path is encoded again,
+/// as AWS requires for all services except S3.
 fn encoded(text: &str, is_path: bool) -> String {
     let mut encoded = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -146,8 +146,8 @@ fn encoded(text: &str, is_path: bool) -> String {
     encoded
 }
 
-/// The URL with a path without empty parts, `.`, `..` and a slash at the end, as Prometheus signs and sends
-/// it (Go's `path.Clean`).
+/// Removes empty segments, `.`, `..` and a trailing slash from the path, as Prometheus does before it signs
+/// and sends a request (Go's `path.Clean`).
 fn clean(uri: &Uri) -> Result<Uri, String> {
     let path = uri.path();
     let mut parts: Vec<&str> = Vec::new();
@@ -171,7 +171,7 @@ fn clean(uri: &Uri) -> Result<Uri, String> {
 }
 
 fn mac(key: &[u8], text: &str) -> Vec<u8> {
-    // Any length of key will do (RFC 2104).
+    // HMAC accepts keys of any length (RFC 2104).
     let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(key) else { return Vec::new() };
     mac.update(text.as_bytes());
     mac.finalize().into_bytes().to_vec()

@@ -1,5 +1,5 @@
-//! AWS' Security Token Service: temporary keys for a role, in exchange for other keys or for an identity
-//! token.
+//! The AWS Security Token Service (STS), which exchanges keys or an identity token for a role's temporary
+//! credentials.
 
 use http::StatusCode;
 use jiff::Timestamp;
@@ -15,13 +15,13 @@ use crate::lease::Lease;
 use crate::token::{Answer, ask, failed, form};
 
 const API_VERSION: &str = "2011-06-15";
-/// How long a role's keys hold if nothing else is asked for, in seconds: what AWS' Go library asks for, and
-/// the least that there is.
+/// The default lifetime of role credentials in seconds. It is the minimum allowed, and the default of the AWS
+/// SDK for Go.
 const ROLE_SECONDS: u32 = 900;
-/// The longest part of an explanation that is shown.
+/// The maximum number of characters of an STS error that are included in messages.
 const MAX_SHOWN: usize = 300;
 
-/// A client of the service.
+/// An STS client.
 pub(super) struct Sts {
     client: Client,
     environment: Environment,
@@ -32,9 +32,9 @@ pub(super) struct Sts {
 pub(super) struct Role<'a> {
     pub(super) arn: &'a str,
     pub(super) external_id: Option<&'a str>,
-    /// What the session is called in AWS' logs.
+    /// The session name that appears in AWS logs.
     pub(super) session: Option<&'a str>,
-    /// How long the keys shall hold.
+    /// The requested lifetime of the credentials.
     pub(super) seconds: Option<u32>,
 }
 
@@ -45,7 +45,7 @@ impl Sts {
         Ok(Self { environment: options.environment.clone(), client: Client::new(&http, options)?, use_fips })
     }
 
-    /// Keys for a role that the holder of `keys` may assume.
+    /// Assumes a role, authenticating with `keys`.
     pub(super) async fn assume(
         &self,
         keys: &Keys,
@@ -68,7 +68,7 @@ impl Sts {
         answered(role.arn, &ask(&self.client, WHO, http::Request::from_parts(parts, body)).await?)
     }
 
-    /// Keys for a role that the bearer of an identity token may assume. Needs no keys.
+    /// Assumes a role with a web identity token. The request is not signed.
     pub(super) async fn assume_with_token(
         &self,
         token: &str,
@@ -95,7 +95,7 @@ impl Sts {
     }
 }
 
-/// The service's own address in a region, by the partition that the region belongs to.
+/// Returns the regional STS endpoint in the region's partition.
 fn endpoint(region: &str, use_fips: bool) -> String {
     const PARTITIONS: [(&str, &str); 6] = [
         ("cn-", "amazonaws.com.cn"),
@@ -109,7 +109,7 @@ fn endpoint(region: &str, use_fips: bool) -> String {
         .iter()
         .find(|(prefix, _)| region.starts_with(prefix))
         .map_or("amazonaws.com", |(_, domain)| domain);
-    // In the government's regions all endpoints are FIPS endpoints.
+    // In the GovCloud regions, all endpoints are FIPS endpoints.
     let name = if use_fips && !region.starts_with("us-gov-") { "sts-fips" } else { "sts" };
     format!("https://{name}.{region}.{domain}/")
 }
@@ -122,7 +122,7 @@ fn answered(arn: &str, answer: &Answer) -> Result<Lease<Keys>, StepError> {
     let text = String::from_utf8_lossy(&answer.body);
     if answer.status != StatusCode::OK {
         let code = element(&text, "Code").unwrap_or_else(|| "no reason given".to_owned());
-        // Other messages repeat parts of the request, session token and all.
+        // The messages of other errors can echo parts of the request, including the session token.
         let message = element(&text, "Message")
             .filter(|_| code == "AccessDenied")
             .map(|message| format!(": {message}"));
@@ -141,8 +141,8 @@ fn answered(arn: &str, answer: &Answer) -> Result<Lease<Keys>, StepError> {
     keys.until(Some(&part("Expiration")?))
 }
 
-/// The text of the first element of this name. The service's answers have no attributes there, no comments
-/// and nothing nested.
+/// Returns the text of the first element with this name. A full XML parser is not needed, because these
+/// elements have no attributes, comments or children.
 fn element(xml: &str, name: &str) -> Option<String> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     let (text, _) = rest.split_once(&format!("</{name}>"))?;

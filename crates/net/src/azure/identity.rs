@@ -1,5 +1,4 @@
-//! The identity that Azure gives a machine or an app ("managed identity"), whose tokens a service on the
-//! machine hands out.
+//! Azure managed identities, whose tokens are issued by a service local to the machine or app.
 
 use bytes::Bytes;
 use http::{HeaderMap, Request};
@@ -19,7 +18,7 @@ const METADATA_PATH: &str = "/metadata/identity/oauth2/token";
 const METADATA_VERSION: &str = "2018-02-01";
 const APP_SERVICE_VERSION: &str = "2019-08-01";
 
-/// Asks the machine for tokens.
+/// A client for the local managed identity service.
 pub(super) struct MachineIdentity {
     client: Client,
     environment: Environment,
@@ -27,17 +26,17 @@ pub(super) struct MachineIdentity {
 
 impl MachineIdentity {
     pub(super) fn new(options: ClientOptions) -> Result<Self, ConfigError> {
-        // Link-local addresses are behind no proxy.
+        // Link-local addresses are never reached through a proxy.
         let http = HttpClientConfig { follow_redirects: false, ..HttpClientConfig::default() };
         let environment = options.environment.clone();
         let options = ClientOptions { connect_timeout: MACHINE_CONNECT_TIMEOUT, ..options };
         Ok(Self { client: Client::new(&http, options)?, environment })
     }
 
-    /// A token for a scope; without `client_id`, that of the one identity that the machine has.
+    /// Fetches a token for a scope. Without `client_id`, the machine's only identity is used.
     pub(super) async fn token(&self, client_id: Option<&str>, scope: &str) -> Result<Token, StepError> {
         let (mut url, headers, version) = self.service()?;
-        // These services are of the first version of the protocol, where a scope is a resource.
+        // These services use version 1 of the protocol, which takes a resource instead of a scope.
         let resource = scope.strip_suffix("/.default").unwrap_or(scope);
         url.query_pairs_mut().append_pair("api-version", version).append_pair("resource", resource);
         if let Some(id) = client_id {
@@ -49,7 +48,8 @@ impl MachineIdentity {
         ask(&self.client, WHO, request).await?.token()
     }
 
-    /// Where to ask, with which headers, in which version: variables tell what kind of machine it is.
+    /// Returns the service's URL, headers and API version. Environment variables identify the hosting
+    /// platform.
     fn service(&self) -> Result<(Url, HeaderMap, &'static str), StepError> {
         let parse = |url: &str| {
             Url::parse(url)

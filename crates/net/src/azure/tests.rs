@@ -1,4 +1,4 @@
-//! Tokens from stand-ins for Azure's services.
+//! Tests token requests against mock Azure services.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn granted(_: &Asked) -> Answer {
     ok(r#"{"token_type":"Bearer","expires_in":3600,"access_token":"granted"}"#)
 }
 
-/// Tokens by these arguments, with the stand-in for the token server, if there is one.
+/// Creates a token source from these arguments, optionally with a mock token server.
 fn tokens(block: &str, authority: Option<&Server>, environment: Environment) -> AzureTokens {
     let config: AzureAdConfig = syntax::decode_str(block, &syntax::Scope::new()).unwrap();
     let options = ClientOptions { environment, ..ClientOptions::default() };

@@ -1,29 +1,29 @@
-//! The blocks that authenticate as a cloud wants it: `sigv4`, `azuread`, `google_iam`.
+//! The cloud provider authentication blocks: `sigv4`, `azuread` and `google_iam`.
 
 use syntax::{Block, Secret};
 
 use super::HttpClientConfig;
 
-/// The clouds' ways to authenticate, of which one may be given. Squash it into a component's arguments beside
-/// [`HttpClientConfig`].
+/// Cloud provider authentication methods, of which at most one may be set. Squash this into a component's
+/// arguments next to [`HttpClientConfig`].
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct CloudAuthConfig {
     /// Signs requests for AWS (Signature Version 4).
     #[syntax(block)]
     pub sigv4: Option<SigV4Config>,
-    /// Authenticates with a token of Microsoft Entra ID (Azure AD).
+    /// Authenticates with a Microsoft Entra ID (Azure AD) token.
     #[syntax(block)]
     pub azuread: Option<AzureAdConfig>,
-    /// Authenticates with a token of Google Cloud.
+    /// Authenticates with a Google Cloud access token.
     #[syntax(block)]
     pub google_iam: Option<GoogleIamConfig>,
 }
 
 impl CloudAuthConfig {
-    /// Checks that there is at most one way to authenticate. The blocks check themselves.
+    /// Checks that at most one authentication method is set. Each block validates its own arguments.
     ///
     /// # Errors
-    /// There are several, in Alloy's words.
+    /// Fails with the same message as Alloy if several are set.
     pub fn check_with(&self, http: &HttpClientConfig) -> Result<(), String> {
         let ways =
             [self.sigv4.is_some(), self.azuread.is_some(), self.google_iam.is_some(), http.authenticates()];
@@ -35,24 +35,24 @@ impl CloudAuthConfig {
     }
 }
 
-/// AWS Signature Version 4. What is not given comes from where AWS' tools find it: environment variables,
-/// `~/.aws`, a web identity token, the container's credentials, the instance's metadata.
+/// Signs requests with AWS Signature Version 4. Unset values come from the same sources as in the AWS tools:
+/// environment variables, `~/.aws`, a web identity token, container credentials or instance metadata.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "SigV4Config::validate")]
 pub struct SigV4Config {
-    /// AWS region. Without one, that of the environment or the profile.
+    /// AWS region to sign for. If empty, the region comes from the environment or the profile.
     pub region: String,
-    /// AWS API access key.
+    /// AWS access key ID. Must be set together with `secret_key`.
     pub access_key: String,
-    /// AWS API secret key.
+    /// AWS secret access key. Must be set together with `access_key`.
     pub secret_key: Secret,
-    /// Named profile of `~/.aws/credentials` and `~/.aws/config` to authenticate with.
+    /// Name of the profile in `~/.aws/credentials` and `~/.aws/config` to authenticate with.
     pub profile: String,
-    /// AWS role to assume, with the credentials that were found.
+    /// ARN of an IAM role to assume with the resolved credentials.
     pub role_arn: String,
-    /// External ID for assuming the role.
+    /// External ID to send when assuming the role. Requires `role_arn`.
     pub external_id: String,
-    /// Whether roles are assumed at STS' FIPS endpoint.
+    /// Whether to assume roles through the FIPS endpoint of STS.
     pub use_fips_sts_endpoint: bool,
     /// AWS service to sign for.
     #[syntax(default = "aps")]
@@ -72,41 +72,43 @@ impl SigV4Config {
 }
 
 syntax::text_enum! {
-    /// One of Azure's clouds, which have their own token servers.
+    /// An Azure cloud. Each has its own token server.
     pub enum AzureCloud {
-        /// The public one.
+        /// The public Azure cloud.
         Public = "AzurePublic",
-        /// That of the US government.
+        /// Azure for the US government.
         Government = "AzureGovernment",
-        /// That of China.
+        /// Azure in China.
         China = "AzureChina",
     }
 }
 
-/// Microsoft Entra ID (Azure AD). Exactly one of the blocks says who we are.
+/// Authenticates with Microsoft Entra ID (Azure AD). Exactly one of the `managed_identity`,
+/// `workload_identity`, `oauth` and `sdk` blocks must be set.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "AzureAdConfig::validate")]
 pub struct AzureAdConfig {
-    /// The machine's or the pod's managed identity.
+    /// Authenticates with the managed identity of the machine or pod.
     #[syntax(block)]
     pub managed_identity: Option<ManagedIdentity>,
-    /// An application that Kubernetes' service account stands for.
+    /// Authenticates as an application that is federated with the pod's Kubernetes service account.
     #[syntax(block)]
     pub workload_identity: Option<WorkloadIdentity>,
-    /// An application with its secret.
+    /// Authenticates as an application with a client secret.
     #[syntax(block)]
     pub oauth: Option<AzureOAuth>,
-    /// Whatever Azure's tools find: environment variables, workload identity, managed identity.
+    /// Authenticates like the Azure SDK: with environment variables, a workload identity or a managed
+    /// identity.
     #[syntax(block)]
     pub sdk: Option<AzureSdk>,
     /// The Azure cloud: `AzurePublic`, `AzureGovernment` or `AzureChina`.
     #[syntax(default = AzureCloud::Public)]
     pub cloud: AzureCloud,
-    /// The OAuth 2.0 scope to ask for, if it is not that of Azure Monitor in this cloud.
+    /// OAuth 2.0 scope to request. If empty, the Azure Monitor scope of the selected cloud is used.
     pub scope: String,
 }
 
-/// A managed identity.
+/// Authenticates with the managed identity of the machine or pod.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ManagedIdentity {
     /// Client ID of the managed identity.
@@ -114,7 +116,7 @@ pub struct ManagedIdentity {
     pub client_id: String,
 }
 
-/// A workload identity.
+/// Authenticates as an application that is federated with the pod's Kubernetes service account.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct WorkloadIdentity {
     /// Client ID of the application or user-assigned managed identity.
@@ -123,12 +125,12 @@ pub struct WorkloadIdentity {
     /// Tenant ID of the application or user-assigned managed identity.
     #[syntax(required)]
     pub tenant_id: String,
-    /// File with the service account's token. It is read each time that a token is fetched.
+    /// Path of the file that contains the service account token. The file is read for each token request.
     #[syntax(default = "/var/run/secrets/azure/tokens/azure-identity-token")]
     pub token_file_path: String,
 }
 
-/// An application with its secret.
+/// Authenticates as an application with a client secret.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AzureOAuth {
     /// Client ID of the application.
@@ -142,7 +144,7 @@ pub struct AzureOAuth {
     pub tenant_id: String,
 }
 
-/// What Azure's tools find.
+/// Authenticates like the Azure SDK: with environment variables, a workload identity or a managed identity.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AzureSdk {
     /// Tenant ID of the application.
@@ -203,7 +205,8 @@ fn identifier(name: &str, text: &str, is_good: impl Fn(&str) -> bool) -> Result<
     if is_good(text) { Ok(()) } else { Err(format!("the provided {name} is invalid")) }
 }
 
-/// A UUID as Go's `uuid.Parse` takes it: with or without dashes, in braces, behind `urn:uuid:`.
+/// Whether Go's `uuid.Parse` accepts the text: with or without dashes, in braces or with a `urn:uuid:`
+/// prefix.
 fn is_uuid(text: &str) -> bool {
     let urn = text.get(..9).filter(|urn| urn.eq_ignore_ascii_case("urn:uuid:")).map(|_| &text[9..]);
     let braces = text.strip_prefix('{').and_then(|text| text.strip_suffix('}'));
@@ -214,16 +217,16 @@ fn is_uuid(text: &str) -> bool {
     has_dashes && is_hex(&dashed.replace('-', "")) || is_hex(text)
 }
 
-/// It becomes a part of a URL's path.
+/// Whether a tenant ID is safe to use as a URL path segment.
 fn is_tenant(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.'))
 }
 
-/// Google Cloud.
+/// Authenticates with a Google Cloud access token.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct GoogleIamConfig {
-    /// File with credentials: a service account's key, or what `gcloud` has written for workload identity
-    /// federation, for impersonation or for a user. Without one, the application default credentials:
-    /// `GOOGLE_APPLICATION_CREDENTIALS`, gcloud's own file, the metadata server.
+    /// Path of a credentials file: a service account key, or a `gcloud` file for workload identity
+    /// federation, impersonation or a user. If empty, Application Default Credentials are used:
+    /// `GOOGLE_APPLICATION_CREDENTIALS`, then the `gcloud` credentials, then the metadata server.
     pub credentials_file: String,
 }

@@ -1,4 +1,4 @@
-//! What the clients of `otelcol.*` can be told beyond the arguments that all clients have.
+//! Additional client settings for `otelcol.*` components.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,53 +8,53 @@ use syntax::{Block, Decoder, Object, Schema, Statement};
 
 use crate::jwt::Algorithm;
 
-/// Settings without arguments: a component that has its own for them fills them in.
+/// Client settings that have no shared arguments. Components set them from their own arguments.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Further {
-    /// Whether the system's roots are trusted beside the configured CA.
+    /// Whether the system's root certificates are trusted in addition to the configured CA.
     pub system_roots_too: bool,
-    /// How `oauth2` gets its tokens.
+    /// Options for `oauth2` token requests.
     pub grant: Grant,
-    /// How `sigv4` assumes its role.
+    /// Options for the role that `sigv4` assumes.
     pub session: RoleSession,
 }
 
-/// How tokens of OAuth 2.0 are asked for.
+/// Options for OAuth 2.0 token requests.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Grant {
-    /// As [`Further::system_roots_too`], for the token server.
+    /// Like [`Further::system_roots_too`], but for the token server.
     pub system_roots_too: bool,
-    /// Further parameters; they replace those of the same name.
+    /// Additional request parameters, which replace parameters of the same name.
     pub parameters: BTreeMap<String, Vec<String>>,
-    /// How long a request for a token may take, if that is less than usual.
+    /// The timeout of a token request, if it is shorter than the default.
     pub timeout: Option<Duration>,
-    /// How long before their end tokens are renewed, if that is more than usual.
+    /// How long before expiry a token is renewed, if that is longer than the default.
     pub early: Duration,
-    /// What is shown in place of the client's secret, which then is the key that signs it.
+    /// An assertion to send instead of the client secret. The secret is then used as its signing key.
     pub assertion: Option<Assertion>,
 }
 
 /// A JSON Web Token that is exchanged for a token (RFC 7523 §2.1).
 #[derive(Clone, Debug, PartialEq)]
 pub struct Assertion {
-    /// How it is signed.
+    /// The signing algorithm.
     pub algorithm: Algorithm,
-    /// By what the server finds the key.
+    /// The key ID, which the server uses to look up the verification key.
     pub key_id: Option<String>,
-    /// What it says, beside or in place of its ID and its times.
+    /// Claims that are added to the generated ID and timestamps, or override them.
     pub claims: Map<String, Value>,
 }
 
-/// A session with a role of AWS. What is empty is as usual.
+/// Session options for an assumed AWS role. Empty fields use the defaults.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RoleSession {
-    /// Its name, which the role's policy may ask for.
+    /// The session name, which the role's policy may require.
     pub name: String,
-    /// The region whose Security Token Service is asked.
+    /// The region of the STS endpoint.
     pub region: String,
 }
 
-/// A block of nothing, so that it can be squashed into one.
+/// A block without fields, so that the struct can be squashed into another block.
 impl Block for Further {
     fn schema() -> &'static Schema {
         static SCHEMA: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };

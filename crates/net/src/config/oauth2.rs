@@ -21,9 +21,9 @@ pub struct OAuth2Config {
     pub scopes: Vec<String>,
     /// URL to fetch the token from.
     pub token_url: OptionalUrl,
-    /// Optional parameters to append to the token URL.
+    /// Additional form parameters for the token request. They replace default parameters of the same name.
     pub endpoint_params: BTreeMap<String, String>,
-    /// Which proxy to use on the way to the token URL.
+    /// Proxy settings for requests to the token URL.
     #[syntax(squash)]
     pub proxy: ProxyConfig,
     /// TLS settings for connections to the token URL.

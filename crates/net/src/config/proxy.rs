@@ -1,4 +1,4 @@
-//! The arguments that name a proxy.
+//! The proxy arguments.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +7,25 @@ use syntax::{Block, Secret};
 use crate::headers;
 use crate::url::ProxyUrl;
 
-/// Which proxy to use for which hosts.
+/// Selects the proxy and the hosts that bypass it.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "ProxyConfig::validate")]
 pub struct ProxyConfig {
-    /// Proxy to send requests through: `http://`, `https://`, `socks5://` or `socks5h://`, with user and
-    /// password if it wants them. `host:port` alone means `http://host:port`.
+    /// URL of the proxy, optionally with a user name and password. The scheme is `http`, `https`, `socks5` or
+    /// `socks5h`. A bare `host:port` means `http://host:port`.
     pub proxy_url: ProxyUrl,
-    /// Comma-separated list of IP addresses, CIDR notations, and domain names to exclude from proxying.
+    /// Comma-separated IP addresses, CIDR ranges and domain names that bypass the proxy. Requires
+    /// `proxy_url`.
     pub no_proxy: String,
-    /// Use the proxy URL indicated by environment variables (`HTTP_PROXY`, `HTTPS_PROXY`, `NO_PROXY`).
+    /// Whether to read the proxy settings from `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`. Cannot be combined
+    /// with `proxy_url` or `no_proxy`.
     pub proxy_from_environment: bool,
-    /// Specifies headers to send to proxies during CONNECT requests.
+    /// Headers to add to CONNECT requests to the proxy. Requires `proxy_url` or `proxy_from_environment`.
     pub proxy_connect_header: BTreeMap<String, Vec<Secret>>,
 }
 
 impl ProxyConfig {
-    /// The proxy that environment variables name, if any.
+    /// Returns a configuration that reads the proxy from environment variables.
     #[must_use]
     pub fn of_environment() -> Self {
         Self { proxy_from_environment: true, ..Self::default() }

@@ -5,12 +5,11 @@ use syntax::{Block, Secret};
 use crate::tls::TlsSource;
 
 syntax::text_enum! {
-    /// The oldest TLS version that is accepted. Versions before 1.2 are never spoken; naming one allows 1.2
-    /// and later.
+    /// The minimum TLS version. Versions before 1.2 are not supported, so selecting one allows 1.2 and later.
     pub enum TlsVersion {
-        /// TLS 1.0, meaning 1.2 and later here.
+        /// TLS 1.0, treated as 1.2.
         Tls10 = "TLS10",
-        /// TLS 1.1, meaning 1.2 and later here.
+        /// TLS 1.1, treated as 1.2.
         Tls11 = "TLS11",
         /// TLS 1.2 and later.
         Tls12 = "TLS12",
@@ -19,23 +18,25 @@ syntax::text_enum! {
     }
 }
 
-/// How a server is recognised, and who we are to it.
+/// TLS client settings: server verification and the client certificate.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "TlsConfig::validate")]
 pub struct TlsConfig {
-    /// CA PEM-encoded text to validate the server with. Without one, the system's roots are used.
+    /// PEM-encoded CA certificates to verify the server with. If neither this nor `ca_file` is set, the
+    /// system's root certificates are used.
     pub ca_pem: String,
-    /// CA certificate to validate the server with. It is read again when it changes.
+    /// Path of the CA certificates to verify the server with. The file is reread when it changes.
     pub ca_file: String,
-    /// Certificate PEM-encoded text for client authentication.
+    /// PEM-encoded client certificate. Requires `key_pem` or `key_file`.
     pub cert_pem: String,
-    /// Certificate file for client authentication. It is read again when it changes.
+    /// Path of the client certificate. The file is reread when it changes.
     pub cert_file: String,
-    /// Key PEM-encoded text for client authentication.
+    /// PEM-encoded private key of the client certificate.
     pub key_pem: Secret,
-    /// Key file for client authentication. It is read again when it changes.
+    /// Path of the client certificate's private key. The file is reread when it changes.
     pub key_file: String,
-    /// ServerName extension to indicate the name of the server, and the name that its certificate must bear.
+    /// Name to send in the SNI extension and to verify the server's certificate against. Defaults to the host
+    /// that is connected to.
     pub server_name: String,
     /// Disables validation of the server certificate.
     pub insecure_skip_verify: bool,
@@ -44,10 +45,10 @@ pub struct TlsConfig {
 }
 
 impl TlsConfig {
-    /// Checks what can be told without files.
+    /// Validates the arguments without reading files.
     ///
     /// # Errors
-    /// Arguments that exclude each other, or lack each other.
+    /// Fails if arguments are mutually exclusive, or a certificate or key lacks its counterpart.
     pub fn validate(&self) -> Result<(), String> {
         let (has_ca, has_cert, has_key) =
             (!self.ca_pem.is_empty(), !self.cert_pem.is_empty(), !self.key_pem.is_empty());
@@ -71,13 +72,13 @@ impl TlsConfig {
         }
     }
 
-    /// Checks what would keep a client from being made on any machine: `server_name`, and the PEM texts if no
-    /// file is named beside them.
+    /// Checks for errors that would prevent building a client on any machine: an invalid `server_name`, or
+    /// invalid inline PEM data if no file is configured.
     ///
     /// # Errors
-    /// Names the argument that can't be used.
+    /// The message names the unusable argument.
     pub fn check_for_client(&self) -> Result<(), String> {
-        // Whether the system has roots is no matter of the arguments.
+        // Whether this system has root certificates does not affect the validity of the arguments.
         let insecure_skip_verify = self.insecure_skip_verify || self.ca_pem.is_empty();
         let config = Self { insecure_skip_verify, ..self.clone() };
         TlsSource::new(&config, false).map(drop).map_err(|error| error.to_string())

@@ -1,11 +1,11 @@
-//! Inflating with flate2's bare streams, and `deflate` bodies. Used directly, as the ready-made writers take
-//! a body that breaks off for a whole one and can't be reset.
+//! Decodes `deflate` bodies with flate2's low-level streams. Its writer types are not used because they
+//! accept truncated bodies and cannot be reset.
 
 use flate2::{Decompress, FlushDecompress, Status};
 
 use super::{DecodeError, Encoding};
 
-/// Inflates until input or stream end. Returns what is left of the input and whether the stream has ended.
+/// Inflates until the input or the stream ends. Returns the remaining input and whether the stream has ended.
 pub(super) fn inflate<'a, E: From<DecodeError>>(
     state: &mut Decompress,
     encoding: Encoding,
@@ -36,19 +36,19 @@ pub(super) fn inflate<'a, E: From<DecodeError>>(
     }
 }
 
-/// A `deflate` body.
+/// The decoder state for a `deflate` body.
 pub(super) struct Inflate {
     state: Decompress,
     place: Place,
 }
 
-/// Where in a body the next byte is.
+/// The position of the next byte in the body.
 #[derive(Clone, Copy)]
 enum Place {
-    /// Before the two bytes that tell which kind it is, of which some have come.
+    /// Within the two bytes that identify the format. Holds the first byte once it has arrived.
     Start(Option<u8>),
     Data,
-    /// Behind the stream; what follows is not looked at.
+    /// After the stream. Trailing data is ignored.
     End,
 }
 
@@ -62,7 +62,7 @@ impl Inflate {
     }
 
     pub(super) fn is_whole(&self) -> bool {
-        // An empty body is what servers send where there is nothing.
+        // An empty body is valid, because servers send one when there is no content.
         matches!(self.place, Place::Start(None) | Place::End)
     }
 
@@ -91,7 +91,7 @@ impl Inflate {
         }
     }
 
-    /// RFC 1950 §2.2; some servers send deflate data without that header.
+    /// Detects the zlib header (RFC 1950 §2.2), which some servers omit.
     fn begin(&mut self, first: u8, second: u8) {
         let is_zlib = first & 0x0f == 8 && (u16::from(first) << 8 | u16::from(second)) % 31 == 0;
         self.state.reset(is_zlib);

@@ -1,5 +1,5 @@
-//! `gzip` bodies. Members may follow each other and checksums are verified. The framing is done here, as the
-//! library can reset only bare streams.
+//! Decodes `gzip` bodies, including concatenated members, and verifies their checksums. The framing is parsed
+//! here because flate2 can reset only raw streams.
 
 use flate2::{Crc, Decompress};
 
@@ -11,34 +11,34 @@ const FLAG_EXTRA: u8 = 4;
 const FLAG_NAME: u8 = 8;
 const FLAG_COMMENT: u8 = 16;
 
-/// Where in a member (RFC 1952) the next byte is.
+/// The position of the next byte in a member (RFC 1952).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     /// Before a member.
     Start,
-    /// In the first ten bytes, of which so many have come.
+    /// In the ten-byte fixed header, with the number of bytes read.
     Fixed(u8),
     /// In the two bytes of the extra field's length.
     ExtraLen(u8, u16),
-    /// In the extra field, of which so much is to come.
+    /// In the extra field, with the number of bytes remaining.
     Extra(u16),
     Name,
     Comment,
-    /// In the two bytes of the header's checksum, of which so many have come.
+    /// In the two-byte header checksum, with the number of bytes read.
     HeaderCrc(u8),
     Data,
-    /// In the eight bytes of the trailer, of which so many have come.
+    /// In the eight-byte trailer, with the number of bytes read.
     Trailer(u8),
 }
 
-/// A gunzip state.
+/// The decoder state for a `gzip` body.
 pub(super) struct Gunzip {
     inflate: Decompress,
     crc: Crc,
     place: Place,
     flags: u8,
     trailer: [u8; 8],
-    /// Members that are complete.
+    /// The number of complete members.
     members: u64,
 }
 
@@ -54,7 +54,7 @@ impl Gunzip {
         }
     }
 
-    /// Makes the state ready for another body.
+    /// Resets the state for another body.
     pub(super) fn reset(&mut self) {
         self.begin_member();
         self.place = Place::Start;
@@ -66,7 +66,7 @@ impl Gunzip {
         self.crc.reset();
     }
 
-    /// Decompresses the next bytes of the body, through `output`, which must not be empty.
+    /// Decompresses the next bytes of the body. `output` is scratch space and must not be empty.
     pub(super) fn feed<E: From<DecodeError>>(
         &mut self,
         mut input: &[u8],
@@ -75,7 +75,7 @@ impl Gunzip {
     ) -> Result<(), E> {
         loop {
             if self.place == Place::Data {
-                // Also without input: there may be more output than the last step had room for.
+                // Run even without input, because the last step may have left output pending.
                 input = self.data(input, output, &mut sink)?;
                 if self.place == Place::Data {
                     return Ok(());
@@ -91,7 +91,7 @@ impl Gunzip {
         self.place == Place::Start && self.members > 0
     }
 
-    /// Inflates until the input or the member ends; what follows the member is returned.
+    /// Inflates until the input or the member ends, and returns the remaining input.
     fn data<'a, E: From<DecodeError>>(
         &mut self,
         input: &'a [u8],
@@ -110,7 +110,7 @@ impl Gunzip {
         Ok(rest)
     }
 
-    /// One byte of header or trailer.
+    /// Consumes one byte of the header or trailer.
     fn frame(&mut self, byte: u8) -> Result<(), DecodeError> {
         self.place = match self.place {
             Place::Start => self.fixed(0, byte)?,
@@ -136,7 +136,7 @@ impl Gunzip {
     }
 
     fn fixed(&mut self, at: u8, byte: u8) -> Result<Place, DecodeError> {
-        // Magic number and the one compression method that there is.
+        // The magic number and the only defined compression method.
         if [0x1f, 0x8b, 8].get(usize::from(at)).is_some_and(|expected| *expected != byte) {
             return Err(DecodeError::Header(Encoding::Gzip));
         }
@@ -146,14 +146,14 @@ impl Gunzip {
         Ok(if at < 9 { Place::Fixed(at + 1) } else { self.after(0) })
     }
 
-    /// The field that follows the one with this flag; 0 is the fixed part.
+    /// Returns the field that follows the one with this flag. The flag 0 stands for the fixed header.
     fn after(&self, flag: u8) -> Place {
         let fields =
             [(FLAG_EXTRA, Place::ExtraLen(0, 0)), (FLAG_NAME, Place::Name), (FLAG_COMMENT, Place::Comment)];
         let next = fields.into_iter().find(|(field, _)| *field > flag && self.flags & field != 0);
         match next {
             Some((_, place)) => place,
-            // Its flag is the smallest, and its field the last.
+            // The header checksum has the lowest flag but is the last field.
             None if self.flags & FLAG_HEADER_CRC != 0 => Place::HeaderCrc(0),
             None => Place::Data,
         }
@@ -188,7 +188,7 @@ mod tests {
 
     fn gunzip(state: &mut Gunzip, body: &[u8], step: usize) -> Result<Vec<u8>, DecodeError> {
         let mut out = Vec::new();
-        // A small buffer now and then: output has to be taken in many steps.
+        // Use a small buffer in some runs, so that the output takes many steps.
         let mut output = vec![0; if step == 1000 { 100 } else { 256 << 10 }];
         state.reset();
         for piece in body.chunks(step) {
@@ -233,7 +233,7 @@ mod tests {
         for step in [1, 1000] {
             assert_eq!(gunzip(&mut Gunzip::new(), &body, step).as_deref(), Ok(&b"text"[..]));
         }
-        // With a header checksum behind the other fields, which nobody checks.
+        // Add a header checksum after the other fields. It is not verified.
         body[3] |= FLAG_HEADER_CRC;
         let end = body.windows(8).position(|bytes| bytes == b"comment\0").unwrap() + 8;
         body.splice(end..end, [0xaa, 0xbb]);

@@ -1,4 +1,4 @@
-//! Packing bodies that are sent.
+//! Compresses outgoing bodies.
 
 use std::io::{self, Write as _};
 
@@ -6,11 +6,11 @@ use libdeflater::{CompressionLvl, Compressor};
 
 use super::{BodyEncoding, Encoding};
 
-/// Where nothing is configured: most of what can be gained, in the least time.
+/// The default compression level, which achieves most of the reduction in the least time.
 const FAST: i32 = 1;
 
 impl BodyEncoding {
-    /// The name in `Content-Encoding`, and in gRPC's `grpc-encoding`; none for what is not packed.
+    /// Returns the name used in `Content-Encoding` and `grpc-encoding`, or `None` for uncompressed bodies.
     #[must_use]
     pub fn header(self) -> Option<&'static str> {
         match self {
@@ -21,10 +21,10 @@ impl BodyEncoding {
         }
     }
 
-    /// Appends the packed body.
+    /// Appends the compressed body to `out`.
     ///
     /// # Errors
-    /// The level is none of this encoding.
+    /// Fails if the level is invalid for this encoding.
     pub fn pack(self, body: &[u8], level: Option<i32>, out: &mut Vec<u8>) -> io::Result<()> {
         let at = out.len();
         match self {

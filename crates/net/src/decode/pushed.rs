@@ -1,5 +1,5 @@
-//! Bodies that others push, which are there as a whole: what HTTP knows, and what senders of telemetry use
-//! beside it.
+//! Decompresses fully buffered request bodies, in the standard HTTP encodings and the additional ones that
+//! telemetry clients use.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -8,18 +8,20 @@ use http::{HeaderMap, header};
 
 use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
 
-/// How snappy's framing format begins
-/// (<https://github.com/google/snappy/blob/main/framing_format.txt>); its block format begins with a length.
+/// The stream identifier of Snappy's framing format
+/// (<https://github.com/google/snappy/blob/main/framing_format.txt>). The block format starts with a length
+/// instead.
 const FRAMED: &[u8] = b"\xff\x06\x00\x00sNaPpY";
-/// Senders write one. However short a frame is, its reader may clear 4 MiB for it.
+/// The maximum number of LZ4 frames. Clients send one, and the decoder may zero 4 MiB for each frame, however
+/// short it is.
 const MAX_FRAMES: usize = 100;
 
 /// A content encoding of pushed bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BodyEncoding {
-    /// One that answers may have, too.
+    /// A standard HTTP encoding, which responses can use too.
     Http(Encoding),
-    /// Snappy's framing format; bodies that come may be in its block format, too.
+    /// Snappy's framing format. Incoming bodies may also use the block format.
     Snappy,
     /// Snappy's block format.
     SnappyBlock,
@@ -27,39 +29,39 @@ pub enum BodyEncoding {
     Lz4,
 }
 
-/// A body could not be unpacked.
+/// An error from decompressing a body.
 #[derive(Debug, thiserror::Error)]
 pub enum UnpackError {
-    /// It has more bytes than it may.
+    /// The decompressed body exceeds the limit.
     #[error("the request has more than {0} bytes when it is unpacked")]
     TooLarge(usize),
-    /// It is damaged.
+    /// A body in a standard HTTP encoding is corrupt.
     #[error(transparent)]
     Http(#[from] DecodeError),
-    /// It is damaged.
+    /// A Snappy or LZ4 body is corrupt.
     #[error("{0}: {1}")]
     Other(&'static str, io::Error),
 }
 
 impl BodyEncoding {
-    /// The encoding that `Content-Encoding` names.
+    /// Parses `Content-Encoding`.
     ///
     /// # Errors
-    /// It is one that is not known, or there are several; the text is the header's.
+    /// Returns the header value if the encoding is unsupported or there are several.
     pub fn of(headers: &HeaderMap) -> Result<Self, Box<str>> {
         match headers.get(header::CONTENT_ENCODING).map(|value| value.as_bytes()) {
             Some(b"snappy" | b"x-snappy-framed") => Ok(Self::Snappy),
             Some(b"lz4") => Ok(Self::Lz4),
-            // As OpenTelemetry's senders call it.
+            // The name that OpenTelemetry clients use.
             Some(b"zlib") => Ok(Self::Http(Encoding::Deflate)),
             _ => Encoding::of(headers).map(Self::Http),
         }
     }
 
-    /// The body as it was before it was packed, if that has at most `max` bytes.
+    /// Decompresses a body to at most `max` bytes.
     ///
     /// # Errors
-    /// It has more, or is damaged.
+    /// Fails if the result is larger or the body is corrupt.
     pub fn unpack(self, body: &[u8], max: usize) -> Result<Cow<'_, [u8]>, UnpackError> {
         Ok(match self {
             Self::Http(Encoding::Identity) if body.len() > max => return Err(UnpackError::TooLarge(max)),
@@ -89,15 +91,15 @@ fn inflate(body: &[u8], encoding: Encoding, max: usize) -> Result<Vec<u8>, Unpac
     Ok(plain)
 }
 
-/// Appends to `plain`, until that has `max` bytes.
+/// Appends decompressed data to `plain`, and fails if that would exceed `max` bytes.
 fn read(name: &'static str, packed: impl Read, max: usize, plain: &mut Vec<u8>) -> Result<(), UnpackError> {
     let bound = u64::try_from(max - plain.len()).unwrap_or(u64::MAX).saturating_add(1);
     packed.take(bound).read_to_end(plain).map_err(|error| UnpackError::Other(name, error))?;
     if plain.len() > max { Err(UnpackError::TooLarge(max)) } else { Ok(()) }
 }
 
-/// Frames may follow each other (`doc/lz4_Frame_format.md` in LZ4's source). The library's reader stops after
-/// each, and at an empty block.
+/// Decompresses concatenated LZ4 frames (`doc/lz4_Frame_format.md` in the LZ4 source). The library's reader
+/// stops after each frame and at an empty block.
 fn lz4(body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
     let (mut frames, mut plain) = (lz4_flex::frame::FrameDecoder::new(body), Vec::new());
     for _ in 0..MAX_FRAMES {
@@ -112,7 +114,7 @@ fn lz4(body: &[u8], max: usize) -> Result<Vec<u8>, UnpackError> {
     Err(UnpackError::Other("lz4", io::Error::other(format!("more than {MAX_FRAMES} frames; send fewer"))))
 }
 
-/// What follows a frame with a sender's own data, if the body begins with one.
+/// If the body starts with a skippable frame, returns the data after it.
 fn behind_skippable(body: &[u8]) -> Option<&[u8]> {
     let [0x50..=0x5f, 0x2a, 0x4d, 0x18, rest @ ..] = body else { return None };
     let (length, rest) = rest.split_first_chunk()?;
@@ -133,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// What Debian's `lz4 1.9.4` makes of `hello hello hello hello hello\n`.
+    /// The output of Debian's `lz4 1.9.4` for `hello hello hello hello hello\n`.
     const OF_LZ4: &[u8] = include_bytes!("hello.lz4");
 
     #[test]
@@ -173,7 +175,7 @@ mod tests {
         assert!(BodyEncoding::Lz4.unpack(&[OF_LZ4, b"something else"].concat(), 60).is_err());
         let skippable = [OF_LZ4, b"\x50\x2a\x4d\x18\x02\0\0\0ab", OF_LZ4].concat();
         assert_eq!(BodyEncoding::Lz4.unpack(&skippable, 60).unwrap().len(), 60);
-        // Before the end mark and the checksum.
+        // Insert an empty block before the end mark and the checksum.
         let (blocks, end) = OF_LZ4.split_at(OF_LZ4.len() - 8);
         assert_eq!(BodyEncoding::Lz4.unpack(&[blocks, b"\0\0\0\x80", end].concat(), 60).unwrap().len(), 30);
         let error = BodyEncoding::Lz4.unpack(&empty.repeat(101), 60).unwrap_err();

@@ -1,17 +1,18 @@
-//! `zstd` bodies, frame after frame, with a bound on the window, which a frame's header asks for before any
-//! data comes.
+//! Decodes `zstd` bodies frame by frame. The window size is limited, because a frame header can request a
+//! large window before any data arrives.
 
 use ::zstd::stream::raw::{Decoder, InBuffer, Operation, OutBuffer};
 use ::zstd::zstd_safe::DParameter;
 
 use super::{DecodeError, Encoding};
 
-/// 8 MiB: as much as a receiver must take (RFC 8878 §3.1.1.1.2) and as an HTTP body may ask for (RFC 9659).
+/// 8 MiB: the window size that decoders should support (RFC 8878 §3.1.1.1.2), and the maximum for HTTP bodies
+/// (RFC 9659).
 const MAX_WINDOW_LOG: u32 = 23;
 
-/// A zstd state.
+/// The decoder state for a `zstd` body.
 pub(super) struct Unzstd {
-    /// None if the library could not allocate it, which ends every body.
+    /// `None` if allocation failed, in which case every body fails.
     state: Option<Decoder<'static>>,
     place: Place,
 }
@@ -21,7 +22,7 @@ enum Place {
     /// Before the first frame.
     Start,
     Inside,
-    /// Behind a frame; another one may follow.
+    /// After a frame. Another one may follow.
     Between,
 }
 
@@ -76,7 +77,7 @@ impl Unzstd {
     }
 }
 
-/// The library tells its errors in words.
+/// Classifies a zstd error. The library provides only the message.
 fn verdict(error: &std::io::Error) -> DecodeError {
     match error.to_string().as_str() {
         "Unknown frame descriptor" => DecodeError::Header(Encoding::Zstd),

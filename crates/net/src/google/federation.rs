@@ -1,6 +1,6 @@
-//! Workload identity federation: what another identity provider says of us, in exchange for a token of
-//! Google's (RFC 8693). Files of the type `external_account` say where that is had: from a file, at a URL, or
-//! from AWS.
+//! Workload identity federation, which exchanges a subject token from another identity provider for a Google
+//! token (RFC 8693). An `external_account` file specifies the source of the subject token: a file, a URL or
+//! AWS.
 
 use std::path::Path;
 
@@ -20,9 +20,9 @@ use crate::file;
 use crate::token::{Token, ask, failed, form};
 
 const TOKEN_URL: &str = "https://sts.googleapis.com/v1/token";
-/// What AWS answers to this request is who has signed it; Google sends it and looks.
+/// The response to this request identifies its signer. Google sends the request to verify the identity.
 const AWS_URL: &str = "https://sts.{region}.amazonaws.com?Action=GetCallerIdentity&Version=2011-06-15";
-/// How long the token of a service account holds if the file does not say it.
+/// The lifetime of a service account token if the file specifies none.
 const SECONDS: u64 = 3600;
 
 impl GoogleTokens {
@@ -39,7 +39,7 @@ impl GoogleTokens {
             ("subject_token", subject.expose()),
         ];
         let (client, project) = (field(file, "client_id"), field(file, "workforce_pool_user_project"));
-        // Of a workforce pool, where a client says as much.
+        // The user project applies to workforce pools, and is redundant if a client ID is set.
         let options =
             project.filter(|_| client.is_none()).map(|project| json!({ "userProject": project }).to_string());
         fields.extend(options.as_deref().map(|options| ("options", options)));
@@ -57,7 +57,7 @@ impl GoogleTokens {
         Ok(self.impersonate(url, token.header, &Value::Null, seconds.unwrap_or(SECONDS), scope).await?)
     }
 
-    /// What the other provider says of us.
+    /// Obtains the subject token from the external provider.
     async fn subject(&self, source: &Value, audience: &str) -> Result<Secret, Fault> {
         if field(source, "environment_id").is_some_and(|id| id.starts_with("aws")) {
             return Ok(self.signed_for_aws(source, audience).await?);
@@ -103,8 +103,8 @@ impl GoogleTokens {
         }
     }
 
-    /// A signed request, in the form that Google wants ("Obtain short-lived tokens", AWS): URL, method and
-    /// headers as JSON, encoded.
+    /// Builds a signed AWS request in the format that Google expects ("Obtain short-lived tokens", AWS):
+    /// URL-encoded JSON with the URL, method and headers.
     async fn signed_for_aws(&self, source: &Value, audience: &str) -> Result<Secret, StepError> {
         let (keys, region) = self.of_aws(source).await.map_err(|error| {
             let cause = error.cause.strip_prefix("sigv4: ").unwrap_or(&error.cause).to_owned();
@@ -130,7 +130,7 @@ impl GoogleTokens {
         Ok(Secret::new(url::form_urlencoded::byte_serialize(signed.as_bytes()).collect::<String>()))
     }
 
-    /// Keys and region: those of the environment, or of the machine that the file's URLs lead to.
+    /// Returns the AWS keys and region from the environment, or else from the metadata URLs in the file.
     async fn of_aws(&self, source: &Value) -> Result<(Keys, String), StepError> {
         let variable = |name| self.environment.get(name);
         let region = self.environment.first(&["AWS_REGION", "AWS_DEFAULT_REGION"]);
@@ -161,7 +161,7 @@ impl GoogleTokens {
             None => {
                 let url = field(source, "region_url").ok_or_else(|| missing("region", "region_url"))?;
                 let mut zone = self.aws.metadata(url, token.as_ref()).await?;
-                // The answer is a zone, as `us-east-2b`.
+                // The response is a zone such as `us-east-2b`. Strip its last letter to get the region.
                 zone.pop();
                 zone
             }

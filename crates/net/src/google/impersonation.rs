@@ -1,5 +1,4 @@
-//! Tokens of a service account whose role somebody else may take: `generateAccessToken` of Google's IAM
-//! Service Account Credentials API.
+//! Service account impersonation with `generateAccessToken` of Google's IAM Service Account Credentials API.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,12 +14,11 @@ use crate::error::StepError;
 use crate::headers::sensitive;
 use crate::token::{Token, ask, failed};
 
-/// How long a token holds if nothing else is asked for: the most that there is without a change of an
-/// organisation's policy.
+/// The default token lifetime, which is the maximum without a change to the organization policy.
 const SECONDS: u64 = 3600;
 
 impl GoogleTokens {
-    /// The file holds whose credentials are used, and where the account is asked for.
+    /// Fetches a token for a file that contains source credentials and an impersonation URL.
     pub(super) async fn of_impersonated(&self, file: &Value, scope: &str) -> Result<Token, Fault> {
         let url = needed(file, "service_account_impersonation_url")?;
         let source =
@@ -31,7 +29,7 @@ impl GoogleTokens {
         Ok(self.impersonate(url, source.header, &file["delegates"], SECONDS, scope).await?)
     }
 
-    /// A token of the account at `url`, in exchange for one of somebody who may act for it.
+    /// Exchanges the token of an authorized principal for a token of the service account at `url`.
     pub(super) async fn impersonate(
         &self,
         url: &str,
@@ -51,7 +49,7 @@ impl GoogleTokens {
         let answer = ask(&self.client, WHO, request).await?;
         let (status, answer) = (answer.status, answer.json());
         if !status.is_success() {
-            // Such as PERMISSION_DENIED; the message beside it names the permission that is missing.
+            // The status is a code such as PERMISSION_DENIED, and the message names the missing permission.
             let error = |name: &str| {
                 answer["error"][name].as_str().unwrap_or_default().chars().take(300).collect::<String>()
             };

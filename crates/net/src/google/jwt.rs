@@ -1,27 +1,27 @@
-//! A service account's claim to be itself.
+//! The signed JWT assertion of a service account.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
 
-/// How long a claim holds, in seconds: the most that Google takes.
+/// The lifetime of an assertion in seconds, which is the maximum that Google accepts.
 const LIFETIME: u64 = 3600;
-/// Clocks differ; Go's library dates its claims back by as much.
+/// Assertions are backdated by this many seconds to tolerate clock skew, as in Go's library.
 const BACKDATED: u64 = 10;
 
-/// A service account, as its file has it.
+/// A service account from a credentials file.
 pub(super) struct Account<'a> {
     pub(super) email: &'a str,
-    /// PEM.
+    /// The PEM-encoded private key.
     pub(super) key: &'a str,
     pub(super) key_id: Option<&'a str>,
 }
 
 impl Account<'_> {
-    /// A signed claim to `scope` for the server at `audience`.
+    /// Signs an assertion that requests `scope` from the token server at `audience`.
     ///
     /// # Errors
-    /// The key can't be used. It is not repeated.
+    /// Fails if the key is unusable. The message does not contain the key.
     pub(super) fn assertion(&self, audience: &str, scope: &str, now: SystemTime) -> Result<String, String> {
         let issued =
             now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs()).saturating_sub(BACKDATED);

@@ -1,4 +1,4 @@
-//! Tokens from stand-ins for Google's services.
+//! Tests token requests against mock Google services.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,7 +12,7 @@ use super::*;
 use crate::client::GOOGLE_SCOPE as SCOPE;
 use crate::support::{Answer, Asked, Server, ok, status};
 
-/// Made for these tests; it opens nothing.
+/// A key that was generated for these tests and grants no access.
 const KEY: &str = include_str!("test_key.pem");
 
 fn granted(_: &Asked) -> Answer {
@@ -24,7 +24,7 @@ fn tokens(credentials_file: &str, environment: Environment) -> GoogleTokens {
     GoogleTokens::new(&GoogleIamConfig { credentials_file: credentials_file.to_owned() }, &options).unwrap()
 }
 
-/// A file with these credentials, as long as the folder lives.
+/// Writes credentials to a file in the temporary directory.
 fn file(folder: &tempfile::TempDir, credentials: &Value) -> String {
     let path = folder.path().join("credentials.json");
     std::fs::write(&path, credentials.to_string()).unwrap();
@@ -168,7 +168,7 @@ async fn unusable_files_are_named_and_their_keys_not_told() {
     assert!(message.contains("is not JSON") && !message.contains("hunter2"), "{message}");
 }
 
-/// Google's services beside a metadata service of AWS'.
+/// Mocks Google's services and an AWS metadata service.
 fn federated(asked: &Asked) -> Answer {
     match (asked.method.as_str(), asked.uri.path()) {
         ("POST", "/impersonate") => ok(r#"{"accessToken":"of-account","expireTime":"2099-01-01T00:00:00Z"}"#),

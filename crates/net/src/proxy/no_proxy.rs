@@ -1,23 +1,22 @@
-//! Which hosts are reached without a proxy: `no_proxy` and `NO_PROXY`, by the rules of Go's
-//! `golang.org/x/net/http/httpproxy`.
+//! Matches hosts against `no_proxy` and `NO_PROXY`, with the rules of Go's `golang.org/x/net/http/httpproxy`.
 
 use std::net::IpAddr;
 
 use url::Host;
 
-/// A list of hosts.
+/// The hosts that bypass the proxy.
 #[derive(Default)]
 pub(super) struct NoProxy {
     rules: Vec<Rule>,
 }
 
-/// A rule with a port is for that port only.
+/// One entry of the list. An entry with a port matches only that port.
 enum Rule {
     All,
-    /// The addresses that share this many bits.
+    /// A network address and its prefix length.
     Network(IpAddr, u8),
     Address(IpAddr, Option<u16>),
-    /// `.example.org`, and whether `example.org` itself is meant too.
+    /// A suffix such as `.example.org`, and whether `example.org` itself matches.
     Domain {
         suffix: String,
         itself: bool,
@@ -26,16 +25,16 @@ enum Rule {
 }
 
 impl NoProxy {
-    /// Comma-separated: `*`, `1.2.3.4`, `1.2.3.4:80`, `1.2.3.0/24`, `example.org`, `example.org:80`,
-    /// `.example.org`, `*.example.org`. What is none of these spares nothing.
+    /// Parses comma-separated entries such as `*`, `1.2.3.4`, `1.2.3.4:80`, `1.2.3.0/24`, `example.org`,
+    /// `example.org:80`, `.example.org` and `*.example.org`. Invalid entries match nothing.
     pub(super) fn parse(list: &str) -> Self {
         Self {
             rules: list.split(',').filter_map(|entry| Rule::parse(&entry.trim().to_lowercase())).collect(),
         }
     }
 
-    /// Whether `host`, without brackets, is reached without a proxy. So are `localhost` and loopback
-    /// addresses, always.
+    /// Whether `host`, given without brackets, bypasses the proxy. `localhost` and loopback addresses always
+    /// do.
     pub(super) fn spares(&self, host: &str, port: u16) -> bool {
         let host = ascii(&host.to_lowercase());
         let address = host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
@@ -85,7 +84,7 @@ impl Rule {
     }
 }
 
-/// `host:port`, `[v6]:port` or a bare host.
+/// Splits `host:port`, `[v6]:port` or a bare host.
 fn split_port(entry: &str) -> (&str, Option<u16>) {
     let Some((host, port)) = entry.rsplit_once(':') else { return (entry, None) };
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -97,7 +96,7 @@ fn split_port(entry: &str) -> (&str, Option<u16>) {
 }
 
 fn is_in(address: IpAddr, network: IpAddr, bits: u8) -> bool {
-    // Shifting by the whole width is shifting to nothing.
+    // A prefix length of 0 shifts by the full width, which must yield 0.
     match (address, network) {
         (IpAddr::V4(a), IpAddr::V4(n)) => {
             (a.to_bits() ^ n.to_bits()).checked_shr(32 - u32::from(bits)).unwrap_or(0) == 0
@@ -109,7 +108,7 @@ fn is_in(address: IpAddr, network: IpAddr, bits: u8) -> bool {
     }
 }
 
-/// Names outside of ASCII in their encoded form, in which URLs have them.
+/// Converts a non-ASCII name to Punycode, as used in URLs.
 fn ascii(name: &str) -> String {
     if name.is_ascii() {
         return name.to_owned();

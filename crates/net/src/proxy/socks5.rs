@@ -1,5 +1,5 @@
-//! SOCKS 5 (RFC 1928) with user and password (RFC 1929). Names are looked up by the proxy, with `socks5` as
-//! with `socks5h`, as Go's client has it.
+//! SOCKS 5 (RFC 1928) with password authentication (RFC 1929). As in Go's client, the proxy resolves host
+//! names for both `socks5` and `socks5h`.
 
 use std::net::IpAddr;
 
@@ -22,10 +22,10 @@ pub(crate) struct Login {
     pub(crate) password: Secret,
 }
 
-/// Makes `io`, which is connected to the proxy, a connection to the host.
+/// Opens a tunnel to the host over `io`, which is connected to the proxy.
 ///
 /// # Errors
-/// The proxy refuses, or does not answer as such a proxy does.
+/// Fails if the proxy rejects the request or its response is not valid SOCKS 5.
 pub(crate) async fn connect<I>(io: &mut I, login: Option<&Login>, host: &str, port: u16) -> Result<(), String>
 where
     I: AsyncRead + AsyncWrite + Unpin,
@@ -50,7 +50,7 @@ where
     if reply != 0 {
         return Err(format!("the SOCKS proxy refuses: {}", meaning(reply)));
     }
-    // The address that it connects from, which nobody needs.
+    // Skip the bound address, which is not needed.
     match kind {
         IP_V4 => drop(read::<I, 6>(io).await?),
         IP_V6 => drop(read::<I, 18>(io).await?),
@@ -108,7 +108,7 @@ fn is_version(version: u8) -> Result<(), String> {
     }
 }
 
-/// RFC 1928 §6.
+/// Describes a reply code (RFC 1928 §6).
 fn meaning(reply: u8) -> String {
     let known = match reply {
         1 => "general failure",
@@ -143,7 +143,8 @@ fn broken(error: std::io::Error) -> String {
 mod tests {
     use super::*;
 
-    /// Asks a proxy that answers so. Gives the verdict and what it was sent.
+    /// Connects through a mock proxy that sends `answer`. Returns the result and the data that the proxy
+    /// received.
     async fn asked(answer: &[u8], login: Option<(&str, &str)>, host: &str) -> (Result<(), String>, Vec<u8>) {
         let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
         proxy.write_all(answer).await.unwrap();

@@ -1,4 +1,4 @@
-//! Asks a proxy for a tunnel with CONNECT (RFC 9110 §9.3.6).
+//! Opens a tunnel through an HTTP proxy with CONNECT (RFC 9110 §9.3.6).
 
 use http::HeaderMap;
 use http::header::{PROXY_AUTHORIZATION, USER_AGENT};
@@ -7,14 +7,14 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::Route;
 use crate::client::USER_AGENT as OWN_NAME;
 
-/// The head of a proxy's answer to CONNECT; what is longer is no such answer.
+/// The maximum size of the response head for a CONNECT request.
 const MAX_HEAD: usize = 8 << 10;
 
-/// Makes `io`, which is connected to the proxy, a connection to the host. `given` are headers that the
-/// configuration adds.
+/// Opens a tunnel to the host over `io`, which is connected to the proxy. `given` contains the additional
+/// headers from the configuration.
 ///
 /// # Errors
-/// The proxy refuses, or does not answer as a proxy does.
+/// Fails if the proxy rejects the request or its response is invalid.
 pub(crate) async fn connect<I>(
     io: &mut I,
     route: &Route,
@@ -52,7 +52,7 @@ where
     ))
 }
 
-/// Reads the head of the answer byte by byte, lest bytes of the tunnel be taken; it comes once per
+/// Reads the response head one byte at a time, so that no tunnel data is consumed. This happens only once per
 /// connection.
 async fn head<I: AsyncRead + Unpin>(io: &mut I) -> Result<String, String> {
     let mut head = Vec::with_capacity(256);
@@ -70,7 +70,8 @@ mod tests {
     use super::*;
     use crate::proxy::Route;
 
-    /// Asks a proxy that answers so. Gives the verdict and what it was sent.
+    /// Connects through a mock proxy that sends `answer`. Returns the result and the data that the proxy
+    /// received.
     async fn asked(answer: &[u8], url: &str, given: &HeaderMap) -> (Result<(), String>, String) {
         let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
         let route = Route::parse(&url.parse().unwrap()).unwrap();

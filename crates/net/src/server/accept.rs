@@ -1,4 +1,4 @@
-//! Accepting connections and leading each through its life: handshake, requests, end.
+//! Accepts connections and manages their lifecycle: handshake, requests and shutdown.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -28,22 +28,23 @@ use super::tls::TlsSource;
 use super::{Answer, Peer, Reply, RequestBody};
 use crate::error::ConfigError;
 
-/// Connections at a time if the configuration sets no limit: far more than the senders of a large site need.
-/// The descriptor limit can lower it; see [`Acceptor`].
+/// The number of concurrent connections if no limit is configured, far more than the clients of a large site
+/// need. The descriptor limit can lower it; see [`Acceptor`].
 const MAX_CONNECTIONS: usize = 16_384;
-/// Clients that are told at a time that there are too many of them; further ones are only cut off.
+/// The maximum number of connections that are being sent a 503 at once. Further ones are closed without a
+/// response.
 const MAX_TURNED_AWAY: usize = 64;
-/// What a client that is turned away may take to read why.
+/// How long a rejected client has to read the 503 response.
 const TURNING_AWAY: Duration = Duration::from_secs(1);
-/// Bytes of a request's head; also hyper's buffer per connection.
+/// The maximum size of a request head in bytes, which is also hyper's buffer limit per connection.
 const MAX_HEAD: usize = 64 << 10;
 
-/// The answer to those who are too many. The sender of a push comes again.
+/// The response to connections above the limit. Clients that push data retry after it.
 const TOO_MANY: &[u8] =
     b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain; charset=utf-8\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 34\r\n\r\ntoo many connections; come again.\n";
 
-/// What can change while the server runs.
+/// The settings that can change while the server runs.
 pub(super) struct Settings {
     timeouts: Timeouts,
     tls: Option<Arc<TlsSource>>,
@@ -72,18 +73,18 @@ impl Settings {
     }
 }
 
-/// The task that accepts.
+/// The state of the accept task.
 pub(super) struct Accepting {
     pub answer: Arc<dyn Answer>,
     pub metrics: ServerMetrics,
     pub settings: Arc<ArcSwap<Settings>>,
     pub phases: watch::Receiver<Phase>,
-    /// Says that nobody listens any more.
+    /// Signals that the listening socket has been closed.
     pub release: oneshot::Sender<()>,
 }
 
 impl Accepting {
-    /// Accepts until the server closes, then waits for the connections.
+    /// Accepts connections until the server closes, then waits for them to finish.
     pub async fn run(mut self, mut socket: Acceptor) {
         let mut connections = JoinSet::new();
         let turned_away = Arc::new(Semaphore::new(MAX_TURNED_AWAY));
@@ -97,8 +98,8 @@ impl Accepting {
             self.admit(stream, canonical(from), &mut connections, &turned_away);
         };
         drop(socket);
-        let _ = self.release.send(()); // nobody need want to know
-        // Those that are not done by then are broken off with the set.
+        let _ = self.release.send(()); // the receiver may have been dropped
+        // Connections that are still open after the timeout are aborted when the set is dropped.
         let _ = timeout(within, async { while connections.join_next().await.is_some() {} }).await;
     }
 
@@ -131,7 +132,7 @@ impl Accepting {
     }
 }
 
-/// Waits until the server closes; a vanished server counts as closing at once.
+/// Waits until the server closes and returns the grace period. A dropped server has none.
 async fn closing(phases: &mut watch::Receiver<Phase>) -> Duration {
     match phases.wait_for(|phase| matches!(phase, Phase::Closing(_))).await.map(|phase| *phase) {
         Ok(Phase::Closing(within)) => within,
@@ -139,8 +140,8 @@ async fn closing(phases: &mut watch::Receiver<Phase>) -> Duration {
     }
 }
 
-/// Says that there are too many connections, and reads a little of what the client sends: closing on unread
-/// data would take the answer away.
+/// Sends a 503 response and drains some input, because closing with unread data would reset the connection
+/// and discard the response.
 async fn turn_away(mut stream: Admitted, _permit: OwnedSemaphorePermit) {
     let talk = async {
         stream.write_all(TOO_MANY).await?;
@@ -156,7 +157,7 @@ async fn turn_away(mut stream: Admitted, _permit: OwnedSemaphorePermit) {
         }
         Ok::<(), std::io::Error>(())
     };
-    let _ = timeout(TURNING_AWAY, talk).await; // whoever does not listen has missed it
+    let _ = timeout(TURNING_AWAY, talk).await; // best effort
 }
 
 /// One connection.
@@ -172,7 +173,7 @@ struct Connection {
 impl Connection {
     async fn serve(mut self, stream: Admitted) {
         let _counted = self.metrics.connected();
-        let _ = stream.socket().set_nodelay(true); // only latency is lost
+        let _ = stream.socket().set_nodelay(true); // a failure only adds latency
         let Some(tls) = self.settings.tls.clone() else { return self.requests(stream).await };
         let (config, stale) = tls.current();
         if let Some(error) = stale {
@@ -238,14 +239,14 @@ impl Connection {
 
 fn builder(http2: &Http2ServerConfig) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
-    // The connection has deadlines of its own.
+    // `Timed` enforces the connection's timeouts instead.
     builder.http1().header_read_timeout(None).max_buf_size(MAX_HEAD);
     builder.http2().max_header_list_size(MAX_HEAD as u32);
     http2.apply(builder.http2());
     builder
 }
 
-/// One request: answered and measured.
+/// Handles one request and records its metrics.
 async fn respond(
     answer: Arc<dyn Answer>,
     metrics: &ServerMetrics,

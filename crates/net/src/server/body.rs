@@ -1,4 +1,4 @@
-//! A request's body: counted, with a deadline, read within a bound that the whole server shares.
+//! Request bodies, which are counted, have a deadline and share a server-wide memory budget.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::error::chain;
 
-/// The body of a request as it comes in.
+/// An incoming request body.
 pub struct RequestBody {
     incoming: Incoming,
     deadline: Instant,
@@ -53,35 +53,35 @@ impl Body for RequestBody {
     }
 }
 
-/// What bodies of all requests together may take.
+/// The memory budget that all request bodies share.
 #[derive(Clone)]
 pub struct Memory(Arc<Semaphore>);
 
-/// Memory is given out in pieces of this size, so that the permits fit into 32 bits.
+/// The number of bytes per permit, chosen so that permit counts fit in 32 bits.
 const PIECE: usize = 1 << 10;
 
 impl Memory {
-    /// `bytes` in all.
+    /// Creates a budget of `bytes` bytes.
     #[must_use]
     pub fn new(bytes: usize) -> Self {
         Self(Arc::new(Semaphore::new(bytes / PIECE)))
     }
 
-    /// Takes as much as `bytes` need; nothing is reserved for what has not come.
+    /// Acquires permits for `bytes` bytes. Memory is only reserved for data that has arrived.
     fn take(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let pieces = u32::try_from(bytes.div_ceil(PIECE)).ok()?;
         self.0.clone().try_acquire_many_owned(pieces).ok()
     }
 }
 
-/// A body that was read, and the memory that it takes.
+/// A buffered body and its share of the memory budget.
 pub struct ReadBody {
     bytes: Bytes,
     _memory: Vec<OwnedSemaphorePermit>,
 }
 
 impl ReadBody {
-    /// The bytes, to be kept: what they take is no longer counted then.
+    /// Returns a handle to the bytes. It does not count against the budget once this body is dropped.
     #[must_use]
     pub fn bytes(&self) -> Bytes {
         self.bytes.clone()
@@ -96,32 +96,32 @@ impl std::ops::Deref for ReadBody {
     }
 }
 
-/// Why a body could not be read.
+/// An error from reading a request body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReadError {
-    /// It is larger than what is taken.
+    /// The body exceeds the size limit.
     #[error("the request's body is larger than {limit} bytes")]
     TooLarge {
         /// The limit in bytes.
         limit: usize,
     },
-    /// Other requests have all the memory that there is for bodies.
+    /// Other requests have exhausted the memory budget.
     #[error("too many large requests at a time; send it again later")]
     Busy,
-    /// It did not come in time.
+    /// The body did not arrive before the deadline.
     #[error("the request's body did not come in time")]
     Late,
-    /// The client broke off.
+    /// The client aborted the request.
     #[error("the request's body broke off: {0}")]
     Broken(String),
 }
 
 impl RequestBody {
-    /// Reads the body of a request, at most `limit` bytes of it, as far as `memory` has room.
+    /// Reads a request body of at most `limit` bytes, charging it to `memory`.
     ///
     /// # Errors
-    /// [`ReadError`]; what was read is given back.
+    /// Returns a [`ReadError`] and releases the memory of the data read so far.
     pub async fn read(
         request: Request<Self>,
         limit: usize,
@@ -140,8 +140,8 @@ impl RequestBody {
     }
 }
 
-/// Reads on without keeping anything, up to as much again: a connection that is closed on unread data takes
-/// the answer with it.
+/// Discards up to `limit` more bytes, because closing with unread data would reset the connection and discard
+/// the response.
 async fn discard(mut body: RequestBody, limit: usize) {
     let mut left = limit;
     while let Some(Ok(frame)) = body.frame().await {
@@ -168,10 +168,10 @@ async fn collect(body: &mut RequestBody, limit: usize, memory: &Memory) -> Resul
         if len > limit {
             return Err(ReadError::TooLarge { limit });
         }
-        // The buffer doubles as it grows; what it will take is paid for with what came.
+        // The buffer doubles as it grows, but only the received bytes are charged.
         held.push(memory.take(data.len()).ok_or(ReadError::Busy)?);
         match (first.is_empty(), all.is_empty()) {
-            (true, true) => first = data, // most bodies come in one piece and are not copied
+            (true, true) => first = data, // most bodies are one frame and need no copy
             (_, true) => {
                 all.extend_from_slice(&first);
                 all.extend_from_slice(&data);
@@ -183,7 +183,7 @@ async fn collect(body: &mut RequestBody, limit: usize, memory: &Memory) -> Resul
     Ok(ReadBody { bytes: if all.is_empty() { first } else { all.into() }, _memory: held })
 }
 
-/// Joins permits, so that a body in a million pieces does not keep a million of them.
+/// Merges permits, so that a body with many frames does not hold one permit per frame.
 fn merge(held: &mut Vec<OwnedSemaphorePermit>) {
     if let [_, _] = held[..]
         && let (Some(last), Some(first)) = (held.pop(), held.first_mut())

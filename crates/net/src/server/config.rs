@@ -1,4 +1,4 @@
-//! The arguments of every HTTP server, as Alloy names them.
+//! The arguments shared by all HTTP servers, named as in Alloy.
 
 use std::time::Duration;
 
@@ -7,55 +7,56 @@ use syntax::{Block, Secret};
 use super::protocols::{GrpcServerConfig, Http2ServerConfig};
 use super::suites::versions;
 
-/// The server that a component listens with. Squash it into the component's arguments.
+/// The server settings of a component that receives pushed data.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct ServerConfig {
     /// Configures the HTTP server that receives requests.
     #[syntax(block)]
     pub http: HttpServerConfig,
-    /// Has no effect: no component serves gRPC.
+    /// Has no effect: this component does not serve gRPC.
     #[syntax(block)]
     pub grpc: Option<GrpcServerConfig>,
-    /// How long running requests may take when the server stops.
+    /// How long requests in progress may take to finish when the server stops.
     #[syntax(default = Duration::from_secs(30))]
     pub graceful_shutdown_timeout: Duration,
 }
 
-/// Where and how the server listens.
+/// The listen address, limits and timeouts of the HTTP server.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "HttpServerConfig::validate")]
 pub struct HttpServerConfig {
     /// Network address on which the server listens for new connections. By default, all addresses of this
     /// machine.
     pub listen_address: String,
-    /// Port number on which the server listens for new connections; 0 for one that the system chooses.
+    /// Port on which the server listens. If 0, the system assigns a free port.
     #[syntax(default = 8080_u16)]
     pub listen_port: u16,
-    /// Maximum number of simultaneous HTTP connections; further ones are answered with 503. At 0, idle
-    /// connections are closed above 16384. The limit of open files applies in either case.
+    /// Maximum number of concurrent HTTP connections. Additional connections receive a 503 response. If 0,
+    /// idle connections are closed above 16384. The limit on open files applies in either case.
     pub conn_limit: usize,
-    /// Within which time a request must have come in, head and body.
+    /// Timeout for receiving a request, applied separately to its head and its body. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub server_read_timeout: Duration,
-    /// Within which time the client must take its answer.
+    /// How long writing a response may stall before the connection is closed. Must be greater than 0.
     #[syntax(default = Duration::from_secs(30))]
     pub server_write_timeout: Duration,
-    /// How long a connection may be without a request.
+    /// How long a connection may stay open without a request. Must be greater than 0.
     #[syntax(default = Duration::from_secs(120))]
     pub server_idle_timeout: Duration,
-    /// After how long a connection ends as soon as nothing is under way, so that senders spread over servers
-    /// that were added behind a load balancer. At 0, never. Not in Alloy.
+    /// Age after which a connection is closed as soon as it has no request in progress. This lets clients
+    /// rebalance across servers added behind a load balancer. If 0, there is no limit. Alloy does not have
+    /// this argument.
     pub max_connection_age: Duration,
     /// Configures TLS for the HTTP server.
     #[syntax(block)]
     pub tls: Option<ServerTlsConfig>,
-    /// Configures HTTP/2, which is always understood, with TLS and without.
+    /// Configures HTTP/2, which is always enabled, with and without TLS.
     #[syntax(block)]
     pub http2: Http2ServerConfig,
 }
 
 impl HttpServerConfig {
-    /// Host and port as they are bound; all addresses if none is configured.
+    /// Returns the `host:port` to bind. The host defaults to all addresses.
     #[must_use]
     pub fn address(&self) -> String {
         match self.listen_address.as_str() {
@@ -82,24 +83,24 @@ impl HttpServerConfig {
 }
 
 syntax::text_enum! {
-    /// What clients must show.
+    /// The policy for client certificates.
     pub enum ClientAuth {
-        /// Nothing.
+        /// No certificate is requested.
         None = "NoClientCert",
-        /// They are asked for a certificate, but need none, and it may be anybody's.
+        /// A certificate is requested, but is optional and not verified.
         Request = "RequestClientCert",
-        /// They must have a certificate; it may be anybody's.
+        /// A certificate is required but not verified.
         RequireAny = "RequireAnyClientCert",
-        /// The same, in its old spelling.
+        /// The legacy name of `RequireAnyClientCert`.
         Require = "RequireClientCert",
-        /// They need no certificate, but one that they show must be of the client CA.
+        /// A certificate is optional, and is verified against the client CA if present.
         VerifyIfGiven = "VerifyClientCertIfGiven",
-        /// They must have a certificate of the client CA.
+        /// A certificate is required and verified against the client CA.
         RequireAndVerify = "RequireAndVerifyClientCert",
     }
 }
 
-/// Who the server is, and who may talk to it.
+/// TLS server settings: the server certificate and client authentication.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "ServerTlsConfig::check")]
 pub struct ServerTlsConfig {
@@ -116,13 +117,13 @@ pub struct ServerTlsConfig {
     pub client_auth_type: Option<ClientAuth>,
     /// PEM data of the client CA to validate requests against.
     pub client_ca_pem: String,
-    /// The same, as Alloy's program calls it (its documentation says `client_ca_pem`).
+    /// Alias of `client_ca_pem`. Alloy accepts this name, although its documentation uses `client_ca_pem`.
     pub client_ca: String,
     /// Path to the client CA file on disk to validate requests against. It is read again when it changes.
     pub client_ca_file: String,
-    /// Comma-separated list of the cipher suites for TLS 1.2, as Go names them
-    /// (`TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`). By default, all that the server has. Those that it has not
-    /// are left out, and one must remain unless `min_version` is `VersionTLS13`.
+    /// Comma-separated TLS 1.2 cipher suites, by their Go names, such as
+    /// `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. If empty, all supported suites are enabled. Unsupported
+    /// suites are ignored, but at least one must remain unless `min_version` is `VersionTLS13`.
     pub cipher_suites: String,
     /// Minimum TLS version to use: `VersionTLS10`, `VersionTLS11`, `VersionTLS12` (the default) or
     /// `VersionTLS13`.
@@ -130,15 +131,15 @@ pub struct ServerTlsConfig {
 }
 
 impl ServerTlsConfig {
-    /// The client CA's PEM data, under whichever name it was given.
+    /// Returns the client CA's PEM data from either of its arguments.
     pub(super) fn client_ca_text(&self) -> &str {
         if self.client_ca_pem.is_empty() { &self.client_ca } else { &self.client_ca_pem }
     }
 
-    /// Whether the arguments go together. No file is read.
+    /// Validates the combination of arguments without reading files.
     ///
     /// # Errors
-    /// Names those that don't.
+    /// The message names the conflicting or missing arguments.
     pub fn check(&self) -> Result<(), String> {
         let (has_ca, has_ca_file) = (!self.client_ca_text().is_empty(), !self.client_ca_file.is_empty());
         for (both, names) in [

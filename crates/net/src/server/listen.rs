@@ -1,5 +1,4 @@
-//! Listens where Go's `net.Listen("tcp", address)` listens, as that is what the spelling of an address means
-//! to Alloy's users.
+//! Binds addresses with the semantics of Go's `net.Listen("tcp", address)`, which Alloy users expect.
 
 use std::io;
 use std::net::{
@@ -9,28 +8,29 @@ use std::os::fd::OwnedFd;
 
 use rustix::net::{AddressFamily, SocketType, sockopt};
 
-/// Connections that the kernel keeps until they are accepted: while a thousand clients arrive at once none
-/// must be turned away.
+/// The size of the kernel's accept queue, large enough for a thousand clients that connect at once.
 const BACKLOG: i32 = 4096;
 
-/// Listens on `HOST:PORT`. Without a host, and with `0.0.0.0` as with `[::]`, that is on all addresses of
-/// this machine, of IPv6 and IPv4 (Go's `favoriteAddrFamily`); on IPv4 alone where the system has no IPv6. Of
-/// a name's addresses IPv4 goes first, as in Go. The listener does not block.
+/// Creates a non-blocking listener on `HOST:PORT`.
+///
+/// An empty host, `0.0.0.0` and `[::]` all bind every IPv6 and IPv4 address (Go's `favoriteAddrFamily`), or
+/// only IPv4 if the system has no IPv6. For a host name, IPv4 addresses are preferred, as in Go.
 ///
 /// # Errors
-/// The address cannot be read or looked up, is taken, or is none of this machine's.
+/// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn listen(address: &str) -> io::Result<TcpListener> {
     let listener: TcpListener = bound(address, SocketType::STREAM, |to| TcpListener::bind(to))?;
     listener.set_nonblocking(true)?;
-    // The standard library asks for fewer.
+    // Raise the backlog above the standard library's default.
     rustix::net::listen(&listener, BACKLOG)?;
     Ok(listener)
 }
 
-/// The same for datagrams, of which the kernel keeps so many bytes while nobody reads, if it may.
+/// Binds a UDP socket with the same address rules and requests a receive buffer of `buffer` bytes, which the
+/// kernel may cap.
 ///
 /// # Errors
-/// The address cannot be read or looked up, is taken, or is none of this machine's.
+/// Fails if the address is invalid, cannot be resolved, is in use or is not local.
 pub fn datagrams(address: &str, buffer: usize) -> io::Result<UdpSocket> {
     let socket: UdpSocket = bound(address, SocketType::DGRAM, |to| UdpSocket::bind(to))?;
     socket.set_nonblocking(true)?;
@@ -53,7 +53,7 @@ fn bound<S: From<OwnedFd>>(
         return bind(&addresses);
     }
     match on_both_families(port, kind) {
-        // There is no IPv6, or there are no addresses of it.
+        // IPv6 is unavailable or has no addresses.
         Err(error) if !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied) => {
             bind(&[(Ipv4Addr::UNSPECIFIED, port).into()])
         }
@@ -61,8 +61,7 @@ fn bound<S: From<OwnedFd>>(
     }
 }
 
-/// The address of a client, as it is written and compared: one that came over IPv4 to a listener for both is
-/// no IPv6 address.
+/// Converts the IPv4-mapped address that a dual-stack listener reports for an IPv4 client to plain IPv4.
 #[must_use]
 pub fn canonical(from: SocketAddr) -> SocketAddr {
     match from.ip().to_canonical() {
@@ -71,13 +70,13 @@ pub fn canonical(from: SocketAddr) -> SocketAddr {
     }
 }
 
-/// A socket that takes IPv4 as well, whatever `net.ipv6.bindv6only` says.
+/// Binds a dual-stack socket, regardless of `net.ipv6.bindv6only`.
 fn on_both_families(port: u16, kind: SocketType) -> io::Result<OwnedFd> {
     let socket = rustix::net::socket(AddressFamily::INET6, kind, None)?;
     rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC)?;
     sockopt::set_ipv6_v6only(&socket, false)?;
-    // As the standard library does: a restart must not wait for the last connections of the old process.
-    // Datagrams have none, and two sockets could share a port.
+    // Like the standard library, set SO_REUSEADDR so that a restart need not wait for old TCP connections.
+    // For UDP, the option is not needed and would let two sockets share a port.
     sockopt::set_socket_reuseaddr(&socket, kind == SocketType::STREAM)?;
     rustix::net::bind(&socket, &SocketAddrV6::new(Ipv6Addr::UNSPECIFIED, port, 0, 0))?;
     Ok(socket)
@@ -89,7 +88,7 @@ mod tests {
 
     use super::*;
 
-    /// Which of the loopback addresses reach a listener, and who a client from there is.
+    /// Returns which loopback addresses reach a listener, and checks the reported client address.
     fn reached(address: &str) -> (bool, bool) {
         let listener = listen(address).unwrap();
         listener.set_nonblocking(false).unwrap();

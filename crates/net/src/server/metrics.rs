@@ -1,5 +1,5 @@
-//! The metrics of a server, under the names and labels of dskit's server, which Alloy uses:
-//! `<namespace>_request_duration_seconds` and so on. What the collector adds begins with `collector_`.
+//! Server metrics with the names and labels of dskit's server, which Alloy uses, such as
+//! `<namespace>_request_duration_seconds`. Additional metrics start with `collector_`.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use prometheus::{
 
 /// dskit's buckets for the duration of requests, in seconds.
 const DURATIONS: &[f64] = &[0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
-/// The only protocol of these servers, as dskit spells it.
+/// The value of the `protocol` label, as in dskit.
 const HTTP: &str = "http";
 
-/// Why a connection was broken off or not served.
+/// The reason why a connection was aborted or rejected.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Broken {
-    /// There were too many.
+    /// The connection limit was reached.
     Limit,
     /// The TLS handshake failed.
     Tls,
-    /// The client was silent for too long.
+    /// The client timed out.
     Timeout,
 }
 
@@ -35,8 +35,8 @@ impl Broken {
     }
 }
 
-/// The metrics of one component's server; registered once, however often the server is started anew. Cloning
-/// shares them.
+/// The metrics of one component's server. They are registered once and survive server restarts. Clones share
+/// them.
 #[derive(Clone)]
 pub struct ServerMetrics {
     connections: IntGauge,
@@ -49,10 +49,10 @@ pub struct ServerMetrics {
 }
 
 impl ServerMetrics {
-    /// Registers the metrics; `namespace` is like `prometheus_receive_http`.
+    /// Registers the metrics under a namespace such as `prometheus_receive_http`.
     ///
     /// # Errors
-    /// The registry has them already.
+    /// Fails if they are already registered.
     pub fn register(namespace: &str, registry: &Registry) -> Result<Self, Error> {
         let gauges = |name: &str, help: &str, labels: &[&str]| {
             kept(registry, IntGaugeVec::new(Opts::new(format!("{namespace}_{name}"), help), labels)?)
@@ -125,7 +125,7 @@ impl ServerMetrics {
         Held::new(self.running.with_label_values(&[method, route]))
     }
 
-    /// Notes how a request went.
+    /// Records a completed request.
     pub(super) fn answered(
         &self,
         method: &str,
@@ -134,7 +134,7 @@ impl ServerMetrics {
         took: Duration,
         sizes: (u64, u64),
     ) {
-        // None of these servers speaks WebSocket.
+        // The `ws` label is always false, because these servers do not support WebSocket.
         self.durations
             .with_label_values(&[method, route, status.as_str(), "false"])
             .observe(took.as_secs_f64());
@@ -147,7 +147,7 @@ impl ServerMetrics {
     }
 }
 
-/// The method as a label: whatever a client invents is one value.
+/// Returns the method's label value. All nonstandard methods share one value.
 pub(super) fn method_label(method: &Method) -> &'static str {
     const KNOWN: [&str; 9] = ["GET", "POST", "PUT", "DELETE", "HEAD", "OPTIONS", "PATCH", "CONNECT", "TRACE"];
     KNOWN.iter().find(|known| **known == method.as_str()).copied().unwrap_or("other")
@@ -158,7 +158,7 @@ fn kept<C: Collector + Clone + 'static>(registry: &Registry, collector: C) -> Re
     Ok(collector)
 }
 
-/// One more in a gauge for as long as it lives.
+/// Increments a gauge until it is dropped.
 pub(super) struct Held(IntGauge);
 
 impl Held {

@@ -1,8 +1,10 @@
-//! The HTTP server of components that are pushed to: its arguments as Alloy has them, TLS, bounds on
-//! connections and time, metrics under Alloy's names. What is answered is left to the component ([`Answer`]).
+//! The HTTP server for components that receive pushed data.
 //!
-//! Connections live on the runtime in which the server was started. None of them can delay another: how many
-//! there may be is bounded, and each has its deadlines.
+//! It provides Alloy-compatible arguments and metrics, TLS, connection limits and timeouts. Components handle
+//! requests by implementing [`Answer`].
+//!
+//! Connections run on the runtime that started the server. Their number is limited and each has its own
+//! timeouts, so one connection cannot stall another.
 
 #[cfg(feature = "all")]
 mod accept;
@@ -37,18 +39,18 @@ pub use reply::ReplyBody;
 pub use running::{ServeError, Server};
 pub use tls::TlsSource;
 
-/// A whole answer.
+/// A fully buffered response.
 pub type Reply = Response<ReplyBody>;
 
-/// Who has sent a request: an extension of it.
+/// The client's address, stored as a request extension.
 #[derive(Clone, Copy, Debug)]
 pub struct Peer(pub SocketAddr);
 
-/// Answers the requests of a server.
+/// Handles the requests of a server.
 pub trait Answer: Send + Sync + 'static {
-    /// The name of the route that a path belongs to, for metrics: `api_v1_metrics_write`, or `other`.
+    /// Returns the route label for a path, such as `api_v1_metrics_write` or `other`.
     fn route(&self, path: &str) -> &'static str;
 
-    /// The answer to a request. Dropped if the client goes away.
+    /// Handles a request. The future is dropped if the client disconnects.
     fn answer(self: Arc<Self>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
 }

@@ -1,4 +1,4 @@
-//! The arguments for HTTP/2 and gRPC of every HTTP server, as Alloy names them.
+//! The HTTP/2 and gRPC arguments shared by all HTTP servers, named as in Alloy.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use syntax::Block;
 
 use super::config::ServerTlsConfig;
 
-/// Go's bounds on the size of a frame (RFC 9113, 4.2).
+/// The frame sizes that Go accepts (RFC 9113, 4.2).
 const FRAME_SIZES: std::ops::RangeInclusive<u32> = (16 << 10)..=((16 << 20) - 1);
-/// The least window that there is (RFC 9113, 6.5.2).
+/// The smallest window size that can be configured, which is the protocol's initial size (RFC 9113, 6.5.2).
 const MIN_WINDOW: u32 = (64 << 10) - 1;
 
-/// How HTTP/2 is spoken.
+/// HTTP/2 server settings.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Http2ServerConfig {
-    /// Has no effect: HTTP/2 is always understood.
+    /// Has no effect: HTTP/2 is always enabled.
     pub enabled: bool,
-    /// Has no effect: `max_concurrent_streams` and `conn_limit` bound the running requests.
+    /// Has no effect: `max_concurrent_streams` and `conn_limit` limit the concurrent requests.
     pub max_handlers: u32,
-    /// How many requests each client may have running at a time on a connection. At 0, 100.
+    /// Maximum number of concurrent requests per connection. If 0, the limit is 100.
     #[syntax(default = 100_u32)]
     pub max_concurrent_streams: u32,
     /// Has no effect.
@@ -29,28 +29,28 @@ pub struct Http2ServerConfig {
     /// Has no effect.
     #[syntax(default = 4096_u32)]
     pub max_encoder_header_table_size: u32,
-    /// The largest frame that clients may send, in bytes, between 16384 and 16777215. At 0, 16384.
+    /// Maximum size in bytes of a frame from a client, from 16384 to 16777215. Any other value means 16384.
     pub max_read_frame_size: u32,
     /// Has no effect: the server has no cipher suites that HTTP/2 prohibits.
     pub permit_prohibited_ciphers: bool,
-    /// Has no effect: `server_idle_timeout` counts for HTTP/2, too.
+    /// Has no effect: `server_idle_timeout` also applies to HTTP/2.
     pub idle_timeout: Duration,
-    /// After how long without a frame from the client it is asked whether it is there. At 0, never.
+    /// How long a connection may receive no frames before the server sends a ping. If 0, no pings are sent.
     pub read_idle_timeout: Duration,
-    /// Within which time it must answer then.
+    /// How long the client has to acknowledge a ping before the connection is closed.
     #[syntax(default = Duration::from_secs(15))]
     pub ping_timeout: Duration,
-    /// Has no effect: `server_write_timeout` counts for HTTP/2, too.
+    /// Has no effect: `server_write_timeout` also applies to HTTP/2.
     pub write_byte_timeout: Duration,
-    /// How many bytes clients may send ahead of what has been read, on a connection. At less than 65535, 1
+    /// Flow control window per connection: how many unread bytes a client may send. Values below 65535 mean 1
     /// MiB.
     pub max_upload_buffer_per_connection: u32,
-    /// The same for each request.
+    /// Flow control window per request, in bytes. Values below 65535 mean 1 MiB.
     pub max_upload_buffer_per_stream: u32,
 }
 
 impl Http2ServerConfig {
-    /// What clients are told, and how they are watched.
+    /// Applies the HTTP/2 limits and ping settings.
     pub(super) fn apply<E>(&self, mut builder: Http2Builder<'_, E>) {
         let streams = if self.max_concurrent_streams == 0 { 100 } else { self.max_concurrent_streams };
         let window = |given: u32| Some(given).filter(|given| *given >= MIN_WINDOW);
@@ -73,7 +73,7 @@ impl Http2ServerConfig {
     }
 }
 
-/// A gRPC server that there is not: its arguments are known, so that configurations which have them load.
+/// Has no effect: no gRPC server is started. The arguments are accepted so that existing configurations load.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct GrpcServerConfig {
     /// Has no effect.

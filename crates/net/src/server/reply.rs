@@ -1,4 +1,4 @@
-//! The body of an answer: one piece, and trailers where the protocol has them.
+//! Response bodies, which consist of one buffer and optional trailers.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use http::HeaderMap;
 use http_body::{Body, Frame, SizeHint};
 
-/// See the module.
+/// A buffered response body with optional trailers.
 #[derive(Clone, Debug, Default)]
 pub struct ReplyBody {
     data: Bytes,
@@ -16,7 +16,7 @@ pub struct ReplyBody {
 }
 
 impl ReplyBody {
-    /// Headers that follow the data: how a gRPC call ended.
+    /// Adds trailers, such as the status of a gRPC call.
     #[must_use]
     pub fn with_trailers(self, trailers: HeaderMap) -> Self {
         Self { trailers: Some(trailers), ..self }

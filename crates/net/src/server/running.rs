@@ -1,4 +1,4 @@
-//! A server that runs: its start, changes of its arguments, and its end.
+//! Starts, reconfigures and stops a server.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,26 +13,26 @@ use super::accept::{Accepting, Settings};
 use super::{Acceptor, Answer, HttpServerConfig, ServerMetrics, Traffic, listen};
 use crate::error::ConfigError;
 
-/// Why a server could not be started or changed.
+/// An error from starting or reconfiguring a server.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
-    /// An argument can't work.
+    /// An argument is unusable.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The address can't be listened on.
+    /// The address cannot be bound.
     #[error(
         "can't listen on {address}: {source}; end what listens there, or configure an address of this machine that is free"
     )]
     Listen {
-        /// As it was configured.
+        /// The configured address.
         address: String,
-        /// What the system says.
+        /// The operating system's error.
         source: std::io::Error,
     },
 }
 
-/// A running server. Dropping it without [`Server::shutdown`] breaks off its connections.
+/// A running server. Dropping it without [`Server::shutdown`] aborts its connections.
 pub struct Server {
     config: HttpServerConfig,
     address: SocketAddr,
@@ -40,25 +40,25 @@ pub struct Server {
     metrics: ServerMetrics,
     phase: watch::Sender<Phase>,
     accepting: JoinHandle<()>,
-    /// Told when the address is free.
+    /// Completes when the address has been released.
     released: Option<oneshot::Receiver<()>>,
 }
 
-/// What connections are told.
+/// The server state that connections watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Go on; the number rises with every change of the settings, and connections that were opened before it
-    /// end when they are idle.
+    /// The server is open. The number increases with each settings change, and older connections close when
+    /// they become idle.
     Open(u64),
-    /// Finish what was begun within this time.
+    /// The server is closing, and requests in progress have this long to finish.
     Closing(Duration),
 }
 
 impl Server {
-    /// Listens from now on. Must be called inside a tokio runtime.
+    /// Starts listening. Must be called inside a tokio runtime.
     ///
     /// # Errors
-    /// [`ServeError`] if the address is taken or not ours, or the TLS material is of no use.
+    /// Returns a [`ServeError`] if the address is in use or not local, or the TLS material is unusable.
     pub fn start(
         config: &HttpServerConfig,
         metrics: ServerMetrics,
@@ -79,23 +79,24 @@ impl Server {
         Ok(Self { config: config.clone(), address, settings, metrics, phase, accepting, released })
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Whether `config` can be had by [`Server::change`]: it listens, and on the same address.
+    /// Whether [`Server::change`] can apply `config`, which requires that the server is listening on the same
+    /// address.
     #[must_use]
     pub fn listens_as(&self, config: &HttpServerConfig) -> bool {
         self.released.is_some() && self.config.address() == config.address()
     }
 
-    /// Goes on with other arguments on the same address. Connections that are open end when their running
-    /// requests are answered, so that nobody stays in whom the new arguments would not let in.
+    /// Applies new arguments on the same address. Open connections close after their current requests, so no
+    /// client stays connected that the new arguments would reject.
     ///
     /// # Errors
-    /// [`ServeError`] if the TLS material is of no use; the old arguments stay then.
+    /// Returns a [`ServeError`] if the TLS material is unusable. The old arguments then stay in effect.
     pub fn change(&mut self, config: &HttpServerConfig) -> Result<(), ServeError> {
         if self.config == *config {
             return Ok(());
@@ -111,19 +112,19 @@ impl Server {
         Ok(())
     }
 
-    /// Accepts nothing more, and returns when others can listen there. What runs has the time `within`, for
-    /// which [`Server::shutdown`] waits.
+    /// Stops accepting connections and returns once the address is released. Requests in progress have
+    /// `within` to finish, and [`Server::shutdown`] waits for them.
     pub async fn close(&mut self, within: Duration) {
         self.phase.send_replace(Phase::Closing(within));
         if let Some(released) = self.released.take() {
-            let _ = released.await; // an error says that nobody listens any more either
+            let _ = released.await; // a dropped sender also means that the socket is closed
         }
     }
 
-    /// Accepts nothing more, finishes running requests, and breaks off what still runs at the deadline.
+    /// Stops accepting connections, waits for requests in progress, and aborts those that exceed `within`.
     pub async fn shutdown(mut self, within: Duration) {
         self.phase.send_replace(Phase::Closing(within));
-        let _ = (&mut self.accepting).await; // a panic there was reported already
+        let _ = (&mut self.accepting).await; // a panic in the task has already been reported
     }
 }
 

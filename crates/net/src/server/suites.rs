@@ -1,4 +1,4 @@
-//! Which TLS versions and cipher suites a server speaks.
+//! The TLS versions and cipher suites of servers.
 
 use std::sync::Arc;
 
@@ -11,11 +11,11 @@ use crate::tls::provider as usual;
 
 const NEWEST: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13];
 
-/// The versions of `min_version`, as dskit's server names them. Those before 1.2 are never spoken; naming one
-/// allows 1.2 and later.
+/// Returns the versions that `min_version` allows, using dskit's names. Versions before 1.2 are not
+/// supported, so selecting one allows 1.2 and later.
 ///
 /// # Errors
-/// It names no version.
+/// Fails if the name is unknown.
 pub(super) fn versions(min_version: &str) -> Result<&'static [&'static SupportedProtocolVersion], String> {
     match min_version {
         "" | "VersionTLS10" | "VersionTLS11" | "VersionTLS12" => Ok(rustls::ALL_VERSIONS),
@@ -26,11 +26,10 @@ pub(super) fn versions(min_version: &str) -> Result<&'static [&'static Supported
     }
 }
 
-/// What a server of this configuration encrypts with. As in Go, `cipher_suites` choose among those of TLS
-/// 1.2.
+/// Returns the crypto provider for a server configuration. As in Go, `cipher_suites` applies only to TLS 1.2.
 ///
 /// # Errors
-/// None of the suites that are named can be had.
+/// Fails if none of the listed suites is supported.
 pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, ConfigError> {
     let usual = usual();
     if config.cipher_suites.is_empty() || config.min_version == "VersionTLS13" {
@@ -40,7 +39,7 @@ pub(super) fn provider(config: &ServerTlsConfig) -> Result<Arc<CryptoProvider>, 
     let is_old = |suite: &SupportedCipherSuite| suite.version().version == ProtocolVersion::TLSv1_2;
     let offered: Vec<_> = provider.cipher_suites.iter().filter(|suite| is_old(suite)).map(name).collect();
     let named: Vec<_> = config.cipher_suites.split(',').map(str::trim).collect();
-    // Go has a shorter name beside the usual one for two of them.
+    // Go also accepts names without the `_SHA256` suffix for two suites.
     let is_named = |suite: &SupportedCipherSuite| {
         named.iter().any(|given| *given == name(suite) || format!("{given}_SHA256") == name(suite))
     };

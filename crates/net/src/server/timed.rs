@@ -1,6 +1,5 @@
-//! A connection with deadlines: for the request that is coming in, for the answer that the client takes, and
-//! for idleness. hyper has one timer for the first and the last, and none for the answer; Alloy's users have
-//! three.
+//! Enforces read, write and idle timeouts on a connection. Alloy has three separate timeouts, whereas hyper
+//! has one timer for reads and idleness and none for writes.
 
 use std::io;
 use std::pin::Pin;
@@ -13,18 +12,18 @@ use futures_util::task::AtomicWaker;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
-/// What a connection's requests tell its socket.
+/// The request activity that a connection's timeouts depend on.
 #[derive(Default)]
 pub(super) struct Activity {
     begun: AtomicU64,
     running: AtomicUsize,
-    /// Whoever reads, while a request runs: idleness begins with the request's end, and nothing else would
-    /// wake it then.
+    /// The reader to wake when a request ends. The idle timeout starts then, and nothing else would poll the
+    /// socket.
     reader: AtomicWaker,
 }
 
 impl Activity {
-    /// Notes that a request's head is there; it runs until the result is dropped.
+    /// Records that a request head has arrived. The request is active until the result is dropped.
     pub fn begin(self: &Arc<Self>) -> Running {
         self.begun.fetch_add(1, Relaxed);
         self.running.fetch_add(1, Relaxed);
@@ -32,7 +31,7 @@ impl Activity {
     }
 }
 
-/// A request that is being answered.
+/// A request in progress.
 pub(super) struct Running(Arc<Activity>);
 
 impl Drop for Running {
@@ -42,38 +41,38 @@ impl Drop for Running {
     }
 }
 
-/// How long things may take.
+/// The timeouts of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Timeouts {
-    /// From the first byte of a request to its head's last; its body has as long again.
+    /// The time from the first byte of a request to the end of its head. The body gets the same time again.
     pub read: Duration,
-    /// From a moment at which the client takes nothing to one at which it does.
+    /// The time for which a write may make no progress.
     pub write: Duration,
-    /// Without a request.
+    /// The time without a request.
     pub idle: Duration,
 }
 
-/// See the module.
+/// A stream with read, write and idle timeouts.
 pub(super) struct Timed<S> {
     stream: S,
     timeouts: Timeouts,
     activity: Arc<Activity>,
-    /// Requests that had begun when the reading deadline was set.
+    /// The number of requests that had started when the read deadline was set.
     begun: u64,
-    /// Whether the deadline is that of a request that is coming in, not that of idleness.
+    /// Whether the read deadline is for an incoming request rather than for idleness.
     incoming: bool,
     reading: Pin<Box<Sleep>>,
     writing: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S> Timed<S> {
-    /// A connection that has been opened just now: its first request is expected like one that has begun.
+    /// Wraps a new connection. The read timeout applies to its first request immediately.
     pub fn new(stream: S, timeouts: Timeouts, activity: Arc<Activity>) -> Self {
         let reading = Box::pin(sleep(timeouts.read));
         Self { stream, timeouts, activity, begun: 0, incoming: true, reading, writing: None }
     }
 
-    /// Sets the deadline anew if a request has begun since it was set.
+    /// Switches to the idle deadline if a request has started since the deadline was set.
     fn settle(&mut self) {
         let begun = self.activity.begun.load(Relaxed);
         if begun != self.begun {
@@ -107,7 +106,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
             // While a request runs, its body has a deadline of its own.
             Poll::Pending if this.activity.running.load(Relaxed) > 0 => {
                 this.activity.reader.register(cx.waker());
-                this.begun = this.begun.wrapping_sub(1); // idleness counts from the request's end
+                this.begun = this.begun.wrapping_sub(1); // the idle timeout starts when the request ends
                 Poll::Pending
             }
             Poll::Pending if this.reading.as_mut().poll(cx).is_ready() => {
@@ -123,7 +122,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
 }
 
 impl<S: AsyncWrite + Unpin> Timed<S> {
-    /// Bounds how long the client may take nothing.
+    /// Applies the write timeout to a pending write.
     fn bounded<T>(&mut self, cx: &mut Context<'_>, outcome: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if outcome.is_ready() {
             self.writing = None;
@@ -189,7 +188,7 @@ mod tests {
         server.read(&mut [0; 16]).await
     }
 
-    /// Seconds until reading gives up.
+    /// Returns the number of seconds until a read times out.
     async fn gives_up(server: &mut Timed<DuplexStream>) -> u64 {
         let began = Instant::now();
         let error = read(server).await.unwrap_err();
@@ -235,7 +234,7 @@ mod tests {
         client.write_all(b"get").await.unwrap();
         read(&mut server).await.unwrap();
         let running = activity.begin();
-        // hyper looks whether the client has gone while the request runs.
+        // hyper keeps reading during a request to detect a disconnect.
         assert!(
             tokio::time::timeout(Duration::from_secs(1000), read(&mut server)).await.is_err(),
             "a running request has no deadline here"

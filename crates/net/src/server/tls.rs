@@ -1,5 +1,5 @@
-//! TLS of servers: rustls with ring. Certificate, key and client CA are read again when their files change;
-//! open connections keep what they were opened with.
+//! Server-side TLS with rustls and ring. The certificate, key and client CA are reloaded when their files
+//! change. Open connections keep their original configuration.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,25 +19,25 @@ use crate::file::Stamp;
 use crate::tls::Pem;
 use crate::tls::verify::{signed_12, signed_13};
 
-/// Makes TLS configurations as the files change.
+/// Provides a TLS configuration and rebuilds it when its files change.
 pub struct TlsSource {
     config: ServerTlsConfig,
     known: Mutex<(Vec<Stamp>, Arc<rustls::ServerConfig>)>,
 }
 
 impl TlsSource {
-    /// Reads everything once: a server without usable material would only seem to work.
+    /// Loads the TLS material immediately, because a server without it would start but fail every handshake.
     ///
     /// # Errors
-    /// The material is of no use.
+    /// Fails if the material is unusable.
     pub fn new(config: &ServerTlsConfig) -> Result<Self, ConfigError> {
         let stamps = stamps(config)?;
         let known = Mutex::new((stamps, Arc::new(build(config)?)));
         Ok(Self { config: config.clone(), known })
     }
 
-    /// The configuration for a connection that is opened now. Files that can't be read or used, as while they
-    /// are being replaced, leave the last good one in force; the error says why.
+    /// Returns the configuration for a new connection. If the files are unreadable or unusable, as during a
+    /// replacement, returns the last good configuration and the error.
     pub fn current(&self) -> (Arc<rustls::ServerConfig>, Option<ConfigError>) {
         let mut known = self.known.lock();
         let renewed = stamps(&self.config).and_then(|stamps| {
@@ -108,8 +108,8 @@ fn pem<'a>(
     Pem::given(inline, text, from_file, path)?.ok_or_else(|| ConfigError::new(from_file, "is missing"))
 }
 
-/// `RequestClientCert` and `RequireAnyClientCert`: any certificate will do, whoever signed it. The client
-/// must still own its key.
+/// The verifier for `RequestClientCert` and `RequireAnyClientCert`. It accepts a certificate from any issuer,
+/// but the client must still own its key.
 #[derive(Debug)]
 struct AnyCertificate {
     mandatory: bool,

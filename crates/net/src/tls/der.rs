@@ -1,23 +1,24 @@
-//! As much of DER (X.690) as certificates, keys and signatures need before a library can be asked about them.
+//! Minimal DER (X.690) parsing, to inspect certificates, keys and signatures before they are passed to a
+//! library.
 
 const INTEGER: u8 = 0x02;
 const OCTET_STRING: u8 = 0x04;
 const SEQUENCE: u8 = 0x30;
-/// `[0]`, with which the version of a certificate begins.
+/// The `[0]` tag of a certificate's version field.
 const VERSION: u8 = 0xa0;
 
-/// Elements one after the other.
+/// A reader for consecutive DER elements.
 #[derive(Clone, Copy)]
 struct Der<'a>(&'a [u8]);
 
 impl<'a> Der<'a> {
-    /// The next element: its tag, what it holds, and all of it.
+    /// Reads the next element and returns its tag, its content and its full encoding.
     fn any(&mut self) -> Option<(u8, &'a [u8], &'a [u8])> {
         let (&tag, rest) = self.0.split_first()?;
         let (&first, rest) = rest.split_first()?;
         let (length, rest) = match first {
             0..=0x7f => (usize::from(first), rest),
-            // The number of bytes that the length has; four are 4 GiB.
+            // The long form gives the number of length bytes. Four bytes cover 4 GiB.
             0x81..=0x84 => {
                 let (bytes, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
                 (bytes.iter().fold(0, |length, byte| length << 8 | usize::from(*byte)), rest)
@@ -30,26 +31,27 @@ impl<'a> Der<'a> {
         Some((tag, content, whole))
     }
 
-    /// What the next element holds, if it is of this kind.
+    /// Reads the next element and returns its content if it has this tag.
     fn next(&mut self, tag: u8) -> Option<&'a [u8]> {
         self.any().filter(|(found, ..)| *found == tag).map(|(_, content, _)| content)
     }
 }
 
-/// The subject's public key in a certificate of any version (RFC 5280 §4.1): a whole `SubjectPublicKeyInfo`.
+/// Returns the complete `SubjectPublicKeyInfo` of a certificate of any X.509 version (RFC 5280 §4.1).
 pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
     let mut fields = Der(Der(Der(certificate).next(SEQUENCE)?).next(SEQUENCE)?);
     if fields.0.first() == Some(&VERSION) {
         fields.any()?;
     }
-    // Serial number, signature's algorithm, issuer, validity, subject.
+    // Skip the serial number, signature algorithm, issuer, validity and subject.
     for _ in 0..5 {
         fields.any()?;
     }
     fields.any().filter(|(tag, ..)| *tag == SEQUENCE).map(|(.., whole)| whole)
 }
 
-/// How a private key is written. The label in a PEM file need not be right: Go tries each of them.
+/// The encoding of a private key. It is detected from the content because the PEM label may be wrong, which
+/// Go tolerates by trying each format.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum KeyFormat {
     /// RFC 5208: version, then algorithm.

@@ -1,5 +1,5 @@
-//! Why a handshake failed, in words that say what to do. The same cause has the same words each time, so that
-//! it is logged once.
+//! Describes TLS handshake failures with a remedy. The same cause always produces the same message, so that
+//! it is logged only once.
 
 use std::io;
 
@@ -10,10 +10,10 @@ use rustls_pki_types::UnixTime;
 use super::verify::webpki_error;
 use crate::error::chain;
 
-/// What old servers lack.
+/// The minimum requirements, which old servers may not meet.
 const NEEDED: &str = "TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM or ChaCha20-Poly1305, is needed";
 
-/// The cause of a failed handshake.
+/// Describes the cause of a failed handshake.
 pub(crate) fn explain(error: &io::Error) -> String {
     let Some(tls) = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>()) else {
         return chain(error);

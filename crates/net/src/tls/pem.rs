@@ -1,5 +1,5 @@
-//! Certificates and keys in PEM text, from a file or from the configuration. As in Go, anything between the
-//! sections is passed over, and so are sections that can't be read; a file is refused if nothing is left.
+//! Parses PEM certificates and keys from a file or the configuration. As in Go, text between sections and
+//! invalid sections are skipped. The input is rejected if nothing usable remains.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,22 +14,22 @@ use super::provider;
 use crate::error::ConfigError;
 use crate::file;
 
-/// PEM text and where it comes from.
+/// PEM text and its origin.
 pub(crate) struct Pem<'a> {
     argument: &'static str,
-    /// Empty if the text stands in the configuration.
+    /// The file path, or empty if the text is inline.
     path: &'a str,
     text: String,
 }
 
 impl<'a> Pem<'a> {
-    /// What is in a file.
+    /// Reads a PEM file.
     pub(crate) fn read(argument: &'static str, path: &'a str) -> Result<Self, ConfigError> {
         let (_, text) = file::read(Path::new(path)).map_err(|error| ConfigError::new(argument, error))?;
         Ok(Self::new(argument, path, &text))
     }
 
-    /// The text of one argument, or the file that the other one names, if there is either.
+    /// Returns the inline text or the content of the file, or `None` if neither is set.
     pub(crate) fn given(
         inline: &'static str,
         text: &str,
@@ -43,8 +43,8 @@ impl<'a> Pem<'a> {
         }
     }
 
-    /// Lines may be indented, as those that were copied out of YAML. Variables that hold but one line have
-    /// `\n` written out.
+    /// Normalizes the text. Lines copied from YAML may be indented, and single-line variables contain a
+    /// literal `\n`.
     fn new(argument: &'static str, path: &'a str, text: &str) -> Self {
         let text = text.replace("\\n", "\n");
         let lines: Vec<&str> = text.split(['\n', '\r']).map(str::trim).collect();
@@ -57,7 +57,7 @@ impl<'a> Pem<'a> {
         if found.is_empty() { Err(self.wrong("holds no PEM certificate")) } else { Ok(found) }
     }
 
-    /// The certificates as authorities that are trusted.
+    /// Returns the certificates as trusted roots.
     pub(crate) fn authorities(&self) -> Result<RootCertStore, ConfigError> {
         let mut roots = RootCertStore::empty();
         let mut refused = None;
@@ -78,7 +78,7 @@ impl<'a> Pem<'a> {
         let is_key = |kind: &SectionKind| {
             matches!(kind, SectionKind::PrivateKey | SectionKind::RsaPrivateKey | SectionKind::EcPrivateKey)
         };
-        // Errors may hold parts of the key.
+        // Discard the errors, because they may contain parts of the key.
         let mut sections =
             <(SectionKind, Vec<u8>)>::pem_slice_iter(self.text.as_bytes()).filter_map(Result::ok);
         let Some((_, key)) = sections.find(|(kind, _)| is_key(kind)) else {
@@ -97,11 +97,11 @@ impl<'a> Pem<'a> {
         }
     }
 
-    /// These certificates with their key, as they are shown to others. Unlike rustls' own way, this one also
-    /// takes certificates of X.509 version 1, as `openssl x509 -req` makes them for clients.
+    /// Combines this certificate chain with its key. Unlike rustls' constructor, this accepts X.509 version 1
+    /// certificates, which `openssl x509 -req` creates for clients.
     pub(crate) fn identity(&self, key: &Pem<'_>) -> Result<Arc<SingleCertAndKey>, ConfigError> {
         let chain = self.certificates()?;
-        // That error names nothing that the user could see.
+        // Replace the library's error, which is not actionable.
         let signing = provider().key_provider.load_private_key(key.key()?).map_err(|_| {
             key.wrong("holds a private key that can't be used: RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, and Ed25519 can")
         })?;

@@ -1,4 +1,5 @@
-//! What TLS is made of: rustls with ring, which also checks the signatures that Go checks and ring does not.
+//! The crypto provider: rustls with ring, extended with the signature algorithms that Go verifies and ring
+//! does not.
 
 use std::sync::Arc;
 
@@ -13,7 +14,7 @@ use super::signatures::{P521, Rsa};
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// The provider of every connection, in both directions.
+/// Returns the crypto provider for all client and server connections.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider {
         signature_verification_algorithms: ALGORITHMS,
@@ -37,8 +38,8 @@ static PSS_SHA384: Algorithm =
 static PSS_SHA512: Algorithm =
     &Rsa { usual: usual::RSA_PSS_2048_8192_SHA512_LEGACY_KEY, hash: Sha512, padding: Pss };
 
-/// Those of rustls' own provider in its order, and ours. In `mapping`, the first is that of TLS 1.3, where a
-/// scheme has one curve.
+/// The algorithms of rustls' default provider in their original order, plus the additional ones. In
+/// `mapping`, the first algorithm is the one for TLS 1.3, where each scheme has a single curve.
 const ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorithms {
     all: &[
         usual::ECDSA_P256_SHA256,

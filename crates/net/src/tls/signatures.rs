@@ -1,5 +1,5 @@
-//! Signatures that Go checks and ring does not: of RSA keys below 2048 bits, as old devices and hand-made
-//! authorities have them, and of ECDSA keys on P-521. Nothing is signed here.
+//! Verifies signatures that Go supports and ring does not: ECDSA on P-521, and RSA keys below 2048 bits,
+//! which old devices and manually created CAs use. This module does no signing.
 
 use p521::ecdsa::signature::hazmat::PrehashVerifier;
 use ring::digest;
@@ -9,12 +9,12 @@ use rsa::{Pkcs1v15Sign, Pss, PublicKey};
 use rustls_pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, alg_id};
 use sha2::{Sha256, Sha384, Sha512};
 
-/// What Go takes at least (crypto/rsa, since Go 1.24).
+/// The minimum key size that Go accepts (crypto/rsa, since Go 1.24).
 const MIN_RSA_BITS: u32 = 1024;
-/// From here on ring does it.
+/// The minimum key size that ring supports.
 const USUAL_RSA_BITS: u32 = 2048;
 
-/// An algorithm of ring's, and the same for shorter keys.
+/// Extends one of ring's RSA algorithms to shorter keys.
 #[derive(Debug)]
 pub(super) struct Rsa {
     pub(super) usual: &'static dyn SignatureVerificationAlgorithm,
@@ -22,7 +22,7 @@ pub(super) struct Rsa {
     pub(super) padding: Padding,
 }
 
-/// What is signed of a message.
+/// The hash function of a signature.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hash {
     Sha256,
@@ -30,7 +30,7 @@ pub(super) enum Hash {
     Sha512,
 }
 
-/// How a hash is made as long as the key.
+/// An RSA padding scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Padding {
     /// RFC 8017 §9.2.

@@ -1,4 +1,4 @@
-//! Against signatures that OpenSSL has made of the text `message`.
+//! Tests against signatures of the text `message` that were created with OpenSSL.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -113,7 +113,7 @@ fn bytes_of(text: &str) -> Vec<u8> {
     STANDARD.decode(text).unwrap()
 }
 
-/// One of these signatures holds for its message, and for nothing else.
+/// Asserts that a signature verifies for its message and key, and fails after any modification.
 fn holds_alone(algorithm: &dyn SignatureVerificationAlgorithm, key: &[u8], signature: &[u8]) {
     assert!(algorithm.verify_signature(key, b"message", signature).is_ok(), "{algorithm:?}");
     assert!(algorithm.verify_signature(key, b"massage", signature).is_err(), "{algorithm:?}");

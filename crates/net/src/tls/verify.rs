@@ -1,4 +1,4 @@
-//! Whether a server's certificate is accepted.
+//! Server certificate verification.
 
 use std::sync::Arc;
 
@@ -12,15 +12,16 @@ use webpki::RawPublicKeyEntity;
 
 use super::der;
 
-/// Checked against roots. A server may also show one of the configured certificates itself: `openssl req
-/// -x509` makes certificates that sign themselves and are marked as authorities, with which many exporters
-/// run, and others configure a server's certificate without the authority that has signed it. Go accepts
-/// both, webpki neither.
+/// Verifies against the roots, and also accepts a server certificate that is itself one of the configured
+/// certificates.
+///
+/// Many exporters use self-signed certificates from `openssl req -x509`, which are marked as CAs. Other users
+/// configure a server's certificate without its issuer. Go accepts both cases, but webpki accepts neither.
 #[derive(Debug)]
 pub(super) struct PinnedToo {
     pub(super) verifier: Arc<WebPkiServerVerifier>,
     pub(super) pinned: Vec<CertificateDer<'static>>,
-    /// Whether it may bear any name, as with `sslmode=verify-ca` of PostgreSQL.
+    /// Whether host name verification is skipped, as with PostgreSQL's `sslmode=verify-ca`.
     pub(super) any_name: bool,
 }
 
@@ -34,7 +35,7 @@ impl ServerCertVerifier for PinnedToo {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         match self.verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now) {
-            // These checks come after that of the time; the name is still to be checked.
+            // These errors occur after the validity period has been checked, but before the name has.
             Err(error)
                 if (is_authority_shown(&error) || is_untrusted(&error))
                     && self.pinned.iter().any(|pinned| pinned == end_entity) =>
@@ -45,7 +46,7 @@ impl ServerCertVerifier for PinnedToo {
                 }
                 Ok(ServerCertVerified::assertion())
             }
-            // The name is looked at last.
+            // The name is checked last, so all other checks have passed.
             Err(error) if self.any_name && is_other_name(&error) => Ok(ServerCertVerified::assertion()),
             verdict => verdict,
         }
@@ -79,8 +80,8 @@ pub(crate) fn is_authority_shown(error: &rustls::Error) -> bool {
     matches!(webpki_error(error), Some(webpki::Error::CaUsedAsEndEntity))
 }
 
-/// No authority stands for it. The signature is wrong where it is compared with the certificate's own key:
-/// owner and authority have one name, as when nobody answers openssl's questions.
+/// Whether no trusted CA signed the certificate. `BadSignature` occurs when subject and issuer have the same
+/// name, as with openssl's defaults, so that the signature is checked against the certificate's own key.
 fn is_untrusted(error: &rustls::Error) -> bool {
     matches!(
         error,
@@ -93,14 +94,14 @@ fn is_other_name(error: &rustls::Error) -> bool {
     matches!(error, rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }))
 }
 
-/// The cause of an error for which rustls has no name of its own.
+/// Returns the underlying webpki error if rustls has no variant for it.
 pub(super) fn webpki_error(error: &CertificateError) -> Option<&webpki::Error> {
     let CertificateError::Other(other) = error else { return None };
     other.0.downcast_ref()
 }
 
-/// Whether the holder of a certificate has signed this message of a TLS 1.2 handshake. Unlike rustls' own
-/// function, this one needs no more of the certificate than its key, so it may be of X.509 version 1.
+/// Verifies a TLS 1.2 handshake signature. Unlike rustls' function, this uses only the certificate's public
+/// key, so it supports X.509 version 1.
 pub(crate) fn signed_12(
     message: &[u8],
     cert: &CertificateDer<'_>,
@@ -117,7 +118,7 @@ pub(crate) fn signed_12(
     fitting.next().map(|_| HandshakeSignatureValid::assertion()).ok_or(CertificateError::BadSignature.into())
 }
 
-/// The same for TLS 1.3.
+/// Verifies a TLS 1.3 handshake signature, using only the certificate's public key.
 pub(crate) fn signed_13(
     message: &[u8],
     cert: &CertificateDer<'_>,
@@ -136,8 +137,8 @@ fn public_key<'a>(cert: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDe
     Ok(der::public_key(cert).ok_or(CertificateError::BadEncoding)?.into())
 }
 
-/// `insecure_skip_verify`: any certificate will do that can be read. Signatures are still checked, as a
-/// handshake without them is none.
+/// The verifier for `insecure_skip_verify`, which accepts any parsable certificate. Handshake signatures are
+/// still verified, because the handshake depends on them.
 #[derive(Debug)]
 pub(super) struct Anything(pub(super) Arc<CryptoProvider>);
 

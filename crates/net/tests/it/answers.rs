@@ -1,10 +1,10 @@
-//! Answers as servers write them, well or badly. Go's client is the measure: what it reads, ours reads.
+//! Tests well-formed and malformed responses. The client must accept everything that Go's client accepts.
 
 use crate::support::{client, get};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-/// What a client says that asks a server which answers so and closes.
+/// Returns the client's result for a server that sends `answer` and closes the connection.
 async fn read(answer: &[u8]) -> Result<String, String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -49,13 +49,13 @@ async fn what_gos_client_reads_is_read() {
         format!("HTTP/1.0 200 OK\r\n{chunked}m 1\n"),
         format!("HTTP/1.1 200 OK\r\nContent-Length: 99\r\n{chunked}4;a=b\r\nm 1\n\r\n0\r\nX-T: a\r\n\r\n"),
         format!("HTTP/1.1 200 OK\r\n{chunked}004  \r\nm 1\n\r\n00\r\n\r\n"),
-        // Interim answers.
+        // Interim responses.
         format!("HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n{body}"),
         format!(
             "{}HTTP/1.1 200 OK\r\n{body}",
             "HTTP/1.1 103 Early  Hints\r\nLink: a\r\nX Y: b\r\n\r\n".repeat(8)
         ),
-        // Encodings that are none.
+        // Values that are not content encodings.
         format!("HTTP/1.1 200 OK\r\nContent-Encoding: utf-8\r\n{body}"),
     ] {
         let shown: String = answer.chars().take(100).collect();

@@ -1,4 +1,4 @@
-//! Bodies: decoding, and bounds that hold whatever comes.
+//! Tests body decoding and size limits.
 
 use std::convert::Infallible;
 use std::io::Write;
@@ -11,7 +11,7 @@ use http_body_util::{Full, StreamBody};
 use hyper::body::Frame;
 use net::{BodyError, DecodeError, Encoding, read_body};
 
-/// A body that comes in pieces of `piece` bytes.
+/// Builds a response whose body arrives in chunks of `piece` bytes.
 fn response(
     encoding: &str,
     body: &[u8],
@@ -44,7 +44,7 @@ fn raw(data: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// A frame as a server streams it, without the content's length; with a checksum.
+/// Encodes a frame as a streaming server does: with a checksum and without the content size.
 fn zstd(data: &[u8], window_log: u32) -> Vec<u8> {
     let mut encoder = zstd::stream::write::Encoder::new(Vec::new(), 3).unwrap();
     encoder.include_checksum(true).unwrap();
@@ -127,7 +127,7 @@ async fn a_bomb_ends_at_the_limit() {
         Err(BodyError::TooLarge { limit: 10 }),
         "no output, endless input"
     );
-    // Frames that are to be skipped (RFC 8878 §3.1.2).
+    // Skippable frames (RFC 8878 §3.1.2).
     let skipped: Vec<u8> = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4].repeat(8_000);
     assert_eq!(read_body(response("zstd", &skipped, 4096), 10).await, Err(BodyError::TooLarge { limit: 10 }));
 }

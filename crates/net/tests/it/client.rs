@@ -184,7 +184,7 @@ async fn redirects_use_the_open_connection() {
                 .write_all(format!("HTTP/1.1 {head_of_answer}\r\ncontent-length: 5\r\n\r\n").as_bytes())
                 .await
                 .unwrap();
-            // The body comes later than the head, and well before nobody waits for it any more.
+            // Send the body after the head, but well within the drain timeout.
             for _ in 0..50 {
                 tokio::task::yield_now().await;
             }
@@ -227,7 +227,7 @@ async fn one_connection_serves_many_requests() {
     assert_eq!(server.connections.load(Ordering::SeqCst), 1);
 }
 
-/// Sends requests one after the other. Gives how many connections the server has seen.
+/// Sends sequential requests and returns the number of connections that the server accepted.
 async fn connections(client: &Client, server: &Server, requests: usize) -> usize {
     for _ in 0..requests {
         fetch(client, &server.url("/")).await.unwrap();
@@ -264,7 +264,8 @@ async fn an_idle_connection_is_closed_after_five_minutes() {
     }
 }
 
-/// A server whose connections answer one request and are closed when the next one comes. Counts them.
+/// Starts a server that responds once per connection and closes it at the second request. Returns its URL and
+/// a connection counter.
 async fn forgetful() -> (String, Arc<AtomicUsize>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());
@@ -314,7 +315,8 @@ async fn a_connection_that_was_closed_or_written_to_while_idle_is_not_used() {
                 let mut head = [0; 4096];
                 assert!(socket.read(&mut head).await.unwrap() > 0);
                 socket.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
-                // What came with the answer would be seen at once.
+                // Wait until the response is read, because data that arrives with it would be detected
+                // immediately.
                 answer_read.notified().await;
                 socket.write_all(after.as_bytes()).await.unwrap();
                 if !after.is_empty() {
@@ -328,11 +330,11 @@ async fn a_connection_that_was_closed_or_written_to_while_idle_is_not_used() {
                 let answer =
                     client.send(http::Request::post(&url).body("payload".into()).unwrap()).await.unwrap();
                 assert_eq!(net::read_body(answer, 10).await.unwrap(), "ok");
-                // The connection goes back among the idle ones.
+                // Let the connection return to the pool.
                 tokio::time::sleep(Duration::from_millis(20)).await;
                 answer_read.notify_one();
                 connection_spoilt.notified().await;
-                // Loopback takes its time, too.
+                // Allow time for delivery over loopback.
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };

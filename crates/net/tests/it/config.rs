@@ -1,4 +1,4 @@
-//! The arguments: what is decoded, what is refused, and that secrets stay hidden.
+//! Tests decoding and validation of the arguments, and the redaction of secrets.
 
 use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig, TlsVersion};
 use syntax::{Block, Scope};

@@ -1,4 +1,4 @@
-//! HTTP/2: how many requests a connection takes, and requests that a server did not process.
+//! Tests HTTP/2 stream limits and the retry of requests that the server did not process.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::Barrier;
 
-/// Longer than anything here takes; so that what hangs fails.
+/// A timeout longer than any test needs, so that a hang fails the test.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn trusting(ca: &Authority) -> Client {
@@ -46,7 +46,7 @@ async fn more_requests_than_a_connection_takes_get_further_ones() {
                     let together = together.clone();
                     async move {
                         if request.uri().path() == "/slow" {
-                            together.wait().await; // nobody is answered before all are here
+                            together.wait().await; // respond only after all requests have arrived
                         }
                         Ok::<_, Infallible>(Response::new(Full::<Bytes>::from("x")))
                     }
@@ -65,7 +65,7 @@ async fn more_requests_than_a_connection_takes_get_further_ones() {
     let fetch = async |path: &str| {
         net::read_body(client.send(get(&format!("{url}{path}"))).await.unwrap(), 10).await.unwrap()
     };
-    fetch("quick").await; // after it the server's settings are known
+    fetch("quick").await; // lets the server's settings arrive
     for _ in 0..2 {
         let all = futures_util::future::join_all((0..AT_ONCE).map(|_| fetch("slow")));
         assert_eq!(tokio::time::timeout(PATIENCE, all).await.unwrap().len(), AT_ONCE);
@@ -90,7 +90,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&len[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// A head with status 200 and nothing else, which ends the answer.
+/// Builds a HEADERS frame with status 200 that ends the stream.
 fn ok(stream: u32) -> Vec<u8> {
     frame(HEADERS, 5, stream, &[0x88])
 }
@@ -99,12 +99,12 @@ fn reset(stream: u32, error: u32) -> Vec<u8> {
     frame(RST_STREAM, 0, stream, &error.to_be_bytes())
 }
 
-/// `last` is the last request that the server looks at.
+/// Builds a GOAWAY frame. `last` is the last stream that the server processes.
 fn go_away(last: u32, error: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[last.to_be_bytes(), error.to_be_bytes()].concat())
 }
 
-/// Reads frames until the next request. Gives its stream.
+/// Reads frames until the next request and returns its stream ID.
 async fn next_request(socket: &mut (impl AsyncRead + Unpin)) -> Option<u32> {
     loop {
         let mut head = [0; 9];
@@ -117,11 +117,11 @@ async fn next_request(socket: &mut (impl AsyncRead + Unpin)) -> Option<u32> {
     }
 }
 
-/// The frames that answer a request, by its stream.
+/// Builds the response frames for a stream ID.
 type Frames = fn(u32) -> Vec<u8>;
 
-/// Posts twice to a server that answers the requests of each connection with these frames, and closes after
-/// the last. Gives what the second post came to.
+/// Posts twice to a server that responds on each connection with these frames and then closes it. Returns the
+/// result of the second request.
 async fn second_post(answers: &'static [&'static [Frames]]) -> Result<u16, Error> {
     let ca = Authority::new();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

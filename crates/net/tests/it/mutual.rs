@@ -1,4 +1,4 @@
-//! TLS between equals: what is accepted from files, what is not, and what happens while they change.
+//! Tests mutual TLS with valid, invalid and changing files.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ fn files(folder: &Path) -> MutualTlsFiles {
     }
 }
 
-/// Replaces a file as careful programs do.
+/// Replaces a file atomically.
 fn place(folder: &Path, name: &str, text: &str) {
     std::fs::write(folder.join("next"), text).unwrap();
     std::fs::rename(folder.join("next"), folder.join(name)).unwrap();
@@ -36,7 +36,7 @@ fn papers(ca: &str, own: &Signed) -> (tempfile::TempDir, Result<MutualTls, Confi
     (folder, tls)
 }
 
-/// Whether `from` reaches `to`, and with a certificate.
+/// Connects `from` to `to` and returns whether it presented a certificate.
 async fn reaches(from: &MutualTls, to: &MutualTls) -> Result<bool, String> {
     let (client, server) = tokio::io::duplex(64 << 10);
     let dial = async {

@@ -45,7 +45,7 @@ async fn an_expired_token_is_renewed_shortly_before() {
     let tokens = Server::plain(numbered(3600)).await;
     let server = Server::plain(|_| ok("")).await;
     let client = client(&source(&tokens));
-    // Time also passes by itself, so that there is room on both sides.
+    // Real time also passes, so leave a margin on both sides of the renewal.
     for (seconds, expected) in [(0, "Bearer token-0"), (3500, "Bearer token-0"), (95, "Bearer token-1")] {
         tokio::time::pause();
         tokio::time::advance(Duration::from_secs(seconds)).await;

@@ -1,4 +1,4 @@
-//! Requests of the collector to itself.
+//! Tests requests from the collector to its own HTTP server.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,5 +1,5 @@
-//! Proxies of every kind: plain requests are forwarded whole, TLS goes through a tunnel, and through SOCKS
-//! everything does.
+//! Tests all kinds of proxies. HTTP proxies forward plain requests and tunnel TLS, and SOCKS proxies tunnel
+//! everything.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use tokio_rustls::TlsAcceptor;
 
 type Heads = Arc<Mutex<Vec<String>>>;
 
-/// A proxy that answers CONNECT with `status` and, if that is 200, tunnels to `target`. Gives its address and
-/// the heads it was sent.
+/// Starts a proxy that responds to CONNECT with `status` and, for 200, tunnels to `target`. Returns its
+/// address and the request heads that it received.
 async fn tunnelling(status: &'static str, target: SocketAddr, tls: Option<TlsAcceptor>) -> (String, Heads) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -58,8 +58,8 @@ async fn tunnel<I: AsyncRead + AsyncWrite + Unpin>(io: I, status: &str, target: 
     }
 }
 
-/// A SOCKS proxy that wants `login`, if given, and connects to `target` whatever it is asked for. Gives its
-/// address and what it was asked for.
+/// Starts a SOCKS proxy that requires `login`, if given, and always connects to `target`. Returns its address
+/// and the requested destinations.
 async fn socks(target: SocketAddr, login: Option<(&'static str, &'static str)>) -> (String, Heads) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -99,7 +99,7 @@ async fn socks_session(
     None
 }
 
-/// Skips some bytes, reads a length and so many bytes.
+/// Skips `skipped` bytes, then reads a length-prefixed field.
 async fn counted(io: &mut TcpStream, skipped: usize) -> Option<Vec<u8>> {
     io.read_exact(&mut vec![0; skipped]).await.ok()?;
     let mut data = vec![0; usize::from(io.read_u8().await.ok()?)];

@@ -1,5 +1,4 @@
-//! The server of components that are pushed to: what it answers, whom it lets in, and how it bounds those who
-//! dawdle.
+//! Tests the push server: responses, client authentication and timeouts for slow clients.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,7 +19,7 @@ use tokio::sync::Notify;
 
 const LIMIT: usize = 64 << 10;
 
-/// Echoes the body; `/wait` waits to be let go first.
+/// Echoes the request body. `/wait` first waits for a signal.
 struct Echo {
     memory: Memory,
     waiting: Arc<Notify>,
@@ -98,7 +97,7 @@ impl Stage {
         String::from_utf8(text).unwrap()
     }
 
-    /// Waits for a line of the metrics: they are written a moment after the answer.
+    /// Waits for a line in the metrics, which are updated shortly after the response.
     async fn shows(&self, line: &str) {
         while !self.metrics().lines().any(|shown| shown == line) {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -106,10 +105,10 @@ impl Stage {
     }
 }
 
-/// Everything until the server closes.
+/// Reads until the server closes the connection.
 async fn rest(stream: &mut TcpStream) -> String {
     let mut text = Vec::new();
-    let _ = stream.read_to_end(&mut text).await; // a reset is an end as well
+    let _ = stream.read_to_end(&mut text).await; // a reset also ends the stream
     String::from_utf8(text).unwrap()
 }
 
@@ -174,7 +173,7 @@ async fn too_many_connections_are_turned_away_with_an_answer_and_counted() {
     stage.shows("collector_server_broken_connections_total{reason=\"limit\"} 1").await;
     drop(first);
     stage.shows("test_server_tcp_connections{protocol=\"http\"} 0").await;
-    // The place is free when the connection's task has ended.
+    // The permit is released only when the connection's task has ended.
     loop {
         let mut third = stage.connect().await;
         post(&mut third, "/echo", "y").await;
@@ -246,7 +245,7 @@ async fn bodies_share_a_bound_and_give_back_what_they_took() {
         post(&mut other, "/echo", &"y".repeat(4000)).await;
         rest(&mut other).await
     };
-    // Until what was sent has come in, the other one finds room.
+    // The other request succeeds until the large body has been received.
     while !other().await.starts_with("HTTP/1.1 503") {}
     large.write_all(&[b'x'; 1000]).await.unwrap();
     let mut answer = [0; 12];
@@ -312,7 +311,7 @@ fn tls(signed: &crate::support::Signed, more: &str) -> String {
     format!("tls {{\ncert_pem = {}\nkey_pem = {}\n{more}\n}}", quoted(&signed.cert), quoted(&signed.key))
 }
 
-/// What a client that trusts `ca` and shows `own` is told.
+/// Sends a request from a client that trusts `ca` and presents `own`, and returns the result.
 async fn ask(
     stage: &Stage,
     ca: &Authority,
@@ -351,7 +350,7 @@ async fn client_certificates_are_asked_for_as_configured() {
 
 #[tokio::test]
 async fn certificates_of_version_1_do_where_nobody_verifies_them() {
-    // Made with `openssl x509 -req` without extensions, for these tests; it opens nothing.
+    // Generated for these tests with `openssl x509 -req` and no extensions. It grants no access.
     let text = include_str!("support/version1.pem").to_owned();
     let old = crate::support::Signed { cert: text.clone(), key: text };
     let stage = start(&tls(&old, "client_auth_type = \"RequireAnyClientCert\""));
@@ -391,7 +390,7 @@ async fn a_failed_handshake_is_counted_and_delays_nobody() {
 
 async fn rest_bytes(stream: &mut TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
-    let _ = stream.read_to_end(&mut bytes).await; // a reset is an end as well
+    let _ = stream.read_to_end(&mut bytes).await; // a reset also ends the stream
     bytes
 }
 

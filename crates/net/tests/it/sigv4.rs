@@ -1,5 +1,4 @@
-//! Requests signed for AWS, with keys from everywhere that AWS' tools find them, against stand-ins for AWS'
-//! services.
+//! Tests SigV4 signing with every credential source, against mock AWS services.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,7 +6,7 @@ use std::time::Duration;
 use crate::support::{Answer, Asked, Server, config, fetch, ok, redirect, status};
 use net::{Client, ClientOptions, CloudAuthConfig, Environment, Error, HttpClientConfig, Step};
 
-/// A client that signs by the arguments of this `sigv4` block.
+/// Creates a client with the arguments of this `sigv4` block.
 fn signing(block: &str, variables: &[(&str, &str)]) -> Client {
     let cloud: CloudAuthConfig =
         syntax::decode_str(&format!("sigv4 {{\n{block}\n}}"), &syntax::Scope::new()).unwrap();
@@ -17,12 +16,12 @@ fn signing(block: &str, variables: &[(&str, &str)]) -> Client {
     Client::with_cloud_auth(&HttpClientConfig::default(), &cloud, options).unwrap()
 }
 
-/// A server that takes everything.
+/// Starts a server that accepts every request.
 async fn receiver() -> Server {
     Server::plain(|_| ok("")).await
 }
 
-/// The key that the last request was signed with, and for which region and service.
+/// Returns the access key that a request was signed with, and the signature's region and service.
 fn signed(asked: &Asked) -> (String, String) {
     let header = asked.header("authorization").unwrap_or("none at all");
     let credential = header
@@ -52,7 +51,7 @@ fn in_an_hour() -> String {
     (jiff::Timestamp::now() + Duration::from_secs(3600)).to_string()
 }
 
-/// STS, which gives keys that are called after the role.
+/// Mocks STS, returning keys that are named after the role.
 fn roles(asked: &Asked) -> Answer {
     let form = form(asked);
     let role = &form.iter().find(|(name, _)| name == "RoleArn").unwrap().1;
@@ -64,7 +63,7 @@ fn roles(asked: &Asked) -> Answer {
     ))
 }
 
-/// What containers and machines answer.
+/// Builds the credentials response of a container agent or metadata service.
 fn keys(id: &str) -> Answer {
     let expiry = in_an_hour();
     ok(&format!(
@@ -226,7 +225,7 @@ async fn a_web_identity_is_exchanged_without_keys() {
     assert_eq!(sts.last().header("authorization"), None);
 }
 
-/// A home directory with AWS' files.
+/// Creates a home directory with the AWS config and credentials files.
 fn home(config: &str, credentials: &str) -> tempfile::TempDir {
     let home = tempfile::tempdir().unwrap();
     std::fs::create_dir(home.path().join(".aws")).unwrap();
@@ -363,7 +362,7 @@ async fn machines_give_the_keys_of_their_role() {
     assert_eq!(server.last().header("x-amz-security-token"), Some("session"));
 }
 
-/// The keys of the machine behind this endpoint.
+/// Returns the access key obtained from the mock metadata service at `endpoint`.
 async fn machine_key(endpoint: &str, more: (&str, &str)) -> Result<String, Error> {
     let variables = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", endpoint), ("HOME", "/nowhere"), more];
     key_of(&signing("region = \"r\"", &variables), &receiver().await).await
@@ -405,7 +404,7 @@ async fn a_machine_that_gives_no_token_is_asked_without() {
 async fn a_token_that_never_comes_is_not_waited_for() {
     let metadata =
         Server::plain(|asked| if asked.uri.path().ends_with("/r") { keys("MACHINE") } else { ok("r") }).await;
-    // As with a hop limit of 1: what is asked arrives, and only the answer with the token does not.
+    // Simulate a hop limit of 1: all requests arrive, but the token response is lost.
     let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (silent.local_addr().unwrap(), metadata.address);
     tokio::spawn(async move {

@@ -1,5 +1,5 @@
-//! Unix sockets, HTTP/2 without TLS, and trailers: what a Docker Engine and gRPC need. The counterparts are
-//! hyper and the crate's own server.
+//! Tests Unix sockets, HTTP/2 without TLS and trailers, which Docker and gRPC need. The peers are hyper and
+//! this crate's server.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ async fn requests_go_to_a_unix_socket_whatever_the_host() {
     assert!(error.contains("/none: "), "{error}");
 }
 
-/// Answers as gRPC does: the outcome stands behind the data.
+/// Responds like a gRPC server, with the status in trailers.
 struct Grpc;
 
 impl Answer for Grpc {

@@ -1,4 +1,4 @@
-//! TLS: who is trusted, who we are, which protocol is spoken.
+//! Tests TLS server verification, client certificates and protocol negotiation.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ async fn a_configured_authority_is_trusted_and_http2_is_negotiated() {
     assert_eq!(server.last().version, Version::HTTP_2, "configuration goes before it");
 }
 
-/// Passes connections on to a server. The first one is cut off without a word when it is told to.
+/// Forwards connections to a server. On a signal, it silently stops forwarding the first one.
 async fn passing_on(server: &Server) -> (SocketAddr, Arc<AtomicUsize>, watch::Sender<bool>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, target) = (listener.local_addr().unwrap(), server.address);
@@ -214,7 +214,7 @@ async fn a_servers_certificate_can_be_trusted_without_its_authority() {
         error.cause.contains("UnknownIssuer: signed by none of the authorities that are trusted"),
         "{error}"
     );
-    // Owner and authority have one name: that of a certificate to which none was given.
+    // The issuer gets rcgen's default name, so that it matches the subject.
     let signed = Authority::named("rcgen self signed cert").sign(name);
     let server = Server::tls(signed.acceptor(None, rustls::ALL_VERSIONS), |_| ok("namesake")).await;
     assert_eq!(fetch(&with(&signed.cert), &server.url("/")).await.unwrap().1, "namesake");
@@ -339,7 +339,7 @@ async fn a_body_ends_with_its_connection_even_without_a_word() {
         assert!(socket.read(&mut [0; 4096]).await.unwrap() > 0);
         socket.write_all(b"HTTP/1.0 200 OK\r\n\r\nhello").await.unwrap();
         socket.flush().await.unwrap();
-        socket.into_inner().0.shutdown().await.unwrap(); // the socket, without TLS's farewell
+        socket.into_inner().0.shutdown().await.unwrap(); // close the socket without `close_notify`
     };
     let client = client(&format!("enable_http2 = false\n{}", trusting(&ca, "")));
     assert_eq!(tokio::join!(server, fetch(&client, &url)).1.unwrap().1, "hello");

@@ -1,5 +1,5 @@
-//! Signatures against values that were computed apart from this code, from AWS' description of the algorithm;
-//! the first one is AWS' own example.
+//! Tests signatures against values computed independently from the AWS specification. The first one is AWS'
+//! own example.
 
 use http::Request;
 use syntax::Secret;

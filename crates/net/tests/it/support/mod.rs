@@ -1,4 +1,4 @@
-//! Servers on loopback that write down what they are asked.
+//! Mock servers on loopback that record their requests.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use rustls_pki_types::PrivateKeyDer;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-/// What a server was asked.
+/// A recorded request.
 #[derive(Clone, Debug)]
 pub struct Asked {
     pub method: String,
@@ -150,7 +150,7 @@ pub fn get(url: &str) -> Request<Full<Bytes>> {
     Request::get(url).body(Full::default()).unwrap()
 }
 
-/// Sends a GET and reads the answer as text.
+/// Sends a GET request and reads the response as text.
 pub async fn fetch(client: &Client, url: &str) -> Result<(u16, String), Error> {
     let response = client.send(get(url)).await?;
     let status = response.status().as_u16();
@@ -158,7 +158,7 @@ pub async fn fetch(client: &Client, url: &str) -> Result<(u16, String), Error> {
     Ok((status, String::from_utf8(body.to_vec()).unwrap()))
 }
 
-/// A certificate authority and what it signs.
+/// A certificate authority for tests.
 pub struct Authority {
     pub pem: String,
     issuer: rcgen::Issuer<'static, rcgen::KeyPair>,
@@ -189,7 +189,7 @@ impl Authority {
         Signed { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
-    /// A certificate that is good until the beginning of a year.
+    /// Signs a certificate that expires at the start of `last_year`.
     pub fn sign_until(&self, name: &str, last_year: i32) -> Signed {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
@@ -197,14 +197,15 @@ impl Authority {
         Signed { cert: params.signed_by(&key, &self.issuer).unwrap().pem(), key: key.serialize_pem() }
     }
 
-    /// A server for `name`; if `clients` is given, it wants certificates signed by that authority.
+    /// Creates a TLS acceptor for `name`. If `clients` is given, client certificates from that CA are
+    /// required.
     pub fn acceptor(&self, name: &str, clients: Option<&Authority>) -> TlsAcceptor {
         self.sign(name).acceptor(clients, rustls::ALL_VERSIONS)
     }
 }
 
 impl Signed {
-    /// A certificate that signs itself and is marked as an authority, as `openssl req -x509` makes them.
+    /// Creates a self-signed certificate that is marked as a CA, like those from `openssl req -x509`.
     pub fn by_itself(name: &str, last_year: i32) -> Self {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut params = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
@@ -213,7 +214,7 @@ impl Signed {
         Self { cert: params.self_signed(&key).unwrap().pem(), key: key.serialize_pem() }
     }
 
-    /// A server with this certificate.
+    /// Creates a TLS acceptor with this certificate.
     pub fn acceptor(
         &self,
         clients: Option<&Authority>,
