@@ -133,7 +133,7 @@ impl RequestBody {
         let read = collect(&mut body, if too_large { 0 } else { limit }, memory);
         let read = timeout_at(deadline, read).await.unwrap_or(Err(ReadError::Late));
         if matches!(read, Err(ReadError::TooLarge { .. })) {
-            let _ = timeout_at(deadline, discard(body, limit)).await; // whoever sends on has no ear for the answer
+            let _ = timeout_at(deadline, discard(body, limit)).await; // the deadline ends a slow upload
             return Err(ReadError::TooLarge { limit });
         }
         Ok((parts, read?))
