@@ -1,4 +1,4 @@
-//! What modules cost: 2,000 components in 100 custom ones, and one changed item among 1,000.
+//! Benchmarks modules: 2,000 components in 100 custom components, and one changed item out of 1,000.
 
 #![allow(clippy::unwrap_used)]
 
@@ -10,7 +10,7 @@ use runtime::{Controller, Options, Source};
 use syntax::{Block, Stability, Value};
 use tokio::runtime::Runtime;
 
-/// As in the program.
+/// The same allocator as in the collector binary.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -18,7 +18,7 @@ fn main() {
     divan::main();
 }
 
-/// Passes a value on.
+/// A component that exports its argument.
 struct Node;
 
 #[derive(Clone, Debug, PartialEq, Block)]
@@ -77,7 +77,7 @@ impl World {
     }
 }
 
-/// A hundred custom components with twenty components each, which refer to each other.
+/// Generates 100 custom components, each with a chain of 20 components.
 fn custom() -> String {
     let inner = |n: usize| match n {
         0 => "bench.node \"n0\" { value = argument.in.value }\n".to_owned(),
@@ -90,7 +90,7 @@ fn custom() -> String {
     )
 }
 
-/// A thousand items, of which one has this value.
+/// Generates a `foreach` over 1,000 items, one of which has this value.
 fn items(value: usize) -> String {
     let items: Vec<String> =
         (0..1000).map(|n| format!("{{id = {n}, value = {}}}", if n == 500 { value } else { n })).collect();

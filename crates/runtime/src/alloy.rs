@@ -1,7 +1,7 @@
-//! Components of Alloy 1.18 that are not here, so that one of them is told from a typing error, each with
-//! another way to the same.
+//! The Alloy 1.18 components that are not implemented, each with an alternative. The list distinguishes them
+//! from typos in error messages.
 
-/// Names and ways, in order of names.
+/// Component names and their alternatives, sorted by name.
 pub const MISSING: &[(&str, &str)] = &[
     ("beyla.ebpf", "run Beyla by itself and send its telemetry to otelcol.receiver.otlp"),
     (
@@ -102,7 +102,7 @@ pub const MISSING: &[(&str, &str)] = &[
     ("otelcol.receiver.vcenter", "run vmware_exporter and scrape it with prometheus.scrape"),
 ];
 
-/// Another way to what a component of Alloy does that is not here.
+/// Returns the alternative to an Alloy component that is not implemented.
 pub(crate) fn instead(name: &str) -> Option<&'static str> {
     MISSING.binary_search_by_key(&name, |(missing, _)| missing).ok().map(|at| MISSING[at].1)
 }

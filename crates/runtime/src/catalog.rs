@@ -1,17 +1,17 @@
-//! The components that the product was built with, by name.
+//! The components that are compiled into the binary, indexed by name.
 
 use std::collections::HashMap;
 
 use component::Registration;
 
-/// Lists of components, a list per family. Statics of the product.
+/// The static component lists, one per family.
 pub type Families = &'static [&'static [Registration]];
 
 /// All components by name.
 pub(crate) struct Catalog(HashMap<&'static str, &'static Registration>);
 
 impl Catalog {
-    /// The components of all families.
+    /// Indexes the components of all families.
     pub fn new(families: Families) -> Self {
         Self(
             families
@@ -27,7 +27,7 @@ impl Catalog {
         self.0.get(name).copied()
     }
 
-    /// All names, in no order.
+    /// Iterates over all names in arbitrary order.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         self.0.keys().copied()
     }

@@ -1,5 +1,5 @@
-//! The handle to a running graph. Everything that changes the graph is done by one task, the
-//! [`crate::engine`]; looking at it needs no task.
+//! The handle to a running graph. A single task, the [`crate::engine`], makes all changes to the graph. Reads
+//! do not go through that task.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,78 +26,77 @@ use crate::plan::Rules;
 use crate::setting::{self, LoggingConfig, TracingConfig};
 use crate::source::Source;
 
-/// Commands that may wait while one is carried out; further callers wait for their turn.
+/// The capacity of the command queue. Further callers wait.
 const COMMANDS: usize = 16;
 
-/// What a controller is started with.
+/// The options of a controller.
 pub struct Options {
     /// The components that configurations may use.
     pub families: Families,
-    /// The lowest stability that they may use.
+    /// The minimum stability level that configurations may use.
     pub stability: Stability,
     /// The program's version, for `constants.version`.
     pub version: String,
-    /// The directory below which each component has a folder, `--storage.path`.
+    /// The parent of the components' data directories (`--storage.path`).
     pub storage: PathBuf,
-    /// What components get beyond their contract.
+    /// The shared services for components.
     pub services: Services,
-    /// Where components run, and the controller's own task.
+    /// The runtime for components and the controller's own task.
     pub data: Handle,
     /// The cluster's name, for `alloy_config_hash`.
     pub cluster_name: String,
     /// How long components that a reload removes may take to finish.
     pub removal_deadline: Duration,
-    /// Called with the log's settings when they are evaluated for the first time, and whenever they change.
-    /// Must return quickly.
+    /// Called with the logging settings after their first evaluation and on each change. Must return quickly.
     pub on_logging: Arc<dyn Fn(LoggingConfig) + Send + Sync>,
 }
 
-/// What a successful load has to say.
+/// The result of a successful load.
 #[derive(Clone, Debug, Default)]
 pub struct LoadReport {
-    /// What should be changed though it works.
+    /// Problems that did not prevent the load.
     pub warnings: Findings,
     /// How many components the configuration has.
     pub components: usize,
 }
 
-/// How the last load went.
+/// The status of the last load.
 #[derive(Clone, Debug, Default)]
 pub struct LoadStatus {
-    /// Loads so far, failed ones included. 0: none yet.
+    /// The number of loads so far, including failed ones.
     pub attempts: u64,
-    /// When the last one ended.
+    /// When the last load ended.
     pub at: Option<SystemTime>,
-    /// SHA-256 of what the last one tried to load; none if that could not be read.
+    /// The SHA-256 of the last attempted configuration, or `None` if it could not be read.
     pub attempted_hash: Option<String>,
-    /// SHA-256 of what runs.
+    /// The SHA-256 of the running configuration.
     pub running_hash: Option<String>,
-    /// Why it failed, if it did.
+    /// The error of the last load, if it failed.
     pub error: Option<String>,
 }
 
-/// The handle to a running graph; clones are the same. When the last one is dropped, everything is stopped.
+/// The handle to a running graph. Clones share the graph, and dropping the last one stops all components.
 #[derive(Clone)]
 pub struct Controller {
     shared: Arc<Shared>,
     commands: mpsc::Sender<Command>,
 }
 
-/// A handle that keeps nothing running.
+/// A handle that does not keep the controller running.
 pub(crate) struct WeakController {
     shared: Arc<Shared>,
     commands: mpsc::WeakSender<Command>,
 }
 
 impl WeakController {
-    /// A handle, unless the controller was shut down or nobody else has one.
+    /// Returns a strong handle, unless the controller was shut down or all strong handles were dropped.
     pub fn upgrade(&self) -> Option<Controller> {
         let commands = self.commands.upgrade().filter(|commands| !commands.is_closed())?;
         Some(Controller { shared: self.shared.clone(), commands })
     }
 }
 
-/// What engine and handles share.
+/// The state shared by the engine and its handles.
 pub(crate) struct Shared {
     pub graph: RwLock<Arc<Graph>>,
     pub status: watch::Sender<LoadStatus>,
@@ -109,7 +108,7 @@ impl Controller {
     /// Starts a controller without a configuration.
     ///
     /// # Errors
-    /// The controller's metrics can't be registered; never in practice.
+    /// Fails if the controller's metrics cannot be registered, which does not happen in practice.
     pub fn start(options: Options) -> Result<Self, prometheus::Error> {
         let stdlib =
             syntax::stdlib::root(&StdlibOptions { stability: options.stability, version: options.version });
@@ -138,34 +137,35 @@ impl Controller {
         Ok(Self { shared, commands })
     }
 
-    /// Loads a configuration in place of the one that runs, and keeps it for [`Controller::reload`]. Returns
-    /// when what is new was started and what changed was applied; what was removed may still be finishing.
+    /// Replaces the running configuration and remembers its source for [`Controller::reload`]. Returns once
+    /// new components have started and changes are applied. Removed components may still be shutting down.
     ///
     /// # Errors
-    /// What is wrong with the configuration. If it was the first, or its structure is wrong, nothing has
-    /// changed then; see [`LoadError::Degraded`] for the rest.
+    /// Returns the errors in the configuration. Nothing has changed if this was the first load or the
+    /// structure is invalid. For other cases, see [`LoadError::Degraded`].
     pub async fn load(&self, source: Source) -> Result<LoadReport, LoadError> {
         self.command(|reply| Command::Load(source, Asker::User, reply)).await?
     }
 
-    /// The same for a file that changed, perhaps by accident.
+    /// Loads a configuration whose file changed, possibly by accident.
     ///
     /// # Errors
-    /// As [`Controller::load`], and [`LoadError::Emptied`].
+    /// The errors of [`Controller::load`], and [`LoadError::Emptied`].
     pub(crate) async fn load_changed(&self, source: Source) -> Result<LoadReport, LoadError> {
         self.command(|reply| Command::Load(source, Asker::Watch, reply)).await?
     }
 
-    /// Reads the configuration again where it was last loaded from, and loads it.
+    /// Rereads the configuration from its last source and loads it.
     ///
     /// # Errors
-    /// As [`Controller::load`]; or it can't be read.
+    /// The errors of [`Controller::load`], or a read error.
     pub async fn reload(&self) -> Result<LoadReport, LoadError> {
         self.command(Command::Reload).await?
     }
 
-    /// Stops all components, from sources to sinks, and the controller. Those that did not finish within
-    /// `deadline` are aborted; their IDs are returned. Later calls return at once with none.
+    /// Stops all components, from sources to sinks, and then the controller. Components that do not finish
+    /// within `deadline` are aborted, and their IDs are returned. Later calls immediately return an empty
+    /// list.
     pub async fn shutdown(&self, deadline: Duration) -> Vec<String> {
         self.command(|reply| Command::Shutdown(deadline, reply)).await.unwrap_or_default()
     }
@@ -187,24 +187,24 @@ impl Controller {
         self.commands.closed().await;
     }
 
-    /// How the last load went, now and after each further one.
+    /// Subscribes to the status of the last load.
     #[must_use]
     pub fn loads(&self) -> watch::Receiver<LoadStatus> {
         self.shared.status.subscribe()
     }
 
-    /// SHA-256 of the configuration that runs, in hexadecimal; none before one does.
+    /// Returns the hexadecimal SHA-256 of the running configuration, or `None` if none is running yet.
     #[must_use]
     pub fn config_hash(&self) -> Option<String> {
         self.shared.status.borrow().running_hash.clone()
     }
 
-    /// A handle that keeps nothing running.
+    /// Returns a handle that does not keep the controller running.
     pub(crate) fn downgrade(&self) -> WeakController {
         WeakController { shared: self.shared.clone(), commands: self.commands.downgrade() }
     }
 
-    /// Where tasks of the controller run.
+    /// Returns the runtime for the controller's tasks.
     pub(crate) fn data(&self) -> &Handle {
         &self.shared.data
     }
@@ -214,7 +214,7 @@ impl Controller {
     }
 }
 
-/// Looking at components.
+/// Methods for inspecting components.
 impl Controller {
     /// All components in evaluation order, custom ones and those in modules included.
     #[must_use]
@@ -231,7 +231,7 @@ impl Controller {
         Some(ComponentDetail::of(&graph, node).await)
     }
 
-    /// The last good arguments of a component, by its global ID: for whoever knows their type.
+    /// Returns a component's last good arguments by global ID, for callers that can downcast them.
     #[must_use]
     pub fn arguments(&self, id: &str) -> Option<Arc<dyn component::ErasedArguments>> {
         let graph = self.graph();
@@ -239,7 +239,7 @@ impl Controller {
         node.live.arguments()
     }
 
-    /// What others can refer to, by the component's global ID.
+    /// Returns a component's exports by global ID.
     #[must_use]
     pub fn exports(&self, id: &str) -> Option<syntax::Value> {
         let graph = self.graph();
@@ -247,7 +247,7 @@ impl Controller {
         node.live.exports()
     }
 
-    /// Where a component's data can be watched, by its global ID; none if it does not run.
+    /// Returns a component's live debugging tap by global ID, or `None` if it is not running.
     #[must_use]
     pub fn tap(&self, id: &str) -> Option<Tap> {
         let graph = self.graph();
@@ -255,19 +255,20 @@ impl Controller {
         Some(node.live.control()?.tap().clone())
     }
 
-    /// What the `livedebugging` block says; none if there is no such block.
+    /// Returns whether the `livedebugging` block enables live debugging, or `None` if there is no such block.
     #[must_use]
     pub fn live_debugging(&self) -> Option<bool> {
         self.graph().nodes().iter().find_map(|node| setting::live_debugging(&*node.live.arguments()?))
     }
 
-    /// What the `tracing` block says; none if there is no such block.
+    /// Returns the settings of the `tracing` block, or `None` if there is no such block.
     #[must_use]
     pub fn tracing(&self) -> Option<TracingConfig> {
         self.graph().nodes().iter().find_map(|node| setting::tracing(&*node.live.arguments()?))
     }
 
-    /// What each component has handed on since it was built: its global ID, the kind of items, how many.
+    /// Returns each component's global ID and the number of items it has forwarded since it was built, by
+    /// kind.
     #[must_use]
     pub fn sent(&self) -> Vec<(String, Vec<(&'static str, u64)>)> {
         let graph = self.graph();
@@ -277,12 +278,12 @@ impl Controller {
         sent.collect()
     }
 
-    /// A component in the shape of Alloy's API.
+    /// Returns a component in the JSON format of Alloy's API.
     pub async fn component_json(&self, id: &str) -> Option<Json> {
         Some(self.component(id).await?.to_json())
     }
 
-    /// Global IDs of the components that run but don't do their work.
+    /// Returns the global IDs of the unhealthy components.
     #[must_use]
     pub fn unhealthy(&self) -> Vec<String> {
         let graph = self.graph();
@@ -290,8 +291,8 @@ impl Controller {
         unhealthy.map(|node| node.id.to_string()).collect()
     }
 
-    /// A component whose first exports others wait for, or that had to wait itself and could not be built
-    /// then; and how it is doing.
+    /// Returns the ID and health of a component that delays readiness: either others are waiting for its
+    /// first exports, or it failed to build after waiting itself.
     #[must_use]
     pub fn awaited(&self) -> Option<(String, Health)> {
         let graph = self.graph();
@@ -299,7 +300,7 @@ impl Controller {
             let is_awaited = || node.live.awaited(&node.id).as_ref() == Some(&node.id);
             node.live.is_overdue() || (!node.dependants.is_empty() && is_awaited())
         };
-        // A custom component whose definition has not come waits for its import.
+        // A custom component without a definition is waiting for its import.
         let import = graph.nodes().iter().find_map(|node| graph.get(node.awaits.as_ref()?));
         let late = import.or_else(|| graph.components().find(is_late))?;
         Some((late.id.to_string(), late.live.health()))
@@ -311,8 +312,8 @@ impl Controller {
         discoveries::pending(&self.graph())
     }
 
-    /// Who answers a request whose path below `/api/v0/component/` is `path`, and the path below the
-    /// component that remains, with its leading slash. The longest ID that `path` begins with counts.
+    /// Routes a `path` under `/api/v0/component/` to the component with the longest matching ID. Returns its
+    /// handler and the remaining path, with a leading slash.
     #[must_use]
     pub fn http_handler(&self, path: &str) -> Option<(Arc<dyn ComponentHttp>, String)> {
         let graph = self.graph();
@@ -326,20 +327,21 @@ impl Controller {
         Some((node.live.control()?.http()?, rest))
     }
 
-    /// The metrics of the controller and of all components: one family per name, sorted by it.
+    /// Gathers the metrics of the controller and all components, with one family per name, sorted by name.
     #[must_use]
     pub fn gather(&self) -> Vec<MetricFamily> {
         self.shared.metrics.gather(&self.graph(), self.config_hash().as_deref())
     }
 
-    /// The same of the components that take data, which is where queues are. Sources may have series for
-    /// ten thousands of files.
+    /// Gathers only the metrics of components that receive data, which include all queues. Sources are
+    /// skipped because they can have series for tens of thousands of files.
     #[must_use]
     pub fn gather_receivers(&self) -> Vec<MetricFamily> {
         crate::metrics::of_receivers(&self.graph())
     }
 
-    /// The texts of the running configuration and of what it imports, with an `x` for each byte of a secret.
+    /// Returns the source of the running configuration and its imports, with each byte of a secret replaced
+    /// by `x`.
     #[must_use]
     pub fn sources(&self) -> syntax::Sources {
         let graph = self.graph();

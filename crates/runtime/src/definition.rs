@@ -1,4 +1,4 @@
-//! Where the definition of a custom component came from, and which version of it runs.
+//! The origin and running version of a custom component's definition.
 
 use syntax::Value;
 
@@ -7,15 +7,14 @@ use crate::module::MODULE_PATH;
 use crate::plan::Kind;
 use crate::source::sha256;
 
-/// The `declare` block that runs as a custom component. After an update that was refused it is the one
-/// before.
+/// The `declare` block that a custom component runs. After a rejected update, this is the previous version.
 #[derive(Clone, Debug)]
 pub struct Definition {
     /// File and line.
     pub place: String,
-    /// The ID of the component that has fetched it from a server.
+    /// The ID of the import component that fetched the definition from a server.
     pub import: Option<String>,
-    /// `commit …` of a repository, else `sha256 …` of the file's text.
+    /// `commit …` for a Git repository, or else `sha256 …` of the file's content.
     pub version: String,
 }
 
@@ -28,7 +27,7 @@ impl Definition {
             graph.inside(&node.id).map(|inner| &inner.module).find(|module| module.id() == &*node.id)?;
         let (_, declare) = module.uses().next()?;
         let import = module.origin.as_ref().and_then(|id| graph.get(id));
-        // `import.git` keeps each commit in a folder of its name.
+        // `import.git` stores each commit in a directory named after its hash.
         let commit = match module.scope().lookup(MODULE_PATH) {
             Some(Value::String(path))
                 if import.is_some_and(|import| import.block.full_name() == "import.git") =>

@@ -1,5 +1,5 @@
-//! Stops components from sources to sinks: whoever refers to others stops before them, so that what it still
-//! sends is taken. Everything within one deadline.
+//! Stops components from sources to sinks within a single deadline. A component stops before those that it
+//! references, so they can still accept its final data.
 
 use std::collections::{BTreeMap, HashSet};
 use std::pin::pin;
@@ -14,12 +14,14 @@ use tokio::time::{Instant, sleep_until, timeout};
 use crate::graph::Node;
 use crate::live::Task;
 
-/// How long an aborted run loop may take to notice: it does at its next wait.
+/// How long to wait for an aborted run loop, which stops at its next await point.
 const ABORT_GRACE: Duration = Duration::from_secs(1);
 
-/// Stops `nodes`; each is told as soon as all of them that refer to it have finished. Those that somebody
-/// refers to, of these nodes or others, wait for `gate` as well. When four fifths of the time are over, all
-/// are told: they need some time to flush. At `until` those that run on are aborted; their IDs are returned.
+/// Stops each of `nodes` as soon as its dependants among them have finished. Nodes that have any dependants,
+/// in `nodes` or not, also wait for `gate`.
+///
+/// After four fifths of the time, all remaining nodes are stopped so that they have time to flush. Nodes that
+/// are still running at `until` are aborted, and their IDs are returned.
 pub(crate) async fn drain(
     nodes: Vec<Arc<Node>>,
     reason: Stop,
@@ -51,7 +53,7 @@ pub(crate) async fn drain(
     }
 }
 
-/// Aborts a run loop and waits until it is gone; false if it still is not.
+/// Aborts a run loop and waits for it to end. Returns false if it does not end in time.
 pub(crate) async fn abort(task: Task) -> bool {
     task.abort();
     timeout(ABORT_GRACE, task.finished()).await.is_ok()
@@ -59,13 +61,13 @@ pub(crate) async fn abort(task: Task) -> bool {
 
 struct Stops {
     reason: Stop,
-    /// Those that have not finished.
+    /// The nodes that have not finished.
     open: BTreeMap<Arc<str>, Stopping>,
 }
 
 struct Stopping {
     node: Arc<Node>,
-    /// How many have to finish before it is told, the gate included.
+    /// The number of dependants that must finish before this node is stopped, plus one for the gate.
     blockers: usize,
     told: bool,
 }
@@ -83,7 +85,7 @@ impl Stops {
         Self { reason, open: open.collect() }
     }
 
-    /// Tells whoever nobody blocks; each future ends when that one has finished.
+    /// Signals all unblocked nodes to stop. Each returned future completes when its node has finished.
     fn tell(&mut self) -> Vec<impl Future<Output = Arc<str>> + use<>> {
         let free = self.open.iter_mut().filter(|(_, stopping)| stopping.blockers == 0 && !stopping.told);
         let told = free.map(|(id, stopping)| {

@@ -1,6 +1,8 @@
-//! The one task that changes the graph. It loads configurations ([`load`]), and between loads evaluates
-//! whatever refers to changed exports ([`propagation`]), as blocking work beside the data path so that a slow
-//! evaluation delays nobody but its own dependants.
+//! The single task that modifies the graph.
+//!
+//! It loads configurations ([`load`]) and, between loads, reevaluates the blocks that reference changed
+//! exports ([`propagation`]). Evaluations run on blocking threads outside the data path, so a slow one delays
+//! only its own dependants.
 
 mod confirm;
 mod imports;
@@ -29,7 +31,7 @@ use crate::graph::{Graph, Node};
 use crate::plan::Rules;
 use crate::source::Source;
 
-/// What handles ask for, each with where the answer goes.
+/// A command from a handle, with its reply channel.
 pub(crate) enum Command {
     Load(Source, Asker, oneshot::Sender<Result<LoadReport, LoadError>>),
     Reload(oneshot::Sender<Result<LoadReport, LoadError>>),
@@ -37,33 +39,33 @@ pub(crate) enum Command {
     Shutdown(Duration, oneshot::Sender<Vec<String>>),
 }
 
-/// Who wants a configuration to be loaded.
+/// The trigger of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asker {
-    /// Somebody who means it, whatever it holds.
+    /// An explicit request, which applies whatever the configuration contains.
     User,
-    /// The watch: the file changed, which may be an accident.
+    /// The file watcher. The change may be accidental.
     Watch,
-    /// Definitions or items have changed, and the configuration has not.
+    /// Imported definitions or `foreach` items changed while the configuration did not.
     Content,
 }
 
-/// How long a shutdown waits for running evaluations, as in Alloy; the components need the time for
-/// finishing.
+/// How long a shutdown waits for running evaluations, as in Alloy. The components need the remaining time to
+/// finish.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// The state of the task.
+/// The state of the engine task.
 pub(crate) struct Engine {
     shared: Arc<Shared>,
     data: Handle,
     evaluator: Arc<Evaluator>,
     rules: Arc<Rules>,
     graph: Arc<Graph>,
-    /// Where the last load came from, successful or not.
+    /// The source of the last load, successful or not.
     source: Option<Source>,
-    /// What runs.
+    /// The source of the running configuration.
     running: Option<Source>,
-    /// What has brought other definitions or items since the graph was made.
+    /// The nodes whose definitions or items have changed since the graph was built.
     reshaped: BTreeSet<Arc<str>>,
     imports: Imports,
     propagation: Propagation,
@@ -108,7 +110,7 @@ impl Engine {
             self.dispatch();
             tokio::select! {
                 biased;
-                // An answer that nobody waits for any more is dropped.
+                // A reply is dropped if the caller has stopped waiting.
                 command = commands.recv() => match command {
                     Some(Command::Load(source, asker, reply)) => drop(reply.send(self.load(source, asker).await)),
                     Some(Command::Reload(reply)) => drop(reply.send(self.reload().await)),
@@ -140,7 +142,7 @@ impl Engine {
 
     async fn shutdown(&mut self, deadline: Duration) -> Vec<String> {
         let until = Instant::now() + deadline;
-        // Evaluations that don't end are left to themselves.
+        // Evaluations that do not finish in time are abandoned.
         let _ = timeout(SETTLE.min(deadline / 5), self.settle()).await;
         let nodes = self.graph.nodes().to_vec();
         let all = drain(nodes, Stop::Exit, until, std::future::ready(()));

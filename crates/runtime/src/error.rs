@@ -1,30 +1,30 @@
-//! Why a load failed.
+//! Errors and findings from loading a configuration.
 
 use syntax::{Diagnostics, Sources};
 
 use crate::source::SourceError;
 
-/// Why a load failed.
+/// An error from loading a configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The configuration could not be read. What ran before runs on.
+    /// The configuration could not be read. The previous one keeps running.
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// The configuration can't be loaded. What ran before runs on.
+    /// The configuration is invalid. The previous one keeps running.
     #[error("{0}")]
     Rejected(Findings),
-    /// The configuration was loaded over an older one, but some of its components could not be evaluated or
-    /// updated: those run on with their last good arguments, or not at all if they have none.
+    /// The configuration replaced an older one, but some components could not be evaluated or updated. They
+    /// keep their last good arguments, or do not run if they have none.
     #[error("{0}")]
     Degraded(Findings),
-    /// A file on disk changed and has no components any more, as after a full disk or a failed template. What
-    /// ran before runs on.
+    /// A changed file no longer has any components, as can happen after a full disk or a failed template. The
+    /// previous configuration keeps running.
     #[error("{file} has no components any more; if that is meant, send SIGHUP or POST /-/reload")]
     Emptied {
-        /// Its name.
+        /// The name of the file.
         file: String,
     },
-    /// Nothing was loaded that could be reloaded.
+    /// A reload was requested before any load.
     #[error("no configuration was loaded yet")]
     NothingLoaded,
     /// The controller was shut down.
@@ -32,24 +32,24 @@ pub enum LoadError {
     Stopped,
 }
 
-/// Findings together with the texts that they are about. `Display` shows the first, [`Findings::render`] all.
+/// Diagnostics with their source texts. `Display` shows the first one, and [`Findings::render`] shows all.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// What was found, in the order in which it is to be shown.
+    /// The diagnostics, in display order.
     pub diagnostics: Diagnostics,
-    /// The texts.
+    /// The source texts that the diagnostics refer to.
     pub sources: Sources,
 }
 
 impl Findings {
-    /// Every finding with an excerpt of its text; empty if there are none.
+    /// Renders every finding with a source excerpt. Returns an empty string if there are none.
     #[must_use]
     pub fn render(&self, colour: bool) -> String {
         self.diagnostics.render(&self.sources, colour)
     }
 }
 
-/// The first error, or the first warning if there are only those, and how many more there are.
+/// Formats the first error, or the first warning if there are no errors, and the number of other findings.
 impl std::fmt::Display for Findings {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let (mut all, warnings) = self.diagnostics.clone().split();
@@ -59,7 +59,7 @@ impl std::fmt::Display for Findings {
 }
 
 impl LoadError {
-    /// For people at a terminal: every finding with an excerpt of its text, or the message.
+    /// Renders the error for a terminal, with a source excerpt for each finding.
     #[must_use]
     pub fn render(&self, colour: bool) -> String {
         match self {
@@ -68,7 +68,7 @@ impl LoadError {
         }
     }
 
-    /// Whether the new configuration is the one that runs now.
+    /// Whether the new configuration is running despite the error.
     #[must_use]
     pub const fn is_adopted(&self) -> bool {
         matches!(self, Self::Degraded(_))

@@ -1,5 +1,5 @@
-//! Evaluates one node: scope from what it refers to, arguments from its block, and a component from its first
-//! good arguments. Blocks the thread; which node is due when is decided in [`crate::engine`].
+//! Evaluates a single node: builds its scope from its dependencies, decodes its arguments, and builds the
+//! component from its first valid arguments. This blocks the thread. [`crate::engine`] schedules evaluations.
 
 use std::collections::{BTreeSet, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,8 +21,8 @@ use crate::plan::{Kind, Passed, Told, are_same_values, is_same_value, passed};
 use crate::restart::Restarts;
 use crate::setting::LoggingConfig;
 
-/// Components whose exports changed and whose dependants were not told yet. Bounded by the number of nodes:
-/// changes of one component coalesce.
+/// The components whose exports changed and whose dependants have not been queued yet. Changes of one
+/// component coalesce, so the size is bounded by the number of nodes.
 #[derive(Default)]
 pub(crate) struct Changes {
     ids: Mutex<BTreeSet<Arc<str>>>,
@@ -35,7 +35,7 @@ impl Changes {
         self.arrived.notify_one();
     }
 
-    /// Waits until there are some. Cancel-safe.
+    /// Waits until a change is recorded. Cancel-safe.
     pub async fn arrived(&self) {
         self.arrived.notified().await;
     }
@@ -45,26 +45,26 @@ impl Changes {
     }
 }
 
-/// Takes the log's settings to the product.
+/// The callback that applies logging settings in the application.
 type OnLogging = Arc<dyn Fn(LoggingConfig) + Send + Sync>;
 
-/// What evaluations need beyond the graph.
+/// The state that evaluations need in addition to the graph.
 pub(crate) struct Evaluator {
-    /// Below which components have their folders.
+    /// The parent of the components' data directories.
     pub storage: PathBuf,
-    /// The lowest that arguments may use.
+    /// The minimum stability level that arguments may use.
     pub stability: Stability,
     pub services: Services,
     pub metrics: Arc<Metrics>,
     pub changes: Arc<Changes>,
     pub restarts: Arc<Restarts>,
     pub logging: Logging,
-    /// Number of the next component that is built.
+    /// The serial number of the next component instance.
     pub serial: AtomicU64,
 }
 
-/// Takes the log's settings to the product when they change. Done where they are evaluated, and they come
-/// first in the order: what is built next logs as it should.
+/// Applies changed logging settings. This happens during evaluation, and the `logging` block is evaluated
+/// first, so components built afterwards use the new settings.
 pub(crate) struct Logging {
     on_change: OnLogging,
     last: Mutex<Option<LoggingConfig>>,
@@ -75,7 +75,7 @@ impl Logging {
         Self { on_change, last: Mutex::new(None) }
     }
 
-    /// Sets them, unless they are already.
+    /// Applies the settings if they have changed.
     pub fn set(&self, config: &LoggingConfig) {
         let mut last = self.last.lock();
         if last.as_ref() != Some(config) {
@@ -85,39 +85,39 @@ impl Logging {
     }
 }
 
-/// Why a node is evaluated.
+/// The trigger of an evaluation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Occasion {
     /// The configuration was loaded: components that exited or failed are rebuilt, and rejected arguments are
     /// retried.
     Load,
-    /// Something that it refers to has new exports, or its restart is due.
+    /// A dependency has new exports, or the node's restart is due.
     Exports,
 }
 
-/// What came of an evaluation.
+/// The result of an evaluation.
 pub(crate) enum Evaluated {
-    /// Nothing is left to do.
+    /// No further action is needed.
     Done,
-    /// A component is to be given these new arguments.
+    /// The component must be updated with these arguments.
     Changed(Arc<dyn ErasedArguments>),
-    /// A component was built and is to be started.
+    /// A component was built and must be started.
     Built,
-    /// It passes another value on.
+    /// A module argument or export has a new value.
     Passed,
-    /// Other blocks than before belong to the configuration.
+    /// The set of blocks in the configuration has changed.
     Reshaped,
-    /// Arguments, exports and component are those of before.
+    /// The evaluation failed. The arguments, exports and component are unchanged.
     Failed(Failure),
-    /// Something that it refers to has no value yet.
+    /// A dependency has no exports yet.
     Awaiting,
 }
 
 /// Why an evaluation failed.
 pub(crate) struct Failure {
-    /// For health and log.
+    /// The message for health and logs.
     pub reason: String,
-    /// For whoever loads; empty if the cause was told with another node.
+    /// The diagnostics for the caller of the load. Empty if the cause was reported for another node.
     pub findings: Diagnostics,
 }
 
@@ -140,17 +140,17 @@ enum BuildFailure {
 #[derive(Default)]
 pub(crate) struct Evaluation {
     pub findings: Diagnostics,
-    /// Who is to be given which arguments.
+    /// The pending updates: each node with its new arguments.
     pub updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>,
-    /// Who brings other definitions or items than the graph was made with.
+    /// The nodes whose definitions or items differ from those that the graph was built with.
     pub reshaped: Vec<Arc<str>>,
-    /// The components whose texts have something that can't be built, and the first reason.
+    /// The first build error in the content of each import component, by import ID.
     pub failed: HashMap<Arc<str>, String>,
 }
 
 impl Evaluator {
-    /// Evaluates all nodes in order. An error stops nothing: whoever can be evaluated is.
-    /// At the first load what a server has sent yields warnings.
+    /// Evaluates all nodes in order, continuing after errors. During the first load, errors in content from a
+    /// server are downgraded to warnings.
     pub fn evaluate_all(&self, graph: &Graph, is_first: bool) -> Evaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
         let warnings = Warnings::new();
@@ -168,7 +168,8 @@ impl Evaluator {
                 Evaluated::Failed(Failure { reason, findings }) => {
                     let origin = node.module.origin.as_ref();
                     let is_mild = origin.is_some() && is_first;
-                    // Whoever has changed a password must not be told that the old one is gone.
+                    // Always fail the reload here, or a user who changed a password would assume that the old
+                    // one is revoked.
                     let keeps_login = !is_first && *node.id == *crate::setting::HTTP;
                     let severity = |found: &Diagnostic| match (is_mild, keeps_login) {
                         (true, _) => Severity::Warning,
@@ -192,8 +193,8 @@ impl Evaluator {
         all
     }
 
-    /// Evaluates one node and notes its health, then restarts its component if that is due. Panics of its
-    /// code count as errors.
+    /// Evaluates one node and records its health, then restarts its component if that is due. Panics in
+    /// component code count as errors.
     pub fn evaluate(&self, graph: &Graph, node: &Node, occasion: Occasion, warnings: &Warnings) -> Evaluated {
         let span = tracing::info_span!(target: "trace", "EvaluateNode", node_id = &*node.id, error = Empty);
         let _entered = span.enter();
@@ -311,7 +312,7 @@ impl Evaluator {
     ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         let scope = node.scope.scope_with(exports).collecting(warnings);
         node.kind.decode(&node.block, &scope, self.stability).inspect_err(|findings| {
-            // For want of an environment variable. Whoever else can work does.
+            // Only an environment variable is missing. Placeholder exports let the dependants run.
             if !findings.has_errors() {
                 node.live.stand_in(node.kind);
             }
@@ -401,7 +402,8 @@ impl Evaluator {
     }
 }
 
-/// Whoever is passed a value may compute with it, and `7 / 2` is not `7.0 / 2`.
+/// Whether arguments are unchanged. Values passed through modules are compared strictly, because they may be
+/// used in arithmetic, and `7 / 2` differs from `7.0 / 2`.
 fn are_same(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> bool {
     match [old, new].map(|arguments| arguments.as_any_ref().downcast_ref::<Passed>()) {
         [Some(old), Some(new)] => is_same_value(&new.value, &old.value),
@@ -409,14 +411,14 @@ fn are_same(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> bool {
     }
 }
 
-/// An error that has no place of its own is shown at the block.
+/// Reports an error without its own position at the block's header.
 fn at_block(node: &Node, reason: &str) -> Failure {
     let message = format!("Failed to build component: {reason}");
     Diagnostics::from(Diagnostic::error(node.block.file(), node.block.header_span(), message)).into()
 }
 
-/// What a node refers to was never built. That is not this node's error; but what else is wrong with it can
-/// be said already.
+/// Builds the failure for a node whose dependency was never built. That error is reported for the dependency,
+/// but this node's own structural errors can be reported now.
 fn without(node: &Node, missing: &str) -> Failure {
     let findings = syntax::check(node.kind.schema(), &node.block.body);
     Failure { reason: format!("it refers to {missing}, which could not be built"), findings }

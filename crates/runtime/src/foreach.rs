@@ -1,4 +1,4 @@
-//! `foreach`: what it takes, and which items that makes.
+//! The `foreach` block: its arguments and the items that it produces.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,24 +11,24 @@ use crate::setting::erased;
 
 use crate::source::sha256;
 
-/// How many items a block may have.
+/// The maximum number of items per block.
 const MAX_ITEMS: usize = 10_000;
 
-/// Runs what is in `template` once for each item.
+/// Runs the components in the `template` block once for each item of a collection.
 #[derive(Clone, Debug, PartialEq, Block)]
 #[syntax(validate = "Foreach::check")]
 pub(crate) struct Foreach {
-    /// The items.
+    /// Items to iterate over, at most 10,000.
     #[syntax(required)]
     collection: Vec<Value>,
-    /// What the item is called in `template`.
+    /// Name of the variable that holds the current item in `template`. Must be a valid identifier.
     #[syntax(required)]
     var: String,
-    /// For items that are objects: the field that tells them apart.
+    /// Field that identifies an item, if the items are objects. If empty, the whole item is used.
     id: String,
-    /// Names the items by a hash instead of their text.
+    /// Whether component IDs contain a hash of a string item instead of its text.
     hash_string_id: bool,
-    /// Shows the metrics of components in the items.
+    /// Whether to expose the metrics of the components in `template`.
     enable_metrics: bool,
 }
 
@@ -43,7 +43,7 @@ impl Foreach {
         Ok(())
     }
 
-    /// The text by which an item is known, before others like it are counted.
+    /// Returns an item's name, without the counter that distinguishes duplicates.
     fn name(&self, item: &Value) -> String {
         let field = item.to_object().and_then(|item| item.get(&self.id).cloned());
         match field.as_ref().filter(|_| !self.id.is_empty()).unwrap_or(item) {
@@ -59,7 +59,7 @@ impl Foreach {
     }
 }
 
-/// The block without its template, and the template.
+/// Splits a `foreach` block into its arguments and its template.
 pub(crate) fn split(mut block: ast::Block) -> (ast::Block, Option<Arc<ast::Block>>) {
     let is_template =
         |statement: &Stmt| matches!(statement, Stmt::Block(block) if block.full_name() == "template");
@@ -71,17 +71,17 @@ pub(crate) fn split(mut block: ast::Block) -> (ast::Block, Option<Arc<ast::Block
 /// Evaluates the block without its template.
 ///
 /// # Errors
-/// Everything that is wrong with it.
+/// Returns all errors in the block.
 pub(crate) fn decode(block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
     erased::<Foreach>(block, scope)
 }
 
-/// Whether the metrics of components in the items are shown.
+/// Whether the metrics of the components in the items are exposed.
 pub(crate) fn is_measured(arguments: &dyn ErasedArguments) -> bool {
     arguments.as_any_ref().downcast_ref::<Foreach>().is_some_and(|foreach| foreach.enable_metrics)
 }
 
-/// The items: the last part of their path, what they are called in the template, and their values.
+/// Returns the last path segment, the variable name and the value of each item.
 pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, Value)> {
     let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return Vec::new() };
     let variable: Arc<str> = foreach.var.as_str().into();

@@ -1,6 +1,7 @@
-//! The graph that runs: a plan's nodes joined with what lives under them. A graph never changes; a reload
-//! makes a new one, whose nodes carry over what lived under the same IDs. What lives changes under a lock of
-//! its own, held for moments.
+//! The running graph, which joins the nodes of a plan with their live state.
+//!
+//! A graph is immutable. A reload creates a new one, whose nodes inherit the live state of the nodes with the
+//! same IDs. Each node's live state has its own lock, which is held only briefly.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -17,9 +18,9 @@ use crate::plan::{Dependency, Kind, PlannedNode, Secrets};
 /// A loaded configuration.
 #[derive(Default)]
 pub(crate) struct Graph {
-    /// The texts that it was loaded from.
+    /// The source texts that the graph was loaded from.
     pub sources: Sources,
-    /// Where secrets are written in them.
+    /// The positions of secrets in the source texts.
     pub secrets: Secrets,
     /// In evaluation order.
     nodes: Vec<Arc<Node>>,
@@ -27,55 +28,55 @@ pub(crate) struct Graph {
     folders: OnceLock<Arc<HashSet<PathBuf>>>,
 }
 
-/// A block of the configuration and what lives under it. See [`PlannedNode`] for the rest.
+/// A block of the configuration and its live state. See [`PlannedNode`] for the other fields.
 pub(crate) struct Node {
     /// Global ID.
     pub id: Arc<str>,
     pub kind: Kind,
     pub block: Arc<ast::Block>,
-    /// Where it stands.
+    /// The module that contains the block.
     pub module: Arc<Module>,
-    /// Whose names its expressions see.
+    /// The module in whose scope its expressions are evaluated.
     pub scope: Arc<Module>,
-    /// What it refers to.
+    /// The nodes that this one references.
     pub dependencies: Vec<Dependency>,
-    /// Who refers to it.
+    /// The IDs of the nodes that reference this one.
     pub dependants: Vec<Arc<str>>,
     pub is_fixed: bool,
     pub text: Option<Arc<Text>>,
-    /// Why its newest text is not the one that is used.
+    /// The reason why an import's newest content is not in use.
     pub refused: Option<Arc<str>>,
     pub awaits: Option<Arc<str>>,
-    /// Arguments and exports that are not shown.
+    /// The names of the arguments and exports that are hidden as secrets.
     pub secrets: Option<Arc<HashSet<Arc<str>>>>,
     pub decoded: Option<Arc<dyn ErasedArguments>>,
     pub is_unchanged: bool,
-    /// What outlasts a reload.
+    /// The state that survives reloads.
     pub live: Arc<Live>,
 }
 
 impl Node {
-    /// Its ID within its module.
+    /// Returns the node's ID within its module.
     pub fn local_id(&self) -> &str {
         self.module.local_id(&self.id)
     }
 
-    /// Whether its exports are definitions for others.
+    /// Whether the node exports definitions of custom components.
     pub fn is_offering(&self) -> bool {
         matches!(self.kind, Kind::Component(registration) if registration.is_offering())
     }
 }
 
-/// Why something has no exports.
+/// The reason why a dependency has no exports.
 pub(crate) enum Missing {
     /// This component was never built.
     NotBuilt(Arc<str>),
-    /// This component runs and will have some.
+    /// This component is running and will publish exports later.
     Awaited(Arc<str>),
 }
 
 impl Graph {
-    /// The graph of a plan that follows `old`.
+    /// Creates the graph for a plan that replaces `old`.
     pub fn of(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets, old: &Self) -> Self {
         let mut dependants: HashMap<Arc<str>, Vec<Arc<str>>> = HashMap::new();
         for node in &plan {
@@ -121,14 +122,14 @@ impl Graph {
         self.nodes.iter().filter(|node| matches!(node.kind, Kind::Component(_)))
     }
 
-    /// All nodes that lists show, in evaluation order.
+    /// Iterates over the nodes that appear in component lists, in evaluation order.
     pub fn shown(&self) -> impl DoubleEndedIterator<Item = &Arc<Node>> {
         self.nodes.iter().filter(|node| node.kind.is_shown())
     }
 
-    /// All nodes inside of a custom component or `foreach`, however deep.
+    /// Iterates over all nodes inside a custom component or `foreach`, at any depth.
     pub fn inside(&self, id: &str) -> impl Iterator<Item = &Arc<Node>> {
-        // What follows `/` in order is `0`.
+        // `0` is the character after `/`, so this range covers all IDs with the prefix.
         let (begin, end): (Arc<str>, Arc<str>) = (format!("{id}/").into(), format!("{id}0").into());
         let mut places: Vec<usize> = self.index.range(begin..end).map(|(_, place)| *place).collect();
         places.sort_unstable();
@@ -140,7 +141,8 @@ impl Graph {
         self.nodes.get(self.position(id)?)
     }
 
-    /// Finds nodes by their IDs, at once where they are asked for in the order in which they stand.
+    /// Returns a function that looks up nodes by ID, in constant time if they are requested in evaluation
+    /// order.
     pub fn walk<'a>(&'a self) -> impl FnMut(&str) -> Option<&'a Arc<Node>> {
         let mut next = 0;
         move |id| {
@@ -151,28 +153,28 @@ impl Graph {
         }
     }
 
-    /// The nodes under which something lives that does not go on in the other graph.
+    /// Returns the nodes whose live state is not carried over to the `new` graph.
     pub fn removed_by(&self, new: &Self) -> Vec<Arc<Node>> {
         let mut find = new.walk();
         let mut goes_on = |old: &Node| find(&old.id).is_some_and(|new| Arc::ptr_eq(&new.live, &old.live));
         self.nodes.iter().filter(|node| !goes_on(node)).cloned().collect()
     }
 
-    /// The folders of all components, which lie below the same `storage` at every call.
+    /// Returns the data directories of all components. The result is cached, so `storage` must not change.
     pub fn folders(&self, storage: &Path) -> Arc<HashSet<PathBuf>> {
         let folders = || self.components().map(|node| storage.join(&*node.id)).collect();
         self.folders.get_or_init(|| Arc::new(folders())).clone()
     }
 
-    /// Where the node with this ID stands in the evaluation order.
+    /// Returns a node's position in the evaluation order.
     pub fn position(&self, id: &str) -> Option<usize> {
         self.index.get(id).copied()
     }
 
-    /// The exports of everything that a node refers to, by the names that it has for them.
+    /// Returns the exports of a node's dependencies, under the names that the node uses for them.
     ///
     /// # Errors
-    /// The first that has none.
+    /// Returns the first dependency that has no exports.
     pub fn exports_for<'a>(&self, node: &'a Node) -> Result<Vec<(&'a str, Value)>, Missing> {
         let exports = |dependency: &'a Dependency| {
             let id = &dependency.id;

@@ -1,5 +1,5 @@
-//! Imported text: what the blocks `import.string` and `import.file` read, and what components such as
-//! `import.http` bring. It is parsed here; what it defines belongs to [`crate::plan`].
+//! Reads and parses imported content, from the `import.string` and `import.file` blocks and from components
+//! such as `import.http`. [`crate::plan`] processes its definitions.
 
 mod stored;
 
@@ -23,25 +23,26 @@ pub(crate) enum Import {
     File,
 }
 
-/// Imports definitions from a text.
+/// Imports custom component definitions from a string.
 #[derive(Clone, Debug, PartialEq, Block)]
 struct ImportString {
-    /// The text.
+    /// Configuration source that contains the definitions. May be a secret.
     #[syntax(required)]
     content: OptionalSecret,
 }
 
-/// Imports definitions from a file, or from the `*.alloy` files of a directory.
+/// Imports custom component definitions from a file, or from the `*.alloy` files of a directory.
 #[derive(Clone, Debug, PartialEq, Block)]
 #[syntax(validate = "ImportFile::check")]
 pub(crate) struct ImportFile {
-    /// The file or directory.
+    /// Path of the file or directory to import.
     #[syntax(required)]
     filename: String,
     /// Which file change detector to use: `fsnotify` or `poll`.
     #[syntax(default = "fsnotify")]
     detector: String,
-    /// How often to look for changes; with `fsnotify`, for those of which no event came.
+    /// How often to poll for changes. With `fsnotify`, polling catches changes that produced no event. Must
+    /// be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     poll_frequency: Duration,
 }
@@ -58,31 +59,31 @@ impl ImportFile {
     }
 }
 
-/// Text with definitions.
+/// Parsed content that contains definitions.
 #[derive(Debug)]
 pub(crate) struct Text {
     pub files: Vec<ast::File>,
-    /// None: it lies where the import does.
+    /// The content's directory, or `None` to use that of the importing block.
     pub directory: Option<String>,
-    /// What may be quoted in messages.
+    /// The source texts that messages may quote.
     pub texts: Sources,
-    /// Where it can be read again, and how often to look.
+    /// The path to watch and the polling interval.
     pub watched: Option<(PathBuf, Duration)>,
     pub hash: String,
 }
 
-/// Why there is no text.
+/// An error from reading or parsing imported content.
 pub(crate) struct Unreadable {
     pub findings: Diagnostics,
-    /// What the findings are about.
+    /// The source texts that the findings refer to.
     pub texts: Sources,
 }
 
 impl Import {
-    /// The one whose text is an argument.
+    /// The name of the import whose content is an argument.
     pub const STRING: &str = "import.string";
 
-    /// The block with this name.
+    /// Looks up an import by block name.
     pub fn by_name(name: &str) -> Option<Self> {
         match name {
             Self::STRING => Some(Self::String),
@@ -91,7 +92,7 @@ impl Import {
         }
     }
 
-    /// What the block takes.
+    /// Returns the schema of the block's arguments.
     pub fn schema(self) -> &'static Schema {
         match self {
             Self::String => ImportString::schema(),
@@ -102,7 +103,7 @@ impl Import {
     /// Evaluates the block.
     ///
     /// # Errors
-    /// Everything that is wrong with it.
+    /// Returns all errors in the block.
     pub fn decode(self, block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         match self {
             Self::String => erased::<ImportString>(block, scope),
@@ -111,10 +112,10 @@ impl Import {
     }
 }
 
-/// Reads the text that `arguments` name. Blocks the thread.
+/// Reads the content that `arguments` specify. Blocks the thread.
 ///
 /// # Errors
-/// It can't be read or parsed.
+/// Fails if the content cannot be read or parsed.
 pub(crate) fn read(
     arguments: &dyn ErasedArguments,
     id: &str,
@@ -139,8 +140,8 @@ pub(crate) fn read(
     Ok(Arc::new(Text { watched: Some((filename.into(), *poll_frequency)), ..text }))
 }
 
-/// A warning if the file is named by a variable that is not set, or lies in a folder that this machine does
-/// not have. A wrong name in a folder that is there is an error.
+/// Returns a warning if the file name comes from an unset variable or its directory does not exist on this
+/// machine. A missing file in an existing directory remains an error.
 pub(crate) fn elsewhere(arguments: &dyn ErasedArguments, block: &ast::Block) -> Option<Unreadable> {
     let ImportFile { filename, .. } = arguments.as_any_ref().downcast_ref()?;
     let path = Path::new(filename);
@@ -152,16 +153,16 @@ pub(crate) fn elsewhere(arguments: &dyn ErasedArguments, block: &ast::Block) -> 
     })
 }
 
-/// What a component offers, if that is what it exports.
+/// Returns the offer in a component's exports, if there is one.
 pub(crate) fn offered(exports: &Value) -> Option<Arc<Offered>> {
     let offer = exports.to_object()?.iter().find_map(|(_, value)| value.downcast::<Offer>())?;
     Some(offer.0.clone())
 }
 
-/// The text that a component brings.
+/// Parses the content that a component offers.
 ///
 /// # Errors
-/// It can't be parsed.
+/// Fails if the content cannot be parsed.
 pub(crate) fn brought(offered: &Offered) -> Result<Arc<Text>, Unreadable> {
     let text = Text::parse(&Source::offered(offered), true)?;
     let directory = text.directory.filter(|_| !offered.directory.is_empty());

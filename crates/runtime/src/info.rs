@@ -1,4 +1,4 @@
-//! What the API tells about components, in Alloy's JSON. Routes belong to the product.
+//! Component information for the HTTP API, in Alloy's JSON format. The application defines the routes.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -15,53 +15,53 @@ use crate::module::Module;
 use crate::plan::{Dependency, Kind};
 use crate::setting::REMOTE;
 
-/// A component as lists show it.
+/// The summary of a component, as it appears in lists.
 #[derive(Clone, Debug)]
 pub struct ComponentInfo {
-    /// The block's name: `prometheus.scrape`.
+    /// The block name, such as `prometheus.scrape`.
     pub name: String,
-    /// By which everybody can name it: module, `/`, name and label.
+    /// The global ID: the module path, `/`, the name and the label.
     pub id: String,
-    /// Name and label: `prometheus.scrape.default`.
+    /// The name and label, such as `prometheus.scrape.default`.
     pub local_id: String,
-    /// The module that it belongs to; empty for the root.
+    /// The ID of the containing module, which is empty for the root.
     pub module_id: String,
     /// The block's label.
     pub label: Option<String>,
-    /// The modules that it has made.
+    /// The IDs of the modules that the component has created.
     pub modules: Vec<String>,
-    /// IDs of what its expressions refer to.
+    /// The IDs of the components that this one references.
     pub references_to: Vec<String>,
-    /// IDs of those whose expressions refer to it.
+    /// The IDs of the components that reference this one.
     pub referenced_by: Vec<String>,
-    /// IDs of those that its data goes to.
+    /// The IDs of the components that this one sends data to.
     pub data_flow_edges_to: Vec<String>,
-    /// IDs of the components whose receivers it is given, in whichever module they are.
+    /// The IDs of the components whose receivers this one holds, across module boundaries.
     pub receivers: Vec<String>,
-    /// The worst of evaluation, run loop and what the component says of itself.
+    /// The worst of the evaluation, run loop and self-reported health.
     pub health: Health,
-    /// Where its block stands: file and line.
+    /// The file and line of the block.
     pub place: String,
-    /// Whether what passes through it can be watched.
+    /// Whether the component supports live debugging.
     pub live_debugging: bool,
     /// Whether it exports a receiver.
     pub takes_data: bool,
 }
 
-/// A component with everything that can be said about it.
+/// The full details of a component.
 #[derive(Clone, Debug)]
 pub struct ComponentDetail {
-    /// What lists show.
+    /// The summary.
     pub info: ComponentInfo,
-    /// The last good arguments, secrets hidden; empty before there are some.
+    /// The last good arguments with secrets redacted. Empty if there are none yet.
     pub arguments: Vec<Statement>,
-    /// What others can refer to; empty before the component was built.
+    /// The exports. Empty until the component has been built.
     pub exports: Vec<Statement>,
-    /// What the component says of its inside.
+    /// The component's debug info.
     pub debug_info: Vec<Statement>,
-    /// The block as it was written, with an `x` for each byte of a secret.
+    /// The block's source text, with each byte of a secret replaced by `x`.
     pub original: String,
-    /// Of a custom component.
+    /// The definition, if this is a custom component.
     pub definition: Option<Definition>,
 }
 
@@ -90,7 +90,7 @@ impl ComponentInfo {
         }
     }
 
-    /// As Alloy's API has it in lists: without arguments, exports and debug info.
+    /// Returns the JSON for Alloy's list API, which omits arguments, exports and debug info.
     #[must_use]
     pub fn to_json(&self) -> Json {
         self.with_bodies("", json!([]), json!([]), json!([]))
@@ -122,7 +122,7 @@ impl ComponentInfo {
         object
     }
 
-    /// IDs as they are within the module.
+    /// Converts global IDs to IDs relative to this component's module.
     fn local<'a>(&self, ids: &'a [String]) -> Vec<&'a str> {
         let local = |id: &'a String| id.strip_prefix(&self.module_id).unwrap_or(id).trim_start_matches('/');
         ids.iter().map(local).collect()
@@ -151,7 +151,7 @@ impl ComponentDetail {
         }
     }
 
-    /// As Alloy's API has it for one component.
+    /// Returns the JSON for Alloy's component detail API.
     #[must_use]
     pub fn to_json(&self) -> Json {
         let shown = syntax::json::statements;
@@ -182,7 +182,8 @@ fn health(health: &Health) -> Json {
     json!({ "state": health.state.as_str(), "message": health.message, "updatedTime": updated, "since": since })
 }
 
-/// What a custom component is given or gives in plain text is hidden where it ends in a secret.
+/// Redacts passwords, and the plain-text arguments and exports of a custom component that are used as
+/// secrets.
 fn hiding(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
     body.iter_mut().for_each(without_passwords);
     let Some(secrets) = &node.secrets else { return body };
@@ -196,12 +197,12 @@ fn hiding(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
     body
 }
 
-/// Addresses may have some in them.
+/// Redacts secrets in plain-text values, such as passwords in URLs.
 fn without_passwords(statement: &mut Statement) {
     match statement {
         Statement::Block { name, body, .. } => {
             body.iter_mut().for_each(without_passwords);
-            // Which headers are secrets, only their receiver knows.
+            // Any header value may be a secret, so redact all of them.
             let value = body.iter_mut().filter(|_| name == "header").find_map(|statement| match statement {
                 Statement::Attribute { name, value } if name == "value" => Some(value),
                 _ => None,
@@ -218,7 +219,8 @@ fn without_passwords(statement: &mut Statement) {
     }
 }
 
-/// The same for what has a name: labels, headers and parameters are plain text, whatever they are.
+/// Redacts a named value. Labels, headers and parameters are plain strings even if they hold secrets, so the
+/// name decides.
 fn shown_as(name: &str, value: &Value) -> Option<Value> {
     let is_text = match value {
         Value::String(text) => !text.is_empty(),
@@ -226,7 +228,7 @@ fn shown_as(name: &str, value: &Value) -> Option<Value> {
         Value::Array(items) => items.iter().any(|item| matches!(item, Value::String(_))),
         _ => false,
     };
-    // What services tell of their objects has any names.
+    // Discovery labels have arbitrary names, which do not indicate secrets.
     if is_text && !name.starts_with("__meta_") && syntax::names_secret(name) {
         return Some(Value::Secret(Secret::default()));
     }
@@ -239,7 +241,7 @@ fn shown_as(name: &str, value: &Value) -> Option<Value> {
     }
 }
 
-/// The value as it may be shown; none if it may be as it is.
+/// Returns the redacted value, or `None` if it needs no redaction.
 fn shown(value: &Value) -> Option<Value> {
     match value {
         Value::String(text) => {
@@ -265,7 +267,7 @@ fn shown(value: &Value) -> Option<Value> {
     }
 }
 
-/// An object with each field as `shown` has it; none if all may be as they are.
+/// Applies `shown` to each field. Returns `None` if no field needs redaction.
 fn shown_fields(fields: &Object, shown: fn(&str, &Value) -> Option<Value>) -> Option<Value> {
     let changed = fields.iter().filter_map(|(name, field)| Some((name.clone(), shown(name, field)?)));
     let changed: Vec<(Arc<str>, Value)> = changed.collect();
@@ -279,8 +281,8 @@ fn statements(exports: Value) -> Vec<Statement> {
     fields.iter().map(|(name, value)| Statement::attribute(&**name, value.clone())).collect()
 }
 
-/// Who stands for a node in lists: for what a custom component exports, that component. None for what a
-/// module was given.
+/// Returns the node that represents `id` in lists. A module export is represented by its custom component,
+/// and a module argument by nothing.
 fn owner<'a>(graph: &'a Graph, id: &str) -> Option<&'a Arc<Node>> {
     let node = graph.get(id)?;
     match node.kind {
@@ -289,7 +291,7 @@ fn owner<'a>(graph: &'a Graph, id: &str) -> Option<&'a Arc<Node>> {
     }
 }
 
-/// The nodes that others refer to for what this one exports.
+/// Returns the nodes that provide this node's exports.
 fn exporting<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
     match node.kind {
         Kind::Custom => {
@@ -300,7 +302,7 @@ fn exporting<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Node> {
     }
 }
 
-/// Who refers to a node, and how.
+/// Iterates over the dependants of a node, each with the exporting node that it references.
 fn readers<'a>(graph: &'a Graph, node: &'a Node) -> impl Iterator<Item = (&'a Arc<Node>, &'a Node)> {
     exporting(graph, node).into_iter().flat_map(|exporting| {
         let readers = exporting.dependants.iter().filter_map(|id| graph.get(id));
@@ -308,7 +310,7 @@ fn readers<'a>(graph: &'a Graph, node: &'a Node) -> impl Iterator<Item = (&'a Ar
     })
 }
 
-/// What stands for `inner` in a module around it: the way into a module ends at its block.
+/// Returns the block that represents `inner` in an enclosing module. Edges into a module end at its block.
 fn outermost<'a>(graph: &'a Graph, mut inner: &'a Arc<Node>, module: &Module) -> &'a Arc<Node> {
     while inner.module.id() != module.id() {
         let Some(owner) = inner.module.owner().and_then(|owner| graph.get(&owner)) else { break };
@@ -317,7 +319,7 @@ fn outermost<'a>(graph: &'a Graph, mut inner: &'a Arc<Node>, module: &Module) ->
     inner
 }
 
-/// What a node refers to. For a `foreach` that is what its items refer to around it.
+/// Returns a node's dependencies. For a `foreach`, they include those of its items on outside blocks.
 fn references<'a>(graph: &'a Graph, node: &'a Node) -> Vec<&'a Dependency> {
     let mut all: Vec<&Dependency> = node.dependencies.iter().collect();
     if matches!(node.kind, Kind::Foreach) {
@@ -334,7 +336,7 @@ fn once_each(ids: impl Iterator<Item = String>) -> Vec<String> {
     ids.filter(|id| seen.insert(id.clone())).collect()
 }
 
-/// What others can refer to.
+/// Returns a node's exports, collecting those of a custom component from its `export` blocks.
 fn exports(graph: &Graph, node: &Node) -> Option<Value> {
     if !matches!(node.kind, Kind::Custom) {
         return node.live.exports();
@@ -344,7 +346,7 @@ fn exports(graph: &Graph, node: &Node) -> Option<Value> {
     Some(Value::object(exports.collect()))
 }
 
-/// A custom component and a `foreach` are as well as what is inside.
+/// Returns a node's health. For a custom component or `foreach`, this includes the health of its contents.
 pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
     let own = node.live.health();
     if !matches!(node.kind, Kind::Custom | Kind::Foreach) {
@@ -357,7 +359,7 @@ pub(crate) fn health_of(graph: &Graph, node: &Node) -> Health {
     inside.filter(|health| health.state != HealthState::Healthy).fold(own, Health::worst)
 }
 
-/// The modules that a node has made.
+/// Returns the IDs of the modules that a node has created.
 fn modules(graph: &Graph, node: &Node) -> Vec<String> {
     match node.kind {
         Kind::Custom => vec![node.id.to_string()],
@@ -373,7 +375,8 @@ fn modules(graph: &Graph, node: &Node) -> Vec<String> {
     }
 }
 
-/// References go against the data where they name a receiver, and with it elsewhere.
+/// Returns the components that a node sends data to. Data flows along a reference to a receiver, and in the
+/// opposite direction for any other reference.
 fn data_flow(graph: &Graph, node: &Node) -> Vec<String> {
     let references = references(graph, node);
     let to_receivers =
@@ -387,7 +390,7 @@ fn data_flow(graph: &Graph, node: &Node) -> Vec<String> {
     once_each(to_receivers.chain(to_readers))
 }
 
-/// Arguments and exports of modules only hand receivers on.
+/// Returns the components whose receivers a node holds, following module arguments and exports.
 fn receivers(graph: &Graph, node: &Node) -> Vec<String> {
     let (mut found, mut passed) = (Vec::new(), HashSet::new());
     let mut next: Vec<&Dependency> = node.dependencies.iter().collect();
@@ -402,7 +405,7 @@ fn receivers(graph: &Graph, node: &Node) -> Vec<String> {
     once_each(found.into_iter())
 }
 
-/// Whether references to `node` name receivers, and whether they name anything else.
+/// Returns whether any reference to `node` names a receiver, and whether any names another export.
 fn flows(node: &Node, reference: &Dependency) -> (bool, bool) {
     let exports = node.live.exports().unwrap_or_default();
     let receives = |fields: &Vec<String>| field(&exports, fields).is_some_and(|value| value.is_sink());
@@ -410,7 +413,7 @@ fn flows(node: &Node, reference: &Dependency) -> (bool, bool) {
     (receivers > 0, receivers < reference.fields.len())
 }
 
-/// Whether data can go to any of these exports.
+/// Whether these exports contain a receiver.
 fn receives(exports: &Value) -> bool {
     exports.is_sink()
         || exports.to_object().is_some_and(|fields| fields.iter().any(|(_, value)| receives(value)))

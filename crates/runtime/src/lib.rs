@@ -1,9 +1,9 @@
-//! Runs a configuration: reads and checks it, builds the graph of components that it describes, evaluates
-//! their arguments in order of their references and again whenever exports change, starts and stops them, and
-//! says how they are.
+//! Runs a configuration. The runtime reads and validates it, builds its component graph, and evaluates
+//! arguments in dependency order and again whenever exports change. It starts and stops the components and
+//! reports their health.
 //!
-//! The crate knows components only as [`component::Registration`]s. Listening for HTTP, signals and the
-//! command line belong to the product, and so does applying the log's settings.
+//! This crate sees components only as [`component::Registration`]s. The application provides the HTTP server,
+//! signal handling and the command line, and applies the logging settings.
 //!
 //! ```
 //! # use std::{sync::Arc, time::Duration};
@@ -26,7 +26,7 @@
 //!     return Err("could not perform the initial load successfully".into());
 //! }
 //! let watching = runtime::watch(&controller, &source);
-//! // … until a signal comes:
+//! // … until a signal arrives:
 //! let unfinished = controller.shutdown(Duration::from_secs(600)).await;
 //! assert!(unfinished.is_empty());
 //! # drop(watching);

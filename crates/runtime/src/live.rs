@@ -1,5 +1,5 @@
-//! What lives under a node and outlasts reloads: its last good arguments and exports, its health, and the
-//! component that was built.
+//! The live state of a node, which survives reloads: its last good arguments and exports, its health and its
+//! component instance.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,31 +15,31 @@ use tokio::task::{AbortHandle, JoinError};
 use crate::plan::Kind;
 use crate::restart::{Backoff, Restarts};
 
-/// For how long after new arguments other exports are expected.
+/// How long after an update a component is expected to publish new exports.
 const SETTLING: Duration = Duration::from_secs(60);
 
 /// A component's run loop.
 type RunLoop = BoxFuture<'static, Result<(), RunError>>;
 
-/// What lives under a node.
+/// The live state of a node.
 #[derive(Default)]
 pub(crate) struct Live(Mutex<State>);
 
 struct State {
-    /// Those evaluated last without error.
+    /// The arguments of the last successful evaluation.
     arguments: Option<Arc<dyn ErasedArguments>>,
-    /// The exports of others with which the last evaluation came to them, if it did.
+    /// The dependency exports that the last evaluation used, if it succeeded.
     inputs: Option<Vec<Value>>,
-    /// Those published last; none before the component was built.
+    /// The last published exports, or `None` before the component is built.
     exports: Option<Value>,
-    /// The component whose first exports this one can't do without.
+    /// The component whose first exports this one is waiting for.
     awaits: Option<Arc<str>>,
-    /// It had to wait, and has not been built since.
+    /// Whether the node had to wait for a dependency and has not been built since.
     is_overdue: bool,
     evaluation: Health,
     run: Health,
     instance: Option<Instance>,
-    /// When it got new arguments, if it has exported nothing since.
+    /// The time of the last update, if the component has not published exports since.
     given: Option<Instant>,
     backoff: Backoff,
     /// Why the instance was restarted with older arguments than `arguments`, until it gets an update.
@@ -67,7 +67,7 @@ impl Default for State {
 
 impl State {
     fn install(&mut self, serial: u64, built: component::Instance) {
-        // Those of its predecessor stay until its own follow.
+        // Keep the predecessor's exports until the new instance publishes its own.
         self.exports = built.exports.or_else(|| self.exports.take());
         self.run = Health::now(HealthState::Unknown, "component created");
         self.instance = Some(Instance {
@@ -82,16 +82,16 @@ impl State {
     }
 }
 
-/// A component that was built.
+/// A built component.
 struct Instance {
-    /// Told apart from its predecessors under the same node, which may still speak up.
+    /// Distinguishes this instance from its predecessors, which may still publish exports.
     serial: u64,
     control: Arc<InstanceControl>,
     /// The run loop until it is started.
     run: Option<RunLoop>,
-    /// Once it is started.
+    /// The task, once the run loop has started.
     task: Option<Task>,
-    /// Whether it was told to stop.
+    /// Whether the instance has been signalled to stop.
     stopping: bool,
 }
 
@@ -110,17 +110,17 @@ impl Task {
 
     /// Waits until the run loop returned.
     pub async fn finished(mut self) {
-        // The sender goes away only after it has said so, or with the whole data runtime.
+        // The sender is dropped only after it has signalled, or when the data runtime shuts down.
         let _ = self.finished.wait_for(|finished| *finished).await;
     }
 
-    /// Ends the run loop wherever it waits next.
+    /// Aborts the run loop at its next await point.
     pub fn abort(&self) {
         self.abort.abort();
     }
 }
 
-/// What the next evaluation has to be compared with.
+/// The state that the next evaluation is compared with.
 pub(crate) struct Last {
     /// The last good arguments.
     pub arguments: Option<Arc<dyn ErasedArguments>>,
@@ -129,20 +129,20 @@ pub(crate) struct Last {
     pub is_rejected: bool,
 }
 
-/// Whether there is a component under the node.
+/// The state of a node's component instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Existence {
     /// Never built.
     None,
     /// Built, and perhaps running.
     Alive,
-    /// Its run loop returned though nobody told it to.
+    /// The run loop returned without a stop signal.
     Exited,
     /// Its run loop has ended after a failure, and a restart is scheduled.
     Failed,
 }
 
-/// Evaluation.
+/// Methods for evaluation.
 impl Live {
     pub fn last(&self) -> Last {
         let state = self.0.lock();
@@ -157,9 +157,9 @@ impl Live {
         Last { arguments: state.arguments.clone(), existence, is_rejected }
     }
 
-    /// Lends exports to a component that can't be built now, so that others need not do without the rest of
-    /// what they refer to: receivers that refuse, and no targets. Nothing if it has exports already, or some
-    /// for which there is no such value.
+    /// Sets placeholder exports for a component that cannot be built yet, so that its dependants can still
+    /// run. Placeholder receivers reject data, and lists are empty. Does nothing if the node already has
+    /// exports or if an export has no placeholder.
     pub fn stand_in(&self, kind: Kind) {
         let Kind::Component(registration) = kind else { return };
         let example = (registration.exports)().stand_in().to_object().unwrap_or_default();
@@ -175,7 +175,7 @@ impl Live {
         }
     }
 
-    /// The arguments are good; they become the last good ones if they are new.
+    /// Records a successful evaluation, and the arguments if they changed.
     pub fn evaluated(&self, arguments: Option<Arc<dyn ErasedArguments>>) {
         let mut state = self.0.lock();
         state.awaits = None;
@@ -185,25 +185,25 @@ impl Live {
         state.evaluation.set(HealthState::Healthy, "component evaluated".to_owned());
     }
 
-    /// Notes which exports of others the last good arguments were made of; none while that is open. What was
-    /// noted before.
+    /// Records the dependency exports that the last good arguments were evaluated with, or `None` during an
+    /// evaluation. Returns the previous value.
     pub fn made_of(&self, inputs: Option<Vec<Value>>) -> Option<Vec<Value>> {
         std::mem::replace(&mut self.0.lock().inputs, inputs)
     }
 
-    /// Others see this value from now on.
+    /// Publishes the value of a module argument or export.
     pub fn passes(&self, value: Value) {
         self.0.lock().exports = Some(value);
     }
 
-    /// The evaluation failed: arguments and exports stay as they were.
+    /// Records a failed evaluation. The arguments and exports stay unchanged.
     pub fn evaluation_failed(&self, reason: &str) {
         let mut state = self.0.lock();
         state.awaits = None;
         state.evaluation.set(HealthState::Unhealthy, format!("component evaluation failed: {reason}"));
     }
 
-    /// The component can't be evaluated before another one has exports, which will come.
+    /// Records that the evaluation is waiting for the first exports of another component.
     pub fn awaits(&self, other: Arc<str>) {
         let mut state = self.0.lock();
         state.evaluation.set(HealthState::Unknown, format!("waits for {other}"));
@@ -211,20 +211,20 @@ impl Live {
         state.is_overdue = state.instance.is_none();
     }
 
-    /// Whose exports will come before this component has some; `id` is its own.
+    /// Returns the component whose first exports this node depends on, which may be the node `id` itself.
     pub fn awaited(&self, id: &Arc<str>) -> Option<Arc<str>> {
         let state = self.0.lock();
         let is_late = state.instance.is_some() && state.exports.is_none();
         state.awaits.clone().or_else(|| is_late.then(|| id.clone()))
     }
 
-    /// What it waited for has come, and it could not be built with it.
+    /// Whether the awaited exports have arrived but the component could not be built with them.
     pub fn is_overdue(&self) -> bool {
         let state = self.0.lock();
         state.is_overdue && state.awaits.is_none()
     }
 
-    /// A component was built; one that exited before gives way to it.
+    /// Installs a newly built instance, replacing any instance that has exited.
     pub fn built(&self, serial: u64, arguments: Arc<dyn ErasedArguments>, built: component::Instance) {
         let mut state = self.0.lock();
         state.awaits = None;
@@ -263,20 +263,20 @@ impl Live {
         self.0.lock().backoff.restarts()
     }
 
-    /// Takes new exports; false if they come from a component that is no longer the one under this node.
+    /// Stores new exports. Returns false if they come from an instance that has been replaced.
     pub fn export(&self, serial: u64, exports: Value) -> bool {
         let mut state = self.0.lock();
         let current = state.instance.as_ref().is_some_and(|instance| instance.serial == serial);
         state.given = state.given.filter(|_| !current);
         let gone = if current { state.exports.replace(exports) } else { Some(exports) };
-        // Many thousand targets take their time to be dropped.
+        // Release the lock first, because dropping thousands of targets is slow.
         drop(state);
         drop(gone);
         current
     }
 }
 
-/// Running.
+/// Methods for running the component.
 impl Live {
     /// Starts the run loop on `data` if it is built and was not started. If it fails, its restart is
     /// scheduled in `restarts`.
@@ -335,7 +335,7 @@ impl Live {
         }
     }
 
-    /// Gives new arguments to the component, if there is one.
+    /// Sends new arguments to the component, if there is one.
     pub fn give(&self, arguments: Arc<dyn ErasedArguments>) {
         let mut state = self.0.lock();
         (state.given, state.fallback) = (Some(Instant::now()), None);
@@ -345,12 +345,12 @@ impl Live {
         }
     }
 
-    /// Whether other exports may follow from arguments that it got a short while ago.
+    /// Whether a recent update may still produce new exports.
     pub fn is_settling(&self) -> bool {
         self.0.lock().given.is_some_and(|given| given.elapsed() < SETTLING)
     }
 
-    /// Tells the component to finish. Its task, if its run loop was started.
+    /// Signals the component to stop. Returns its task if the run loop was started.
     pub fn stop(&self, reason: Stop) -> Option<Task> {
         let mut state = self.0.lock();
         let instance = state.instance.as_mut()?;
@@ -364,8 +364,7 @@ impl Live {
         self.0.lock().instance.as_ref()?.task.clone()
     }
 
-    /// Waits until the component, which was told to stop, holds nothing any more that others could need: at
-    /// the latest when its run loop has returned.
+    /// Waits until a stopping component has released its exclusive resources or its run loop has returned.
     pub async fn way_is_free(&self) {
         let (task, control) = {
             let state = self.0.lock();
@@ -380,7 +379,7 @@ impl Live {
     }
 }
 
-/// Looking.
+/// Methods for inspection.
 impl Live {
     pub fn arguments(&self) -> Option<Arc<dyn ErasedArguments>> {
         self.0.lock().arguments.clone()
@@ -395,7 +394,7 @@ impl Live {
         self.0.lock().instance.as_ref().map(|instance| instance.control.clone())
     }
 
-    /// The worst of evaluation, run loop, and what the component says of itself.
+    /// Returns the worst of the evaluation, run loop and self-reported health.
     pub fn health(&self) -> Health {
         let state = self.0.lock();
         let evaluation = state.evaluation.clone();
@@ -409,7 +408,7 @@ impl Live {
     }
 }
 
-/// In words: a panic's message, or that the task was aborted.
+/// Describes a task failure: the panic message, or that the task was aborted.
 fn why_aborted(error: JoinError) -> String {
     match error.try_into_panic() {
         Ok(payload) => format!("panicked: {}", panic_message(&*payload)),

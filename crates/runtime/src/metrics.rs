@@ -1,5 +1,5 @@
-//! The runtime's own metrics under Alloy's names, and the merge with those of all components. Serving them
-//! belongs to the product.
+//! The runtime's own metrics, named as in Alloy, and their merge with the metrics of all components. The
+//! application serves them.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -12,16 +12,16 @@ use prometheus::{CounterVec, Gauge, GaugeVec, Histogram, HistogramOpts, IntCount
 use crate::graph::{Graph, Node};
 use crate::info::{health_of, takes_data};
 
-/// Bounds of Alloy's histograms of evaluations, in seconds.
+/// The buckets of Alloy's evaluation histograms, in seconds.
 const SECONDS: &[f64] = &[0.005, 0.025, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
-/// From here on an evaluation counts as slow, as in Alloy.
+/// The threshold for a slow evaluation, as in Alloy.
 const SLOW: Duration = Duration::from_secs(60);
 
 /// The runtime's metrics.
 pub(crate) struct Metrics {
-    /// With the labels of the controller.
+    /// The registry for metrics with the controller labels.
     controller: Registry,
-    /// Without.
+    /// The registry for metrics without the controller labels.
     config: Registry,
     pub evaluating: Gauge,
     pub queue: Gauge,
@@ -35,10 +35,10 @@ pub(crate) struct Metrics {
 }
 
 impl Metrics {
-    /// Registers them.
+    /// Creates and registers the metrics.
     ///
     /// # Errors
-    /// Never in practice: the names are fixed and unique.
+    /// Does not fail in practice, because the names are fixed and unique.
     pub fn new(cluster_name: String) -> Result<Self, prometheus::Error> {
         let histogram = |name: &str, help: &str| {
             Histogram::with_opts(HistogramOpts::new(name, help).buckets(SECONDS.to_vec()))
@@ -98,7 +98,7 @@ impl Metrics {
         self.config.register(Box::new(self.failures.clone()))
     }
 
-    /// A node was evaluated.
+    /// Records the duration of a node's evaluation.
     pub fn evaluated(&self, id: &str, took: Duration) {
         self.evaluation.observe(took.as_secs_f64());
         if took >= SLOW {
@@ -106,12 +106,12 @@ impl Metrics {
         }
     }
 
-    /// A node's turn came.
+    /// Records how long a node waited for its evaluation.
     pub fn waited(&self, time: Duration) {
         self.waiting.observe(time.as_secs_f64());
     }
 
-    /// The configuration was loaded, or failed to.
+    /// Records the outcome of a load.
     pub fn loaded(&self, successful: bool) {
         self.successful.set(f64::from(u8::from(successful)));
         if successful {
@@ -122,15 +122,15 @@ impl Metrics {
         }
     }
 
-    /// These metrics, those that a graph and the hash of its configuration yield, and those of its
-    /// components.
+    /// Gathers the runtime's metrics, those derived from the graph and the configuration hash, and those of
+    /// all components.
     pub fn gather(&self, graph: &Graph, hash: Option<&str>) -> Vec<MetricFamily> {
         let registries = [self.controller.gather(), self.config.gather()].into_iter();
         let components = of_components(graph, |_| true);
         merge(registries.chain([self.of_graph(graph, hash).unwrap_or_default()]).chain(components).flatten())
     }
 
-    /// What is cheaper to count when somebody asks than to keep up to date.
+    /// Computes the metrics that are cheaper to derive on demand than to keep up to date.
     fn of_graph(&self, graph: &Graph, hash: Option<&str>) -> Result<Vec<MetricFamily>, prometheus::Error> {
         let health =
             Opts::new("alloy_component_controller_running_components", "Components by their health.");
@@ -179,11 +179,11 @@ impl Metrics {
     }
 }
 
-/// In which a component can be.
+/// All health states.
 const STATES: [HealthState; 4] =
     [HealthState::Healthy, HealthState::Unknown, HealthState::Unhealthy, HealthState::Exited];
 
-/// Those of the root module.
+/// Returns the controller labels of the root module.
 fn controller_labels() -> HashMap<String, String> {
     HashMap::from([
         ("controller_path".to_owned(), "/".to_owned()),
@@ -191,7 +191,7 @@ fn controller_labels() -> HashMap<String, String> {
     ])
 }
 
-/// The metrics of the components that take data.
+/// Gathers the metrics of the components that receive data.
 pub(crate) fn of_receivers(graph: &Graph) -> Vec<MetricFamily> {
     merge(of_components(graph, takes_data).flatten())
 }
@@ -201,8 +201,8 @@ fn of_components(graph: &Graph, wanted: fn(&Node) -> bool) -> impl Iterator<Item
     measured.filter_map(|node| node.live.control()).map(|control| control.registry().gather())
 }
 
-/// One family per name, sorted by it. A family whose type differs from that of the first with its name can't
-/// be shown and is left out.
+/// Merges families by name and sorts them. A family whose type differs from the first with that name cannot
+/// be exposed and is dropped.
 fn merge(families: impl Iterator<Item = MetricFamily>) -> Vec<MetricFamily> {
     let mut merged: BTreeMap<String, MetricFamily> = BTreeMap::new();
     for mut family in families {

@@ -1,5 +1,5 @@
-//! A module: the path that its blocks' global IDs begin with, and the scope that their expressions see beyond
-//! each other. The configuration itself is one, and so is each custom component and each item of `foreach`.
+//! A module provides the path prefix of its blocks' global IDs, and the outer scope of their expressions. The
+//! root configuration, each custom component and each `foreach` item are modules.
 
 use std::sync::Arc;
 
@@ -14,30 +14,32 @@ pub(crate) const MODULE_PATH: &str = "module_path";
 /// A module.
 #[derive(Clone, Debug)]
 pub(crate) struct Module {
-    /// Fragments joined by `/`; empty for the root.
+    /// The path, with segments joined by `/`. Empty for the root.
     path: Arc<str>,
     scope: Scope,
     used: Option<Use>,
-    /// Whether the metrics of its components are shown.
+    /// Whether the metrics of the module's components are exposed.
     pub is_measured: bool,
-    /// The component that has brought what is inside: a server's text is no reason not to start.
+    /// The component that fetched the module's content. Errors in content from a server do not prevent
+    /// startup.
     pub origin: Option<Arc<str>>,
-    /// Whether values inside come from what components export, so that they say nothing of the configuration.
+    /// Whether the module's values come from component exports, so that invalid values are not configuration
+    /// errors.
     pub is_data: bool,
 }
 
-/// What made a module.
+/// The instantiation of a module.
 #[derive(Clone, Debug)]
 struct Use {
-    /// The block that stands for it.
+    /// The block that instantiates the module.
     block: Arc<Block>,
-    /// What was written inside.
+    /// The block that defines the module's body.
     template: Arc<Block>,
     outer: Arc<Module>,
 }
 
 impl Module {
-    /// The module of the configuration itself.
+    /// Creates the root module.
     pub fn root(stdlib: &Scope, source: &Source) -> Self {
         let directory = source.directory().display().to_string();
         Self {
@@ -50,7 +52,7 @@ impl Module {
         }
     }
 
-    /// The module that `block`, which stands in this one, makes of `template`.
+    /// Creates the child module that `block` instantiates from `template`.
     pub fn inner(
         self: &Arc<Self>,
         local_path: &str,
@@ -62,19 +64,19 @@ impl Module {
         Self { path: self.global_id(local_path).into(), scope, used: Some(used), ..(**self).clone() }
     }
 
-    /// The module in which this one is used.
+    /// Returns the parent module.
     pub fn outer(&self) -> Option<&Arc<Self>> {
         self.used.as_ref().map(|used| &used.outer)
     }
 
-    /// The same module, used in another one.
+    /// Returns a copy of this module with a different parent.
     pub fn under(&self, outer: Arc<Self>) -> Self {
         let Some(used) = &self.used else { return self.clone() };
         let path = outer.global_id(used.outer.local_id(&self.path)).into();
         Self { path, used: Some(Use { outer, ..used.clone() }), ..self.clone() }
     }
 
-    /// The inside of a custom component that nobody uses.
+    /// Creates the module for checking the body of an unused custom component.
     pub fn template(&self, block: &Block, scope: Scope) -> Self {
         Self {
             path: self.global_id(&block.id()).into(),
@@ -86,63 +88,63 @@ impl Module {
         }
     }
 
-    /// As the API calls it.
+    /// Returns the module's ID in the API.
     pub fn id(&self) -> &str {
         &self.path
     }
 
-    /// As metrics call it.
+    /// Returns the module's path in metric labels.
     pub fn label(&self) -> String {
         format!("/{}", self.path)
     }
 
-    /// The same in two parts, as the controller's metrics have it.
+    /// Returns the `controller_path` and `controller_id` labels of the controller's metrics.
     pub fn labels(&self) -> (String, String) {
         let (outer, own) = self.path.rsplit_once('/').unwrap_or(("", &self.path));
         (format!("/{outer}"), own.to_owned())
     }
 
-    /// The ID of a block by which everybody can name it.
+    /// Converts a block's local ID to its global ID.
     pub fn global_id(&self, local_id: &str) -> String {
         if self.path.is_empty() { local_id.to_owned() } else { [&*self.path, "/", local_id].concat() }
     }
 
-    /// The ID of one of its blocks within it.
+    /// Converts a block's global ID to its ID within this module.
     pub fn local_id<'a>(&self, global_id: &'a str) -> &'a str {
         let below = global_id.strip_prefix(&*self.path).unwrap_or(global_id);
         below.strip_prefix('/').unwrap_or(below)
     }
 
-    /// What its expressions see beyond each other.
+    /// Returns the outer scope of the module's expressions.
     pub const fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// The modules around it, with the block that stands for each, from inside outwards.
+    /// Iterates over the instantiating block and template of this module and its ancestors, innermost first.
     pub fn uses(&self) -> impl Iterator<Item = (&Arc<Block>, &Arc<Block>)> {
         std::iter::successors(self.used.as_ref(), |used| used.outer.used.as_ref())
             .map(|used| (&used.block, &used.template))
     }
 
-    /// The ID of the block that stands for it; none for the root.
+    /// Returns the ID of the instantiating block, or `None` for the root.
     pub fn owner(&self) -> Option<String> {
         self.used.as_ref().map(|used| used.outer.global_id(&used.block.id()))
     }
 
-    /// Where it is used, in words; none for the root.
+    /// Describes where the module is instantiated, or returns `None` for the root.
     pub fn place(&self) -> Option<String> {
         let (block, _) = self.uses().next()?;
         Some(format!("in {}, {}:{}", self.path, block.file(), block.header_span().start))
     }
 
-    /// A scope in which the given values are found under dotted names.
+    /// Returns a child scope that contains the given values under their dotted names.
     pub fn scope_with<'a>(&self, values: impl IntoIterator<Item = (&'a str, Value)>) -> Scope {
         let mut scope = self.scope.child();
         let mut heads: Vec<&str> = Vec::new();
         for (name, value) in values {
             let path: Vec<&str> = name.split('.').collect();
             let head = path.first().copied().unwrap_or_default();
-            // What the standard library has under the same head stays there beside the component.
+            // Keep the standard library's members that share their first name segment with the component.
             if !heads.contains(&head) {
                 heads.push(head);
                 if let Some(outer) = self.scope.lookup(head) {
@@ -155,7 +157,7 @@ impl Module {
     }
 }
 
-/// What expressions see that were written in this directory.
+/// Returns the scope for expressions in files in this directory.
 pub(crate) fn in_directory(stdlib: &Scope, directory: &str) -> Scope {
     stdlib.child().with(MODULE_PATH, directory.to_value())
 }

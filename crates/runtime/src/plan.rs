@@ -1,6 +1,7 @@
-//! From a source to a plan: which blocks there are, which of them refer to which, and in which order they can
-//! be evaluated. Everything that can be wrong with a configuration by itself is found here, all at once: its
-//! structure, and its values as far as they don't depend on what components will export. Nothing is built.
+//! Turns a source into a plan: its blocks, the references between them and their evaluation order.
+//!
+//! All errors that can be detected statically are reported together. This covers the structure, and the
+//! values that do not depend on component exports. No component is built.
 
 mod blocks;
 mod cycles;
@@ -41,47 +42,47 @@ use crate::module::Module;
 use crate::setting::{Setting, erased};
 use crate::source::Source;
 
-/// What a source may use.
+/// The features available to a source.
 pub(crate) struct Rules {
-    /// The components that there are.
+    /// The available components.
     pub catalog: Catalog,
-    /// The lowest stability that may be used.
+    /// The minimum stability level that may be used.
     pub stability: Stability,
-    /// What expressions can refer to apart from components.
+    /// The names that expressions can reference in addition to components.
     pub stdlib: Scope,
 }
 
-/// What a block stands for.
+/// The kind of a block.
 #[derive(Clone, Copy)]
 pub(crate) enum Kind {
     /// A component.
     Component(&'static Registration),
     /// A config block.
     Setting(Setting),
-    /// A value that a module is given.
+    /// An argument of a module.
     Argument,
-    /// A value that a module gives.
+    /// An export of a module.
     Export,
-    /// A custom component: the nodes inside do its work.
+    /// A custom component, whose work is done by the nodes inside it.
     Custom,
-    /// Brings definitions.
+    /// An import of definitions.
     Import(Import),
-    /// Stands for its items.
+    /// A `foreach` block, which represents its items.
     Foreach,
 }
 
-/// What an `argument` or `export` holds.
+/// The value of an `argument` or `export` block.
 #[derive(Clone, Debug, PartialEq, Block)]
 pub(crate) struct Passed {
     #[syntax(required)]
     pub value: Value,
 }
 
-/// What a custom component is given: any attributes.
+/// The arguments of a custom component, which can be any attributes.
 type Attributes = BTreeMap<String, Value>;
 
 impl Kind {
-    /// What the block takes.
+    /// Returns the schema of the block's arguments.
     pub fn schema(self) -> &'static Schema {
         match self {
             Self::Component(registration) => (registration.arguments)(),
@@ -93,11 +94,11 @@ impl Kind {
         }
     }
 
-    /// Evaluates the block to arguments, which may use nothing less settled than `minimum`.
+    /// Evaluates the block to arguments, rejecting features below the stability level `minimum`.
     ///
     /// # Errors
-    /// Everything that is wrong with it; nothing, if that can't be told before awaited values are there; only
-    /// warnings, if an environment variable is not set.
+    /// Returns all errors in the block. The diagnostics are empty if the result depends on values that are
+    /// not available yet, and contain only warnings if an environment variable is unset.
     pub fn decode(
         self,
         block: &ast::Block,
@@ -114,12 +115,12 @@ impl Kind {
         }
     }
 
-    /// Whether lists show it: what only passes a value on is not there for them.
+    /// Whether the block appears in component lists. Blocks that only pass a value along do not.
     pub const fn is_shown(self) -> bool {
         matches!(self, Self::Component(_) | Self::Custom | Self::Import(_) | Self::Foreach)
     }
 
-    /// Whether what lives under a node of the other kind can go on under this one.
+    /// Whether a node of this kind can inherit the live state of a node of the `other` kind.
     pub fn continues(self, other: Self) -> bool {
         match (self, other) {
             (Self::Component(new), Self::Component(old)) => new.name == old.name,
@@ -128,83 +129,87 @@ impl Kind {
     }
 }
 
-/// A block that is to become a node of the graph.
+/// A block that will become a node of the graph.
 #[derive(Clone)]
 pub(crate) struct PlannedNode {
     /// Global ID.
     pub id: Arc<str>,
     pub kind: Kind,
     pub block: Arc<ast::Block>,
-    /// Where it stands.
+    /// The module that contains the block.
     pub module: Arc<Module>,
-    /// Whose names its expressions see: for what a module is given, those of the module around it.
+    /// The module in whose scope its expressions are evaluated. For a module argument, this is the outer
+    /// module.
     pub scope: Arc<Module>,
-    /// What its expressions refer to, in the order in which the source first does.
+    /// The nodes that its expressions reference, in order of first appearance.
     pub dependencies: Vec<Dependency>,
-    /// Dotted names in it that can't be evaluated.
+    /// The dotted names in the block that cannot be evaluated.
     broken: Vec<Arc<str>>,
-    /// Of an import or `foreach`: nothing that runs could change its arguments.
+    /// For an import or `foreach`: whether its arguments are independent of running components.
     pub is_fixed: bool,
-    /// Of an import: the text whose definitions are used.
+    /// For an import: the content whose definitions are in use.
     pub text: Option<Arc<Text>>,
-    /// Of an import: why its newest text is not the one that is used.
+    /// For an import: the reason why its newest content is not in use.
     pub refused: Option<Arc<str>>,
-    /// Of a custom component: its arguments and exports that are secrets.
+    /// For a custom component: the names of its secret arguments and exports.
     pub secrets: Option<Arc<HashSet<Arc<str>>>>,
-    /// The import that is to bring the definition of this custom component.
+    /// The import that will provide the definition of this custom component.
     pub awaits: Option<Arc<str>>,
-    /// Its arguments, if they were needed for the plan and depend on no other node.
+    /// The arguments, if planning decoded them and they depend on no other node.
     pub decoded: Option<Arc<dyn ErasedArguments>>,
-    /// What lives under its ID and goes on.
+    /// The live state inherited from the running node with the same ID.
     pub live: Option<Arc<Live>>,
-    /// With the same exports of others it has the arguments that it had in the graph that runs.
+    /// Whether the block yields the same arguments as in the running graph, given the same dependency
+    /// exports.
     pub is_unchanged: bool,
 }
 
-/// A node that another one refers to.
+/// A node that another node references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Dependency {
-    /// Its global ID.
+    /// The global ID of the referenced node.
     pub id: Arc<str>,
-    /// What it is called there.
+    /// The name that the referencing node uses for it.
     pub name: Arc<str>,
-    /// Where it is first referred to.
+    /// The position of the first reference.
     pub span: Span,
-    /// What follows the name in each reference: `["receiver"]`.
+    /// The fields after the name in each reference, such as `["receiver"]`.
     pub fields: Vec<Vec<String>>,
 }
 
-/// A structure that can be evaluated.
+/// A validated configuration that is ready for evaluation.
 pub(crate) struct Plan {
-    /// Whoever is referred to stands before whoever refers; settings first, else in order of the source.
+    /// The nodes in evaluation order: dependencies before dependants, settings first, and otherwise source
+    /// order.
     pub nodes: Vec<PlannedNode>,
     pub warnings: Diagnostics,
     /// The texts of the source and of its imports.
     pub sources: Sources,
-    /// Where secrets are written in them.
+    /// The positions of secrets in the source texts.
     pub secrets: Secrets,
 }
 
-/// What is wrong with a source, and the texts that this is about.
+/// The errors in a source, with the texts that they refer to.
 pub(crate) struct Wrong {
     pub findings: Diagnostics,
     pub sources: Sources,
-    /// The imports that were looked at.
+    /// The imports that were resolved.
     pub looked: Vec<Looked>,
 }
 
 impl Plan {
-    /// Parses and checks. Reads the files that are imported: blocks the thread.
+    /// Parses and checks a source. Blocks the thread while it reads imported files.
     ///
     /// # Errors
-    /// Everything that is wrong with it. If files don't parse, only that: the rest would be guesses.
+    /// Returns all errors in the source. If a file does not parse, only syntax errors are returned, because
+    /// further findings would be unreliable.
     pub fn of(source: &Source, rules: &Rules, known: &Known) -> Result<Self, Wrong> {
         let mut draft = Draft::of(source, rules, known).map_err(|findings| Wrong {
             findings,
             sources: source.texts().clone(),
             looked: vec![],
         })?;
-        // What else is to be told about values comes when the values do.
+        // Discard the warnings here. Evaluation reports them once the values are known.
         draft.check_values(rules.stability, &Warnings::new(), known.graph.as_deref());
         let Draft { nodes, order, told, sources, secrets, looked, .. } = draft;
         let has_errors = told.has_errors();
@@ -218,8 +223,8 @@ impl Plan {
     }
 }
 
-/// Checks a source as far as that is possible without building anything: what is wrong with it, and what
-/// should be changed though it works. `version` is the program's, for `constants.version`.
+/// Checks a source without building anything, and returns its errors and warnings. `version` is the program's
+/// version, for `constants.version`.
 #[must_use]
 pub fn validate(source: &Source, families: crate::Families, stability: Stability, version: &str) -> Findings {
     let rules = Rules::new(families, stability, version);
@@ -243,20 +248,20 @@ impl Rules {
     }
 }
 
-/// What a component asks of the API of Kubernetes.
+/// The Kubernetes API permissions that a component needs.
 pub struct Needs {
-    /// Its global ID.
+    /// The component's global ID.
     pub id: Arc<str>,
-    /// The rights.
+    /// The required permissions.
     pub permissions: Vec<Permission>,
-    /// Whether its arguments are known. If not, these are all rights that it may need.
+    /// Whether the arguments are known. If not, `permissions` covers all possible arguments.
     pub is_exact: bool,
 }
 
-/// What the components of a source ask of the API of Kubernetes. Nothing is built.
+/// Returns the Kubernetes API permissions that the components of a source need, without building them.
 ///
 /// # Errors
-/// Everything that is wrong with the source.
+/// Returns all errors in the source.
 pub fn permissions(
     source: &Source,
     families: crate::Families,
@@ -272,7 +277,7 @@ pub fn permissions(
     }
     let of_node = |(node, scope): (&PlannedNode, Scope)| {
         let Kind::Component(registration) = node.kind else { return None };
-        // Who prints this may lack variables that the collector will have.
+        // This process may lack environment variables that the deployed collector will have.
         let is_known = syntax::unset_variables(&node.block, &scope).is_empty();
         let arguments = registration.decode(&node.block, &scope, stability).ok().filter(|_| is_known);
         let permissions = registration.permissions(arguments.as_deref());
@@ -281,12 +286,12 @@ pub fn permissions(
     Ok(draft.nodes.iter().zip(scopes).filter_map(of_node).collect())
 }
 
-/// What could be read of a source, with everything that is wrong with its structure.
+/// The parsed nodes of a source and its structural errors.
 struct Draft {
     root: Arc<Module>,
-    /// In order of the source.
+    /// The nodes in source order.
     nodes: Vec<PlannedNode>,
-    /// In which they can be evaluated; no order where there are cycles.
+    /// The evaluation order. The order within a cycle is arbitrary.
     order: Vec<usize>,
     told: Told,
     sources: Sources,
@@ -315,7 +320,7 @@ impl Draft {
         Self { root, nodes, order, told, sources, secrets, looked, declares }
     }
 
-    /// Adds what is wrong with custom components that nobody uses. They are no obstacle to loading.
+    /// Reports errors in unused custom components as warnings, since they do not prevent loading.
     fn check_unused(&mut self, rules: &Rules, known: &Known) {
         let mut expansion = Expansion::new(rules, known);
         expansion.declares = std::mem::take(&mut self.declares);
@@ -326,8 +331,8 @@ impl Draft {
         self.told.add(&self.root, found.map(|found| Diagnostic { severity: Severity::Warning, ..found }));
     }
 
-    /// Decodes every block that is not as in the graph that runs, with examples in place of what components
-    /// will export. The scopes that this was done in.
+    /// Decodes every block that differs from the running graph, with placeholders for component exports.
+    /// Returns the scope that was used for each node.
     fn check_values(
         &mut self,
         minimum: Stability,
@@ -357,7 +362,7 @@ impl Draft {
             };
             let unset = syntax::unset_variables(&node.block, &scope);
             values.add(node, unset.is_empty());
-            // Wrong data costs the item that it is of, once it is evaluated.
+            // Invalid data from a component fails only its own item, when that is evaluated.
             let wrong = wrong.into_iter().filter(|_| !node.module.is_data);
             self.told.add(&node.scope, wrong.chain(unset));
             *place = scope;
@@ -377,21 +382,20 @@ fn parse(source: &Source) -> Result<(Vec<ast::File>, Diagnostics), Diagnostics> 
     if findings.has_errors() { Err(findings) } else { Ok((files, findings)) }
 }
 
-/// Local IDs; those of blocks that can't be used are there too, so that references to them are no further
-/// errors.
+/// The local IDs of a module. Unusable blocks are included, so references to them cause no further errors.
 type Ids = HashMap<Arc<str>, IdKind>;
 
-/// What an ID of the source belongs to.
+/// The kind of block that an ID names.
 enum IdKind {
     /// A component that can be referred to.
     Component(&'static Registration),
-    /// A value that the module was given.
+    /// An argument of the module.
     Argument,
     /// A custom component.
     Custom(Arc<Declare>),
     /// A custom component that is not defined yet.
     Awaited,
-    /// A block that is in error itself.
+    /// A block that has an error of its own.
     Unusable,
     /// A block that exports nothing.
     Silent,

@@ -1,6 +1,7 @@
-//! Config blocks: what configures the process rather than a component. They are nodes of the graph like
-//! components, because their expressions may refer to some, but they export nothing and have nothing that
-//! runs. Applying the log's settings belongs to the product.
+//! Config blocks, which configure the process rather than a component.
+//!
+//! They are graph nodes because their expressions may reference components, but they have no exports and no
+//! run loop. The application applies the logging settings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,11 +13,12 @@ use syntax::{
     Block, Diagnostics, FromValue, Schema, Scope, Shape, ToValue, Value, ValueError, ast, text_from_value,
 };
 
-/// The component that brings a whole configuration. Like a setting it stands once and in the root.
+/// The component that fetches a whole configuration. Like a config block, it may appear only once, in the
+/// root.
 pub(crate) const REMOTE: &str = "remotecfg";
-/// The block that says who may ask the collector's own server.
+/// The block that controls access to the collector's own HTTP server.
 pub(crate) const HTTP: &str = "http";
-/// Blocks that define something.
+/// The blocks that create definitions or modules.
 const DEFINING: &[&str] = &[
     "argument",
     "declare",
@@ -27,12 +29,12 @@ const DEFINING: &[&str] = &[
     "import.http",
     "import.string",
 ];
-/// What the names of blocks begin with that bring definitions from elsewhere.
+/// The name prefix of the blocks that import definitions.
 pub(crate) const IMPORTS: &str = "import.";
 /// Alloy's services that have no block.
 const UNCONFIGURED: &[&str] = &["cluster", "otel", "ui"];
 
-/// The config blocks that are there.
+/// The supported config blocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Setting {
     /// `logging`
@@ -46,7 +48,7 @@ pub(crate) enum Setting {
 }
 
 impl Setting {
-    /// The block with this name.
+    /// Looks up a config block by name.
     pub fn by_name(name: &str) -> Option<Self> {
         match name {
             "logging" => Some(Self::Logging),
@@ -57,7 +59,7 @@ impl Setting {
         }
     }
 
-    /// What the block takes.
+    /// Returns the schema of the block's arguments.
     pub fn schema(self) -> &'static Schema {
         match self {
             Self::Logging => LoggingConfig::schema(),
@@ -67,7 +69,7 @@ impl Setting {
         }
     }
 
-    /// What somebody who has this block has to know.
+    /// Returns a warning if the block uses a setting that has no effect.
     pub fn warning(self, block: &ast::Block) -> Option<String> {
         let without_effect = |statement: &ast::Stmt| {
             let name = match statement {
@@ -83,7 +85,7 @@ impl Setting {
     /// Evaluates the block.
     ///
     /// # Errors
-    /// Everything that is wrong with it.
+    /// Returns all errors in the block.
     pub fn decode(self, block: &ast::Block, scope: &Scope) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         match self {
             Self::Logging => erased::<LoggingConfig>(block, scope),
@@ -101,12 +103,12 @@ pub(crate) fn erased<T: Block + PartialEq + Send + Sync + 'static>(
     T::decode_component(block, scope).map(|arguments| Arc::new(arguments) as Arc<dyn ErasedArguments>)
 }
 
-/// Whether a block with this name is there for others alone: nothing is collected by it.
+/// Whether a block with this name only supports other blocks and collects no data itself.
 pub(crate) fn collects_nothing(name: &str) -> bool {
     Setting::by_name(name).is_some() || name == HTTP || DEFINING.contains(&name) && name != "foreach"
 }
 
-/// Why a block that is no component can't be had; none if the name means nothing special.
+/// Returns the reason why a reserved block name cannot be used, or `None` if the name is not reserved.
 pub(crate) fn refused(name: &str) -> Option<String> {
     if DEFINING.contains(&name) {
         return Some(format!("block {name:?} is not supported yet"));
@@ -120,53 +122,53 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     settings.into_iter().chain(DEFINING.iter().copied())
 }
 
-/// The `logging` block: how the process writes its log.
+/// The `logging` block, which configures the collector's own logs.
 #[derive(Clone, Debug, Default, PartialEq, Block)]
 pub struct LoggingConfig {
-    /// Level below which lines are dropped: `debug`, `info`, `warn` or `error`.
+    /// Minimum level of the lines that are logged: `debug`, `info`, `warn` or `error`.
     pub level: LogLevel,
-    /// Format of the lines: `logfmt` or `json`.
+    /// Format of log lines: `logfmt` or `json`.
     pub format: LogFormat,
-    /// Where lines are written.
+    /// Destination of log lines. Only `stderr` is supported.
     destination: LogDestination,
-    /// Who gets the lines as well.
+    /// Log receivers that get a copy of each line.
     pub write_to: Vec<Receiver<Logs>>,
 }
 
-/// The `livedebugging` block.
+/// The `livedebugging` block, which controls live debugging in the UI.
 #[derive(Clone, Debug, PartialEq, Block)]
 struct LiveDebugging {
-    /// Whether one can watch what passes through components. Without the block one can where only the machine
-    /// itself reaches the UI.
+    /// Whether the UI can display the data that passes through components. Without this block, live debugging
+    /// is enabled only if the UI is reachable from the local machine alone.
     enabled: bool,
 }
 
-/// What a `livedebugging` block says, if these are its arguments.
+/// Returns the `enabled` setting if these are the arguments of a `livedebugging` block.
 pub(crate) fn live_debugging(arguments: &dyn ErasedArguments) -> Option<bool> {
     arguments.as_any_ref().downcast_ref::<LiveDebugging>().map(|block| block.enabled)
 }
 
-/// The `tracing` block: where traces of the collector's own work go.
+/// The `tracing` block, which configures traces of the collector's own work.
 #[derive(Clone, Debug, PartialEq, Block)]
 pub struct TracingConfig {
-    /// Which part of the traces is kept: all from 1 on, none up to 0.
+    /// Fraction of traces to keep. A value of 1 or more keeps all traces, and 0 or less keeps none.
     #[syntax(default = 0.1)]
     pub sampling_fraction: f64,
     /// Has no effect.
     send_traceparent: bool,
-    /// Who gets them.
+    /// OpenTelemetry receivers that the traces are sent to.
     pub write_to: Vec<Receiver<Otlp>>,
     /// Has no effect.
     #[syntax(block)]
     sampler: Sampler,
 }
 
-/// What a `tracing` block says, if these are its arguments.
+/// Returns the settings if these are the arguments of a `tracing` block.
 pub(crate) fn tracing(arguments: &dyn ErasedArguments) -> Option<TracingConfig> {
     arguments.as_any_ref().downcast_ref().cloned()
 }
 
-/// Who decides which traces are kept.
+/// Custom sampler settings. Has no effect.
 #[derive(Clone, Debug, Default, PartialEq, Block)]
 struct Sampler {
     /// Has no effect.
@@ -174,7 +176,7 @@ struct Sampler {
     jaeger_remote: Option<JaegerRemote>,
 }
 
-/// A server that decides it.
+/// Jaeger remote sampling settings. Has no effect.
 #[derive(Clone, Debug, PartialEq, Block)]
 struct JaegerRemote {
     /// Has no effect.
@@ -192,10 +194,10 @@ struct JaegerRemote {
 #[derive(Clone, Debug, PartialEq, Block)]
 struct LabelStore {}
 
-/// A text of which only a few are allowed. The empty text, as unset environment variables have it, is the
-/// default.
+/// A string with a fixed set of allowed values. The empty string, which an unset environment variable
+/// produces, selects the default.
 trait Word: Copy + Default + PartialEq + 'static {
-    /// Spellings, and their meaning if it is there.
+    /// The known strings and their values. `None` marks a string that is recognized but unsupported.
     const WORDS: &'static [(&'static str, Option<Self>)];
 
     fn read(value: &Value) -> Result<Self, ValueError> {
@@ -227,7 +229,7 @@ trait Word: Copy + Default + PartialEq + 'static {
     }
 }
 
-/// From which level on lines are written.
+/// The minimum level of the lines that are logged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names are those of the levels")]
 pub enum LogLevel {
@@ -238,17 +240,17 @@ pub enum LogLevel {
     Debug,
 }
 
-/// How lines are written.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
     /// `key=value`
     #[default]
     Logfmt,
-    /// An object per line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Where lines are written; Alloy's second destination, `windows_event_log`, is not there.
+/// The destination of log lines. Alloy's `windows_event_log` is not supported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum LogDestination {
     #[default]
@@ -274,7 +276,7 @@ impl Word for LogDestination {
         &[("stderr", Some(Self::Stderr)), ("windows_event_log", None)];
 }
 
-/// The conversions of the language for types that are words.
+/// Implements the configuration value conversions for `Word` types.
 macro_rules! words {
     ($($word:ty),*) => {$(
         impl FromValue for $word {

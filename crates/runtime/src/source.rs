@@ -1,6 +1,7 @@
-//! Where a configuration comes from: a file, a directory whose `*.alloy` files are one unit, or a text.
-//! Reading checks size and encoding; parsing belongs to [`crate::plan`], noticing changes to
-//! [`crate::watching`].
+//! The source of a configuration: a file, a directory whose `*.alloy` files form one unit, or a string.
+//!
+//! Reading checks the size and encoding. [`crate::plan`] parses the source, and [`crate::watching`] detects
+//! changes.
 
 use std::fs;
 use std::io::{self, Read as _};
@@ -9,57 +10,57 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest as _, Sha256};
 use syntax::{Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Sources, Span, source_from_bytes};
 
-/// How many files of a directory are read at most: far above any configuration, so that pointing at a wrong
-/// directory fails quickly.
+/// The maximum number of files in a directory. It is far above any real configuration, and makes a wrong
+/// directory fail quickly.
 const MAX_FILES: usize = 4096;
-/// Ending of the files of a directory that belong to the configuration.
+/// The extension of configuration files in a directory.
 const ENDING: &str = "alloy";
 
-/// What is said of files that look like a part of the configuration.
+/// The warning for skipped files that look like part of the configuration.
 const NOT_LOADED: &str = "this file is not loaded: only names that end in .alloy, in lower case, are";
 
-/// What diagnostics call standard input.
+/// The name of standard input in diagnostics.
 const INPUT: &str = "<stdin>";
 
-/// A configuration as it was read, and where it can be read again.
+/// The content of a configuration and its origin, from which it can be reread.
 #[derive(Clone, Debug)]
 pub struct Source {
     origin: Origin,
-    /// File names as diagnostics show them, in the order in which the files make up the unit.
+    /// The file names as they appear in diagnostics, in load order.
     names: Vec<String>,
     texts: Sources,
     hash: String,
-    /// What is to be said about how it was found.
+    /// Warnings from locating the files.
     remarks: Diagnostics,
 }
 
 #[derive(Clone, Debug)]
 enum Origin {
-    /// Nothing to read again: a text, or what came through a pipe.
+    /// A string or a pipe, which cannot be reread.
     Once,
     File(PathBuf),
     Directory(PathBuf),
-    /// Brought by a component, which keeps what lies beside it here.
+    /// Content from a component, which stores related files in this directory.
     Elsewhere(PathBuf),
 }
 
-/// Why a configuration could not be read.
+/// An error from reading a configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
-    /// The system refuses.
+    /// An I/O error.
     #[error("could not read the configuration {}: {error}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// The system's reason.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A directory without anything to load.
+    /// The directory contains no configuration files.
     #[error("the directory {} holds no *.alloy files; name a file, or a directory that holds some{hint}", path.display())]
     Empty {
         /// The directory.
         path: PathBuf,
-        /// What may have been meant.
+        /// A hint about a file that may have been intended.
         hint: String,
     },
     /// A directory with too many files.
@@ -68,23 +69,23 @@ pub enum SourceError {
         /// The directory.
         path: PathBuf,
     },
-    /// More text than is read.
+    /// The configuration exceeds the size limit.
     #[error("the configuration {} is larger than {MAX_SOURCE_BYTES} bytes", path.display())]
     TooLarge {
         /// The file or directory.
         path: PathBuf,
     },
-    /// Not UTF-8.
+    /// The content is not valid UTF-8.
     #[error("{0}")]
     Encoding(Diagnostics),
 }
 
 impl Source {
-    /// Reads a file, or the `*.alloy` files at the top of a directory, sorted by name, as one unit. What is
-    /// no regular file (a pipe, or `-` for standard input) is read once and kept. Blocks the thread.
+    /// Reads a file, or the top-level `*.alloy` files of a directory in name order, as one unit. A pipe, or
+    /// `-` for standard input, is read once and cached. Blocks the thread.
     ///
     /// # Errors
-    /// It can't be read, is too large or not UTF-8, or a directory holds nothing to load.
+    /// Fails if the source is unreadable, too large or not UTF-8, or if a directory has no files to load.
     pub fn read(path: &Path) -> Result<Self, SourceError> {
         if path.as_os_str() == "-" {
             return Self::read_input(io::stdin().lock());
@@ -116,7 +117,7 @@ impl Source {
         Ok(Self { remarks: remarks.collect(), ..Self::new(origin, texts) })
     }
 
-    /// Reads what an import names. That is read again and again, so it can't be a pipe, which may never end.
+    /// Reads the path of an import. Pipes are rejected, because imports are reread and a pipe may never end.
     pub(crate) fn read_imported(path: &Path) -> Result<Self, SourceError> {
         let kind = fs::metadata(path).map_err(|error| io_error(path, error))?;
         if !kind.is_file() && !kind.is_dir() {
@@ -132,7 +133,8 @@ impl Source {
         Ok(Self::text(INPUT, text))
     }
 
-    /// A text with the name that diagnostics show. Reading it again yields the same.
+    /// Creates a source from a string, with the name to use in diagnostics. Rereading yields the same
+    /// content.
     #[must_use]
     pub fn text(name: impl Into<String>, text: impl Into<String>) -> Self {
         Self::new(Origin::Once, vec![(name.into(), text.into())])
@@ -144,21 +146,21 @@ impl Source {
         Self { origin, names, texts: texts.into_iter().collect(), hash, remarks: Diagnostics::new() }
     }
 
-    /// Texts that a component brings.
+    /// Creates a source from the content that a component offers.
     pub(crate) fn offered(offer: &component::Offered) -> Self {
         let origin = Origin::Elsewhere(offer.directory.clone().into());
         Self::new(origin, offer.files.clone())
     }
 
-    /// Reads the same place again. Blocks the thread.
+    /// Rereads the source from its origin. Blocks the thread.
     ///
     /// # Errors
-    /// As [`Source::read`].
+    /// See [`Source::read`].
     pub fn read_again(&self) -> Result<Self, SourceError> {
         self.path().map_or_else(|| Ok(self.clone()), Self::read)
     }
 
-    /// The file or directory; none for a text or a pipe.
+    /// Returns the file or directory, or `None` for a string or a pipe.
     #[must_use]
     pub fn path(&self) -> Option<&Path> {
         match &self.origin {
@@ -167,8 +169,7 @@ impl Source {
         }
     }
 
-    /// The directory that the configuration lies in, for the variable `module_path`; `.` for a text or a
-    /// pipe.
+    /// Returns the configuration's directory for the `module_path` variable, or `.` for a string or a pipe.
     #[must_use]
     pub fn directory(&self) -> &Path {
         let directory = match &self.origin {
@@ -179,24 +180,25 @@ impl Source {
         directory.filter(|path| !path.as_os_str().is_empty()).unwrap_or(Path::new("."))
     }
 
-    /// The texts by file name, for drawing excerpts.
+    /// Returns the texts by file name, for rendering excerpts.
     #[must_use]
     pub const fn texts(&self) -> &Sources {
         &self.texts
     }
 
-    /// SHA-256 in hexadecimal: of a single file's text, or of all names and texts.
+    /// Returns the hexadecimal SHA-256 of a single file's text, or of all names and texts if there are
+    /// several.
     #[must_use]
     pub fn hash(&self) -> &str {
         &self.hash
     }
 
-    /// What is to be said about how the configuration was found.
+    /// Returns the warnings from locating the files.
     pub(crate) const fn remarks(&self) -> &Diagnostics {
         &self.remarks
     }
 
-    /// Names and texts in the order of the unit.
+    /// Iterates over the names and texts in load order.
     pub(crate) fn files(&self) -> impl Iterator<Item = (&str, &str)> {
         self.names.iter().filter_map(|name| Some((name.as_str(), self.texts.get(name)?)))
     }
@@ -208,23 +210,23 @@ fn io_error(path: &Path, error: io::Error) -> SourceError {
 
 /// The files of a directory.
 pub struct Listed {
-    /// Those of the configuration, sorted.
+    /// The configuration files, sorted.
     pub files: Vec<PathBuf>,
-    /// Those that somebody may take for a part of it, but for the spelling of their ending.
+    /// The files that look like configuration files but have a misspelled extension.
     pub skipped: Vec<PathBuf>,
 }
 
-/// The configuration's files in a directory. Hidden ones are left out: Kubernetes and editors keep theirs
-/// there.
+/// Lists the configuration files in a directory. Hidden files are skipped, because Kubernetes and editors
+/// create them for their own use.
 ///
 /// # Errors
-/// The directory can't be read, or holds no file to load or too many.
+/// Fails if the directory cannot be read or contains no configuration files or too many.
 pub fn files_of(directory: &Path) -> Result<Listed, SourceError> {
     let (mut files, mut skipped) = (Vec::new(), Vec::new());
     for entry in fs::read_dir(directory).map_err(|error| io_error(directory, error))? {
         let path = entry.map_err(|error| io_error(directory, error))?.path();
         let hidden = path.file_name().is_none_or(|name| name.as_encoded_bytes().starts_with(b"."));
-        // `is_file` follows symbolic links, as the files of a ConfigMap are.
+        // `is_file` follows symlinks, which the files of a ConfigMap are.
         if hidden || !path.is_file() {
             continue;
         }
@@ -249,13 +251,13 @@ pub fn files_of(directory: &Path) -> Result<Listed, SourceError> {
     Ok(Listed { files, skipped })
 }
 
-/// `a.ALLOY`, and `a.alloy.txt` as Windows' editors save it without showing the second ending.
+/// Matches `a.ALLOY`, and `a.alloy.txt`, which Windows editors create while hiding the second extension.
 fn is_misnamed(path: &Path) -> bool {
     let name = path.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
     name.ends_with(".alloy") || name.ends_with(".alloy.txt")
 }
 
-/// A file's text; none if it has more than `limit` bytes.
+/// Reads a file's text, or returns `None` if it exceeds `limit` bytes.
 fn read_file(path: &Path, limit: usize) -> Result<Option<String>, SourceError> {
     text_of(path, fs::File::open(path).map_err(|error| io_error(path, error))?, limit)
 }
@@ -273,7 +275,7 @@ fn text_of(path: &Path, input: impl io::Read, limit: usize) -> Result<Option<Str
 fn hash(texts: &[(String, String)]) -> String {
     let mut hasher = Sha256::new();
     match texts {
-        // As `sha256sum` has it, so that people can compare.
+        // Match the output of `sha256sum`, so that users can compare the two.
         [(_, text)] => hasher.update(text),
         many => {
             for (name, text) in many {
@@ -288,7 +290,7 @@ fn hash(texts: &[(String, String)]) -> String {
     hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// In hexadecimal digits.
+/// Returns the hexadecimal SHA-256 of `text`.
 pub(crate) fn sha256(text: impl AsRef<[u8]>) -> String {
     Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -1,6 +1,8 @@
-//! Reloads the configuration when it changes on disk: told by the system where it can, and by looking every
-//! few seconds where it can't (network file systems, exhausted watches, a symbolic link further up that was
-//! turned elsewhere). SIGHUP and HTTP belong to the product.
+//! Reloads the configuration when it changes on disk.
+//!
+//! File system events trigger the check. Polling covers the cases without events: network file systems,
+//! exhausted watches and a retargeted symlink in a parent directory. The application handles SIGHUP and HTTP
+//! reloads.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,17 +16,16 @@ use crate::controller::{Controller, WeakController};
 use crate::error::LoadError;
 use crate::source::{Source, SourceError};
 
-/// How the watch paces itself.
+/// The timing of the watcher.
 #[derive(Clone, Copy)]
 pub(crate) struct Pace {
-    /// Editors and Kubernetes change files in several steps: a change is looked at when this long nothing
-    /// more happened …
+    /// The debounce period. Editors and Kubernetes change files in several steps.
     quiet: Duration,
-    /// … but at the latest after this time, for a directory that never rests.
+    /// The maximum debounce delay, for a directory that changes constantly.
     longest: Duration,
-    /// How often to look though nothing was told.
+    /// The polling interval, which applies even without events.
     poll: Duration,
-    /// Of which folders the system is to tell.
+    /// Returns the directories to watch for events.
     folders: fn(&Path) -> BTreeSet<PathBuf>,
 }
 
@@ -36,7 +37,7 @@ pub(crate) const PACE: Pace = Pace {
 };
 
 impl Pace {
-    /// Waits until nothing more happens.
+    /// Waits until no event has arrived for the debounce period, or until the maximum delay has passed.
     pub async fn wait_for_quiet(&self, watcher: &Watcher) {
         let end = Instant::now() + self.longest;
         while Instant::now() < end {
@@ -48,9 +49,11 @@ impl Pace {
     }
 }
 
-/// Watches the file or directory of `source` and loads it whenever its content differs from what `controller`
-/// tried to load last. Ends when the controller is shut down or its last handle dropped; at once if there is
-/// nothing to watch. A file without components never replaces one that has some.
+/// Watches the file or directory of `source`, and loads it whenever its content differs from the last attempt
+/// of `controller`. A file without components never replaces one that has some.
+///
+/// The task ends when the controller is shut down or its last handle is dropped, or immediately if there is
+/// nothing to watch.
 #[must_use]
 pub fn watch(controller: &Controller, source: &Source) -> JoinHandle<()> {
     start(controller, source, PACE)
@@ -67,7 +70,7 @@ fn start(controller: &Controller, source: &Source, pace: Pace) -> JoinHandle<()>
             empty: None,
             unreadable: None,
         };
-        // Before the task runs, so that no change in between is missed.
+        // Attach before the task runs, so that no change is missed.
         watch.attach();
         watch
     });
@@ -84,9 +87,9 @@ struct Watch {
     controller: WeakController,
     watcher: Watcher,
     pace: Pace,
-    /// Hash of a configuration that was found empty.
+    /// The hash of the configuration if the last check found an empty file.
     empty: Option<String>,
-    /// Why the configuration could not be read last time, so that it is told once.
+    /// The last read error, kept so that it is logged only once.
     unreadable: Option<String>,
 }
 
@@ -103,7 +106,7 @@ impl Watch {
         }
     }
 
-    /// Has the system tell. Done again and again, because a folder may have been replaced.
+    /// Registers the file system watches. This is repeated because a directory may have been replaced.
     fn attach(&mut self) {
         for blind in self.watcher.watch((self.pace.folders)(&self.path)) {
             tracing::debug!(directory = %blind.folder.display(), error = blind.cause, "the system does not tell of changes; looking now and then instead");
@@ -126,8 +129,9 @@ impl Watch {
         }
     }
 
-    /// A file that is being rewritten in place is empty for a moment; nobody need hear of that. One that is
-    /// found empty a second time is refused with a warning if components run.
+    /// Whether to load this content. A file that is rewritten in place is briefly empty, so an empty file is
+    /// ignored once. If it is still empty at the next check and components are running, the load is rejected
+    /// with a warning.
     fn is_believed(&mut self, source: &Source) -> bool {
         let empty = source.files().any(|(_, text)| text.trim().is_empty()).then(|| source.hash().to_owned());
         let believed = empty.is_none() || empty == self.empty;
@@ -176,8 +180,8 @@ async fn load(controller: &Controller, source: Source, path: &Path) {
     }
 }
 
-/// The directory itself, or the one of the file: the file alone would be lost when it is replaced. And the
-/// same for what it links to.
+/// Returns the directories to watch for `path` and its symlink target. A file is watched through its parent,
+/// because a watch on the file itself would be lost when it is replaced.
 pub(crate) fn folders_of(path: &Path) -> BTreeSet<PathBuf> {
     let real = path.canonicalize().ok();
     let both = [Some(path.to_owned()), real].into_iter().flatten();
@@ -199,14 +203,14 @@ mod tests {
     use std::sync::Arc;
     use tokio::runtime::Handle;
 
-    /// Told by the system alone.
+    /// Detects changes only through file system events.
     const TOLD: Pace = Pace {
         quiet: Duration::from_millis(20),
         longest: Duration::from_millis(200),
         poll: Duration::from_secs(3600),
         ..PACE
     };
-    /// By looking alone.
+    /// Detects changes only through polling.
     const POLLED: Pace = Pace { poll: Duration::from_millis(20), folders: |_| BTreeSet::new(), ..PACE };
 
     struct Watched {
@@ -216,7 +220,7 @@ mod tests {
         storage: tempfile::TempDir,
     }
 
-    /// A component that only waits for its end.
+    /// A component that does nothing until it is stopped.
     struct Idle;
 
     impl Component for Idle {
@@ -237,7 +241,7 @@ mod tests {
     static FAMILIES: &[&[Registration]] = &[&[Registration::of::<Idle>()]];
 
     impl Watched {
-        /// With a configuration in `config.alloy` of a directory, made by `prepare`.
+        /// Starts watching the configuration that `prepare` creates in a temporary directory.
         async fn start(pace: Pace, prepare: impl FnOnce(&Path) -> PathBuf) -> Self {
             let storage = tempfile::tempdir().unwrap();
             let path = prepare(storage.path());
@@ -270,7 +274,7 @@ mod tests {
             self.storage.path()
         }
 
-        /// Puts a whole file in place of `config.alloy` in one step.
+        /// Replaces `config.alloy` atomically.
         fn put(&self, text: &str) {
             let elsewhere = self.dir().join("data");
             fs::create_dir_all(&elsewhere).unwrap();
@@ -356,7 +360,7 @@ mod tests {
         let broken = watched.next().await;
         assert!(broken.error.unwrap().contains("nonsense.block"));
         assert_eq!(broken.running_hash, good);
-        // Several looks later …
+        // Wait for several polls.
         sleep(POLLED.poll * 5).await;
         assert_eq!(watched.loads.borrow().attempts, 2);
         watched.put("logging {\n}");
@@ -379,7 +383,7 @@ mod tests {
         watched.put("");
         sleep(TOLD.longest * 2).await;
         assert_eq!(watched.loads.borrow().attempts, 1);
-        // Several times, for what is told together is looked at once.
+        // Write repeatedly, because events that arrive together trigger only one check.
         while !watched.loads.has_changed().unwrap() {
             watched.put("");
             sleep(TOLD.longest).await;
@@ -417,7 +421,7 @@ mod tests {
         watched.put("");
         assert!(watched.next().await.error.unwrap().contains("config.alloy has no components any more"));
         assert_eq!(watched.controller.components().len(), 2);
-        // At once: a file that is being written may be seen empty.
+        // Replace the file atomically, because it could be seen empty during a write.
         let new = watched.dir().join("new");
         fs::write(&new, "test.idle \"a\" { }\ntest.idle \"b\" { }").unwrap();
         fs::rename(new, watched.dir().join("a.alloy")).unwrap();

@@ -1,4 +1,4 @@
-//! Notices when imported files change.
+//! Detects changes to imported files.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -16,14 +16,14 @@ use crate::import;
 use crate::source::Source;
 use crate::watching::{PACE, folders_of};
 
-/// Watches the files of imports in a task of its own, which ends with this.
+/// Watches imported files in a background task, which ends when this is dropped.
 pub(super) struct Imports {
     files: watch::Sender<Vec<Imported>>,
     changed: Arc<Notify>,
     data: Handle,
 }
 
-/// Tells a component what has become of its offer.
+/// Reports the verdict on an offer to the component that made it.
 pub(super) fn say(node: &Node, verdict: Verdict) {
     if let Some(offered) = node.live.exports().and_then(|exports| import::offered(&exports)) {
         offered.verdict.send_replace(verdict);
@@ -34,11 +34,11 @@ pub(super) fn say(node: &Node, verdict: Verdict) {
 #[derive(Clone)]
 struct Imported {
     path: PathBuf,
-    /// How often to look though nothing was told.
+    /// The polling interval, which applies even without file system events.
     every: Duration,
-    /// Of the text in use.
+    /// The hash of the content in use.
     hash: String,
-    /// What lies there can't be used.
+    /// Whether the content on disk was rejected.
     is_refused: bool,
 }
 
@@ -52,7 +52,7 @@ impl Imports {
         Self { files, changed, data: data.clone() }
     }
 
-    /// Watches the files of this graph from now on.
+    /// Replaces the watched files with those of this graph.
     pub fn watch(&self, graph: &Graph) {
         let imported = graph.nodes().iter().filter_map(|node| {
             let text = node.text.as_ref()?;
@@ -62,11 +62,11 @@ impl Imports {
         self.files.send_replace(imported.collect());
     }
 
-    /// Tells components what has become of the texts that they offer, and keeps what runs. `failed` says of
-    /// whose something can't be built.
+    /// Reports a verdict to each component that offers definitions, and stores the definitions in use on
+    /// disk. `failed` contains the build error for each import whose content failed to build.
     pub fn judge(&self, graph: &Graph, storage: &Path, failed: &HashMap<Arc<str>, String>) {
         for node in graph.nodes().iter().filter(|node| node.is_offering()) {
-            // A text with something that can't be built runs as far as it can.
+            // If some components of a module fail to build, the others still run.
             let failed = failed.get(&node.id);
             if let Some(reason) = node.refused.as_deref().or(failed.map(|reason| &**reason)) {
                 say(node, Verdict::Refused(reason.to_owned()));
@@ -74,7 +74,7 @@ impl Imports {
             if node.refused.is_some() {
                 continue;
             }
-            // Without exports the text is what was kept, and later ones have not been planned with.
+            // Without exports, the stored copy is in use. Offers newer than the plan have no verdict yet.
             let offered = node.live.exports().and_then(|exports| import::offered(&exports));
             let is_used = |offered: &Arc<Offered>| {
                 *offered.verdict.borrow() != Verdict::Adopted
@@ -99,7 +99,7 @@ impl Imports {
         }
     }
 
-    /// Waits until one has changed. Cancel-safe.
+    /// Waits until an imported file has changed. Cancel-safe.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }
@@ -108,7 +108,7 @@ impl Imports {
 struct Look {
     files: watch::Receiver<Vec<Imported>>,
     watcher: Watcher,
-    /// Hashes of what was looked at last, usable or not.
+    /// The hash of each file's last seen content, usable or not.
     seen: HashMap<PathBuf, String>,
     data: Handle,
 }
@@ -117,12 +117,13 @@ impl Look {
     async fn run(mut self, changed: Arc<Notify>) {
         let mut looked_at = Instant::now();
         let mut files: Vec<Imported> = Vec::new();
-        self.files.mark_changed(); // so that the first list is one
+        self.files.mark_changed(); // treat the initial list as a change
         loop {
             let poll = files.iter().map(|file| file.every).min();
             let next = looked_at + poll.unwrap_or(Duration::from_secs(3600));
             tokio::select! {
-                // Only then: what was seen since may be the text in use once more, which is a change as well.
+                // Attach only when the list changes. A file may since have reverted to the content in use,
+                // which also counts as a change.
                 changed = self.files.changed() => match changed {
                     Ok(()) => {
                         files = self.files.borrow_and_update().clone();
@@ -142,7 +143,7 @@ impl Look {
         }
     }
 
-    /// Whether one has to be looked at now.
+    /// Watches a new list of files, and returns whether one must be checked immediately.
     fn attach(&mut self, files: &[Imported]) -> bool {
         let mut is_unknown = false;
         self.seen.retain(|path, _| files.iter().any(|file| file.path == *path));
@@ -150,7 +151,7 @@ impl Look {
             if !is_refused {
                 self.seen.insert(path.clone(), hash.clone());
             } else if self.seen.get(path) == Some(hash) {
-                // A reload has found the new text before this did: what lies there now is not known.
+                // A reload read the new content before this task did, so the current content is unknown.
                 self.seen.remove(path);
                 is_unknown = true;
             }
@@ -164,7 +165,7 @@ impl Look {
 
     async fn has_changed(&mut self, files: Vec<Imported>) -> bool {
         let read = |file: Imported| {
-            // What can't be read is a change as well.
+            // A file that becomes unreadable also counts as changed.
             let hash =
                 Source::read_imported(&file.path).map(|source| source.hash().to_owned()).unwrap_or_default();
             (file.path, hash)

@@ -1,4 +1,4 @@
-//! Loads a configuration: plan, evaluation, and the change from the old graph to the new one.
+//! Loads a configuration: plans it, evaluates it and switches from the old graph to the new one.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -23,7 +23,8 @@ use crate::plan::{Kind, Plan, PlannedNode};
 use crate::setting::{LoggingConfig, Setting};
 use crate::source::{Source, SourceError};
 
-/// How long what is new waits for what is removed and might hold the same thing: a port, a folder.
+/// How long new components wait for removed ones that may hold the same resource, such as a port or
+/// directory.
 const HANDOVER: Duration = Duration::from_secs(5);
 
 impl Engine {
@@ -49,7 +50,7 @@ impl Engine {
         });
     }
 
-    /// Loads a source and notes how that went.
+    /// Loads a source and records the outcome.
     pub(super) async fn load(&mut self, source: Source, asker: Asker) -> Result<LoadReport, LoadError> {
         self.shared.metrics.evaluating.set(1.0);
         self.settle().await;
@@ -70,7 +71,7 @@ impl Engine {
         outcome
     }
 
-    /// Loads what runs with its newest definitions and items.
+    /// Reloads the running source with its newest imported definitions and `foreach` items.
     pub(super) async fn reshape(&mut self) {
         let changed = std::mem::take(&mut self.reshaped);
         let Some(source) = self.running.clone() else { return };
@@ -96,7 +97,7 @@ impl Engine {
         }
     }
 
-    /// What the last load had to complain of in the configuration that runs is over.
+    /// Clears the error of the last load, if it applied to the running configuration.
     fn note_mended(&self) {
         let is_mended = self.shared.status.send_if_modified(|status| {
             let is_running = status.attempted_hash.is_some() && status.attempted_hash == status.running_hash;
@@ -144,7 +145,7 @@ impl Engine {
         let may_have_freed = removes || updated > unapplied.len();
         warnings.extend(unapplied);
         if may_have_freed && warnings.has_errors() && Instant::now() < deadline {
-            // What was removed or updated may have held what another component needs, such as a port.
+            // A removed or updated component may have held a resource that another one needs, such as a port.
             warnings = planned;
             warnings.extend(self.evaluate_again(graph).await?);
             warnings.extend(self.confirm(deadline).await);
@@ -169,7 +170,7 @@ impl Engine {
         Ok(findings)
     }
 
-    /// Starts what was built, and hands out new arguments.
+    /// Starts the newly built components and delivers new arguments to the others.
     fn start(&self, graph: &Graph, updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>) {
         for node in graph.components() {
             node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
@@ -179,9 +180,10 @@ impl Engine {
         }
     }
 
-    /// A file that is still there, but whose components are gone, and not to another file.
+    /// Returns a file that still exists but has lost all of its components, unless they moved to another
+    /// file.
     fn emptied(&self, source: &Source, nodes: &[PlannedNode]) -> Option<String> {
-        // Those that stand in the configuration itself: what is inside of custom ones may be of a library.
+        // Count only top-level blocks, because those inside custom components may come from a library.
         let stands_there = |kind: Kind, module: &Module| {
             matches!(kind, Kind::Component(_) | Kind::Custom | Kind::Foreach) && module.id().is_empty()
         };
@@ -198,17 +200,17 @@ impl Engine {
         self.graph.nodes().iter().find(is_gone).map(|node| node.block.file().to_string())
     }
 
-    /// Does blocking work beside the data path.
+    /// Runs blocking work outside the data path.
     pub(super) async fn beside<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, LoadError> {
-        // It does not panic; an error means that the data runtime ends.
+        // The work does not panic, so an error means that the data runtime is shutting down.
         self.data.spawn_blocking(work).await.map_err(|_| LoadError::Stopped)
     }
 
-    /// A component that was removed and is wanted again may still be finishing: two under one ID must not run
-    /// at once.
+    /// Waits for removed components whose IDs are in use again, because two instances with the same ID must
+    /// not run concurrently.
     async fn make_way_for(&mut self, nodes: &[PlannedNode]) {
         self.removed.retain(|removed| !removed.drain.is_finished());
         let wanted = |node: &&Arc<Node>| nodes.iter().any(|new| new.id == node.id);
@@ -231,9 +233,9 @@ impl Engine {
         .await;
     }
 
-    /// Makes `graph` the one that runs. Removed components that nothing refers to stop first, so that what
-    /// they hold (a port) is free for what is new; those that others send to stop last, when nobody sends to
-    /// them any more.
+    /// Makes `graph` the running graph. Removed components without dependants stop first, which frees their
+    /// resources, such as ports, for new components. Removed components that receive data stop last, once no
+    /// sender references them.
     async fn adopt(
         &mut self,
         graph: Arc<Graph>,
@@ -252,11 +254,11 @@ impl Engine {
         }
         self.start(&graph, updates);
         drop(open_gate);
-        // Many thousand nodes take their time, for which nobody has to wait.
+        // Dropping thousands of nodes is slow, so do it in the background.
         self.data.spawn_blocking(move || drop(old));
     }
 
-    /// Stops components in the background; a gate that is dropped is open.
+    /// Stops components in the background. Dropping the gate's sender opens the gate.
     fn remove(&mut self, nodes: Vec<Arc<Node>>, gate: oneshot::Receiver<()>) {
         if nodes.is_empty() {
             return;

@@ -1,4 +1,4 @@
-//! Plans a source so that no text from elsewhere can stop what does not depend on it.
+//! Plans a source so that a broken import cannot block the components that do not depend on it.
 
 use std::sync::Arc;
 
@@ -10,14 +10,14 @@ use crate::graph::Graph;
 use crate::plan::{Choice, Known, Looked, Plan, Rules, Wrong};
 use crate::source::Source;
 
-/// A plan, and why some of its imports don't have their newest text.
+/// A plan, and the findings that explain why some imports do not use their newest content.
 pub(super) struct Planned {
     pub plan: Plan,
     pub refused: Option<Findings>,
 }
 
 impl Engine {
-    /// Plans a source with the newest texts of its imports, as far as these can be used.
+    /// Plans a source with the newest usable content of each import.
     pub(super) async fn plan(&self, source: &Source) -> Result<Planned, LoadError> {
         let (rules, source, graph) = (self.rules.clone(), source.clone(), self.graph.clone());
         let known = Known {
@@ -30,7 +30,7 @@ impl Engine {
             LoadError::Rejected(Findings { diagnostics: wrong.findings, sources: wrong.sources })
         })?;
         if self.running.is_none() {
-            // What a server has sent earlier is no reason not to start.
+            // Content that was cached from a server must not prevent startup.
             let findings = planned.refused.take().map(|refused| refused.diagnostics).unwrap_or_default();
             let as_warning = |finding| Diagnostic { severity: Severity::Warning, ..finding };
             planned.plan.warnings.extend(findings.into_iter().map(as_warning));
@@ -53,7 +53,7 @@ fn plan(source: &Source, rules: &Rules, graph: &Graph, mut known: Known) -> Resu
     let last = |(looked, instead): &(&Looked, Vec<Choice>)| Some((looked.id.clone(), *instead.last()?));
     known.choices = suspects.iter().filter_map(last).collect();
     let Ok(mut plan) = Plan::of(source, rules, &known) else { return Err(wrong) };
-    // Each gets the best that goes together with the others.
+    // Give each import the newest content that is compatible with the others.
     for (looked, instead) in &suspects {
         let worst = known.choices.get(&looked.id).copied().unwrap_or_default();
         let better =
@@ -84,7 +84,8 @@ fn plan(source: &Source, rules: &Rules, graph: &Graph, mut known: Known) -> Resu
     Ok(Planned { plan, refused })
 }
 
-/// What an import can have in place of its newest text, the best first: nothing if that is what ran before.
+/// Returns the fallbacks for an import's newest content, best first. There are none if that content is
+/// already running.
 fn instead(looked: &Looked, graph: &Graph) -> Vec<Choice> {
     let running = graph.get(&looked.id).and_then(|node| node.text.as_ref());
     let is_new = running.map(|text| &text.hash) != looked.hash.as_ref();

@@ -1,5 +1,4 @@
-//! Changed exports travel through the graph: whoever refers to them is evaluated again, and what that changes
-//! goes on from there.
+//! Propagates changed exports through the graph by reevaluating their dependants, transitively.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -11,25 +10,25 @@ use tokio::task::{Id, JoinError, JoinSet};
 use super::Engine;
 use crate::evaluate::{Evaluated, Occasion};
 
-/// Evaluations that run at once at most: more than one, so that slow ones don't hold up the rest, but not so
-/// many that they take the processors from the data path.
+/// The maximum number of concurrent evaluations. Several are allowed so that a slow one does not block the
+/// rest, but few enough to leave CPU time for the data path.
 const PARALLEL: usize = 4;
 
-/// Evaluations that are due and those that run. Positions are those of the evaluation order.
+/// The pending and running evaluations. Nodes are identified by their position in the evaluation order.
 #[derive(Default)]
 pub(super) struct Propagation {
-    /// Nodes that are due, and since when. At most one entry per node, however often it becomes due.
+    /// The nodes that need evaluation, and since when. Repeated changes share one entry.
     due: BTreeMap<usize, Instant>,
-    /// One per node at most: evaluations of one node must not overtake each other.
+    /// The running evaluations. Each node has at most one, so its results cannot be reordered.
     running: HashMap<Id, usize>,
     jobs: JoinSet<Evaluated>,
 }
 
-/// An evaluation that ended.
+/// A completed evaluation.
 pub(super) type Done = Result<(Id, Evaluated), JoinError>;
 
 impl Propagation {
-    /// The next evaluation that ends; none if none runs.
+    /// Waits for the next evaluation to complete. Returns `None` if none is running.
     pub async fn next(&mut self) -> Option<Done> {
         self.jobs.join_next_with_id().await
     }
@@ -39,12 +38,13 @@ impl Propagation {
         self.due.is_empty() && self.running.is_empty()
     }
 
-    /// Forgets what is due: everything was evaluated.
+    /// Clears the pending evaluations after the whole graph has been evaluated.
     pub fn clear(&mut self) {
         self.due.clear();
     }
 
-    /// Takes what can be evaluated now: what has been due longest, so that nobody starves.
+    /// Takes the next node that can be evaluated. The one that has waited longest goes first, to prevent
+    /// starvation.
     fn start(&mut self) -> Option<(usize, Instant)> {
         if self.running.len() >= PARALLEL {
             return None;
@@ -60,7 +60,7 @@ impl Propagation {
 }
 
 impl Engine {
-    /// Notes whom changed exports concern.
+    /// Queues the dependants of all changed exports for evaluation.
     pub(super) fn take_changes(&mut self) {
         for id in self.evaluator.changes.take() {
             self.exports_changed(&id);
@@ -85,13 +85,13 @@ impl Engine {
         }
     }
 
-    /// Starts as many of the evaluations that are due as may run at once.
+    /// Starts pending evaluations up to the concurrency limit.
     pub(super) fn dispatch(&mut self) {
         while let Some((position, since)) = self.propagation.start() {
             let Some(node) = self.graph.nodes().get(position).cloned() else { continue };
             self.shared.metrics.waited(since.elapsed());
             let (evaluator, graph) = (self.evaluator.clone(), self.graph.clone());
-            // Warnings were told when the configuration was loaded.
+            // Warnings were already reported when the configuration was loaded.
             let evaluate = move || evaluator.evaluate(&graph, &node, Occasion::Exports, &Warnings::new());
             let job = self.propagation.jobs.spawn_blocking_on(evaluate, &self.data);
             self.propagation.running.insert(job.id(), position);
@@ -100,11 +100,11 @@ impl Engine {
         self.shared.metrics.evaluating.set(f64::from(u8::from(!self.propagation.running.is_empty())));
     }
 
-    /// Carries out what an evaluation yielded. Returns the node's ID and the findings of the evaluation.
+    /// Applies the result of an evaluation. Returns the node's ID and the evaluation's findings.
     pub(super) fn finish(&mut self, done: Done) -> Option<(Arc<str>, Diagnostics)> {
         let (id, evaluated) = match done {
             Ok((id, evaluated)) => (id, Some(evaluated)),
-            // Only when the data runtime ends: panics are caught where they happen.
+            // This happens only when the data runtime shuts down, because evaluations catch their own panics.
             Err(error) => (error.id(), None),
         };
         let node = self
@@ -131,7 +131,8 @@ impl Engine {
                 // A failed component is restarted with its last good arguments despite the error.
                 let is_restarted = node.live.control().is_some() && node.live.task().is_none();
                 node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
-                // Whoever waited for it is to name it, and not what it waited for itself.
+                // Reevaluate the dependants, so that they report this node instead of the one it was waiting
+                // for.
                 if is_restarted || node.live.exports().is_none() {
                     self.exports_changed(&node.id);
                 }
@@ -141,7 +142,7 @@ impl Engine {
         Some((node.id.clone(), findings))
     }
 
-    /// Waits until no evaluation runs; none is started.
+    /// Waits for the running evaluations to complete, without starting new ones.
     pub(super) async fn settle(&mut self) {
         while let Some(done) = self.propagation.next().await {
             self.finish(done);

@@ -1,4 +1,5 @@
-//! Keeps the text that was adopted last, so that a start without network runs what ran before.
+//! Caches the last accepted content on disk, so that a start without network access runs the same definitions
+//! as before.
 //!
 //! The file is a JSON object with the fields `arguments` (see [`key`]), `directory`, `files` (pairs of name
 //! and text) and `sha256`, the hash of the JSON array of the other three. Earlier versions omit `sha256`.
@@ -11,19 +12,19 @@ use std::path::Path;
 use component::{ErasedArguments, Offered};
 use serde_json::{Value as Json, json};
 
-/// In the folder of the component that brought the text.
+/// The name of the cache file in the import component's data directory.
 const FILE: &str = "definitions.json";
 /// The name of the last file that was found to be corrupt.
 const CORRUPT: &str = "definitions.corrupt";
 
-/// By which one sees whether arguments are those of before, without the secrets in them.
+/// Returns a hash that identifies the arguments, excluding their secrets.
 pub(crate) fn key(arguments: &dyn ErasedArguments) -> String {
     let text: String = arguments.to_body().iter().map(ToString::to_string).collect();
     crate::source::sha256(text)
 }
 
-/// Writes an adopted text, and the key of the arguments that have brought it. It may hold secrets: nobody
-/// else can read it.
+/// Writes accepted content and the key of the arguments that it was fetched with. The content may contain
+/// secrets, so only the owner can read the file.
 pub(crate) fn write(folder: &Path, offered: &Offered, key: &str) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     let next = folder.join("definitions.next");

@@ -1,4 +1,4 @@
-//! Sorts the blocks of a body into components, settings, custom components and what is none of them.
+//! Classifies the blocks of a body as components, settings, custom components or invalid blocks.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use super::{IdKind, Ids, Kind, Rules};
 use crate::alloy;
 use crate::setting::{self, Setting};
 
-/// For a program that was built to be tried.
+/// The help text for unknown components in the reduced demo build.
 const PART: &str = "this program was built with the components for scraping alone; without --no-default-features it has the others";
 
-/// What a body is of.
+/// The context of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
     /// The configuration itself.
@@ -23,28 +23,28 @@ pub(super) enum Place {
     Custom,
     /// An item of `foreach`.
     Item,
-    /// A text that was imported.
+    /// Imported content.
     Import,
-    /// What `remotecfg` brought.
+    /// The configuration that `remotecfg` fetched.
     Remote,
 }
 
-/// The blocks of a body, sorted.
+/// The blocks of a body, by class.
 #[derive(Default)]
 pub(super) struct Sorted {
-    /// Those that are nodes by themselves.
+    /// The blocks that map directly to nodes.
     pub nodes: Vec<(Arc<str>, Kind, Arc<Block>)>,
-    /// Custom components, with what was defined around them.
+    /// Custom components, each with the definitions that are visible to it.
     pub customs: Vec<(Arc<Block>, Arc<Declare>, Arc<Definitions>)>,
-    /// Custom components whose import has no text yet, with its ID.
+    /// Custom components whose import has no content yet, each with the import's ID.
     pub awaiting: Vec<(Arc<Block>, Arc<str>)>,
     pub items: Vec<Arc<Block>>,
-    /// Those that can't be used, but whose expressions can be checked.
+    /// Unusable blocks whose expressions can still be checked.
     pub unusable: Vec<Arc<Block>>,
     pub ids: Ids,
 }
 
-/// The blocks of bodies that are one unit. Only blocks may stand there.
+/// Collects the blocks of bodies that form one unit. Top-level attributes are errors.
 pub(super) fn of(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block>> {
     let mut blocks = Vec::new();
     for statement in bodies.into_iter().flat_map(|body| body.statements) {
@@ -60,7 +60,7 @@ pub(super) fn of(bodies: Vec<Body>, findings: &mut Diagnostics) -> Vec<Arc<Block
     blocks
 }
 
-/// Sorts blocks.
+/// Classifies blocks.
 pub(super) fn sort(
     blocks: Vec<Arc<Block>>,
     place: Place,
@@ -84,18 +84,18 @@ struct Sorting<'a> {
     sorted: Sorted,
 }
 
-/// What a block turned out to be.
+/// The class of a block.
 enum Sort {
     Node(Kind),
     Custom(Arc<Declare>, Arc<Definitions>),
     Awaiting(Arc<str>),
-    /// What `foreach` makes its items of.
+    /// A `foreach` block.
     Items,
-    /// Defines something; read already.
+    /// A definition, which has already been processed.
     Definition,
-    /// In error, but its expressions follow the rules of components.
+    /// An invalid block whose expressions follow the rules for components.
     Unusable,
-    /// Its feature is not there, or not here; what is inside has a scope of its own.
+    /// A block that is unsupported or not allowed here. Its body has its own scope and is not checked.
     Foreign,
 }
 
@@ -117,7 +117,7 @@ impl Sorting<'_> {
         };
         self.sorted.ids.insert(id.clone(), kind);
         match sort {
-            // Who uses the module says what its value is.
+            // An argument's value comes from the block that instantiates the module.
             Sort::Node(Kind::Argument) | Sort::Definition | Sort::Foreign => {}
             Sort::Node(kind) => self.sorted.nodes.push((id, kind, block)),
             Sort::Custom(declare, home) => self.sorted.customs.push((block, declare, home)),
@@ -191,7 +191,7 @@ impl Sorting<'_> {
         self.once(name, block).unwrap_or(Sort::Node(Kind::Setting(setting)))
     }
 
-    /// Refuses what may stand only in the root, and without a label.
+    /// Rejects a root-only block that is inside a module or has a label.
     fn once(&mut self, name: &str, block: &Block) -> Option<Sort> {
         let wrong = if self.place != Place::Root {
             format!("{name} block not allowed inside a module")
@@ -240,7 +240,7 @@ impl Sorting<'_> {
             let mut known: Vec<&str> = self.rules.catalog.names().chain(setting::names()).collect();
             known.extend(defined.iter().map(String::as_str));
             let near = nearest(known.into_iter().map(|known| (name, known)));
-            // The nearest name may be that of another component which was left out too.
+            // In the reduced build, the closest name may belong to another component that was also left out.
             let help = if cfg!(feature = "all") { near } else { Some(PART.to_owned()) };
             self.error(block, format!("cannot find the definition of component name {name:?}"), help);
             return Sort::Unusable;
@@ -252,7 +252,7 @@ impl Sorting<'_> {
             self.error(block, reason, None);
             return Sort::Unusable;
         }
-        // Names of components have a dot.
+        // A name without a dot is a singleton block, such as `remotecfg`.
         if !name.contains('.') {
             return self.once(name, block).unwrap_or(Sort::Node(Kind::Component(registration)));
         }
@@ -264,7 +264,7 @@ impl Sorting<'_> {
         Sort::Node(Kind::Component(registration))
     }
 
-    /// A component whose name begins like something of the standard library wins over it.
+    /// Warns if a component's name shadows a name in the standard library.
     fn warn_of_shadow(&mut self, block: &Block) {
         if let Some(head) = block.name.first().filter(|head| stdlib::is_name(&head.name)) {
             let message = format!("component {} shadows {} of the standard library", block.id(), head.name);

@@ -1,5 +1,5 @@
-//! The order in which nodes can be evaluated, and the cycles in which they can't: strongly connected
-//! components after Tarjan, which come out with whoever is referred to before whoever refers.
+//! Computes the evaluation order and detects cycles with Tarjan's algorithm, which yields strongly connected
+//! components with dependencies before their dependants.
 
 use std::cell::LazyCell;
 use std::collections::HashMap;
@@ -9,11 +9,11 @@ use syntax::{Diagnostic, Diagnostics};
 
 use super::{Dependency, Kind, PlannedNode};
 
-/// How many references of a cycle are spelled out.
+/// The maximum number of references that are listed for a cycle.
 const MAX_SHOWN: usize = 8;
 
-/// The evaluation order: dependencies first, settings before components, else as in the source. Notes every
-/// cycle; the order of its members means nothing.
+/// Returns the evaluation order: dependencies first, settings before components, and otherwise source order.
+/// Reports every cycle. The order within a cycle is arbitrary.
 pub(super) fn order(nodes: &[PlannedNode], findings: &mut Diagnostics) -> Vec<usize> {
     let index = LazyCell::new(|| {
         nodes.iter().enumerate().map(|(index, node)| (&node.id, index)).collect::<HashMap<&Arc<str>, usize>>()
@@ -35,7 +35,7 @@ pub(super) fn order(nodes: &[PlannedNode], findings: &mut Diagnostics) -> Vec<us
     groups.into_iter().flatten().collect()
 }
 
-/// What is to be said about a strongly connected component.
+/// Returns the diagnostics for a strongly connected component.
 fn complaints(nodes: &[PlannedNode], group: &[usize]) -> Vec<Diagnostic> {
     let mut sorted = group.to_vec();
     sorted.sort_unstable();
@@ -77,8 +77,7 @@ fn cycle(members: &[&PlannedNode]) -> Option<Diagnostic> {
     )
 }
 
-/// Tarjan's search with its recursion spelled out: a chain of references may be longer than the stack is
-/// deep.
+/// An iterative version of Tarjan's algorithm, because a long chain of references could overflow the stack.
 struct Search<'a> {
     edges: &'a [Vec<usize>],
     state: Vec<State>,
@@ -90,9 +89,9 @@ struct Search<'a> {
 
 #[derive(Clone, Copy, Default)]
 struct State {
-    /// When the node was entered, from 1; 0 if it was not.
+    /// The one-based visit index, or 0 if the node has not been visited.
     entered: usize,
-    /// The earliest open node that can be reached.
+    /// The lowest visit index of a reachable open node.
     lowest: usize,
     open: bool,
 }
@@ -116,7 +115,7 @@ impl<'a> Search<'a> {
 
     fn visit(&mut self, root: usize) {
         self.enter(root);
-        // Each node on the way with the number of its edges that were followed.
+        // Each node on the current path, with the number of its edges that have been followed.
         let mut way = vec![(root, 0)];
         while let Some((node, followed)) = way.last_mut() {
             let node = *node;

@@ -1,5 +1,4 @@
-//! What blocks may be called beyond the components of the catalogue: the custom components that `declare`
-//! defines, where they are visible from.
+//! The custom components that `declare` blocks define, and the scopes in which they are visible.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,54 +7,54 @@ use std::sync::{Arc, OnceLock};
 use syntax::ast::{Block, Expr};
 use syntax::{Diagnostics, Scope, Value};
 
-/// The definitions of one text or template. Names are looked for from inside outwards.
+/// The definitions of one source or template. Names are resolved from the innermost scope outwards.
 pub(super) struct Definitions {
     pub outer: Option<Arc<Definitions>>,
-    /// What expressions see that were written there.
+    /// The scope for expressions in these definitions.
     pub scope: Scope,
-    /// The component that has brought the text.
+    /// The component that fetched the content.
     pub origin: Option<Arc<str>>,
     pub declares: HashMap<Arc<str>, Arc<Declare>>,
-    /// By label.
+    /// The imports by label.
     pub imports: HashMap<Arc<str>, Import>,
 }
 
-/// What an import brings.
+/// The definitions from an import.
 pub(super) struct Import {
-    /// The node that stands for it.
+    /// The ID of the import's node.
     pub id: Arc<str>,
-    /// None before there is a text.
+    /// `None` until the import has content.
     pub definitions: Option<Arc<Definitions>>,
 }
 
-/// A custom component.
+/// The definition of a custom component.
 pub(super) struct Declare {
     pub block: Arc<Block>,
     pub arguments: Vec<Argument>,
     pub exports: Vec<Arc<str>>,
     is_used: AtomicBool,
     pub secrets: OnceLock<Arc<HashSet<Arc<str>>>>,
-    /// While it is found out which arguments are secrets.
+    /// Guards against recursion while the secret arguments are being determined.
     pub is_looked_at: AtomicBool,
 }
 
-/// What a custom component takes.
+/// A declared argument of a custom component.
 pub(super) struct Argument {
     pub name: Arc<str>,
-    /// The value of those that may be left out; none means null.
+    /// The default of an optional argument. `None` means null.
     pub default: Option<Expr>,
     pub is_optional: bool,
 }
 
-/// Who is called by a block's name.
+/// The result of resolving a block name.
 pub(super) enum Found {
-    /// A custom component, and what was defined around it.
+    /// A custom component, and the definitions that are visible to it.
     Declare(Arc<Declare>, Arc<Definitions>),
-    /// It comes with this import, whose text is not there yet.
+    /// The name belongs to this import, which has no content yet.
     Awaited(Arc<str>),
-    /// The import has no such component, but these.
+    /// The import does not define the name. Contains the names that it does define.
     Missing(Vec<Arc<str>>),
-    /// Nobody here.
+    /// The name is not a custom component.
     Nobody,
 }
 
@@ -78,7 +77,7 @@ impl Definitions {
         }
     }
 
-    /// The names of all custom components that can be seen from here.
+    /// Returns the names of all custom components that are visible in this scope.
     pub fn names(&self) -> Vec<String> {
         let own = self.declares.keys().map(ToString::to_string);
         let brought = self.imports.iter().flat_map(|(label, import)| {
@@ -99,7 +98,7 @@ struct ArgumentConfig {
 }
 
 impl Declare {
-    /// Reads what a `declare` block takes and gives.
+    /// Parses the arguments and exports of a `declare` block.
     pub fn of(block: Arc<Block>, scope: &Scope, findings: &mut Diagnostics) -> Self {
         let (mut arguments, mut exports): (Vec<Argument>, Vec<Arc<str>>) = (Vec::new(), Vec::new());
         for inner in block.body.blocks() {
@@ -114,7 +113,7 @@ impl Declare {
         Self { block, arguments, exports, is_used, secrets, is_looked_at }
     }
 
-    /// Notes that a block is called by its name.
+    /// Marks the definition as used.
     pub fn uses(&self) {
         self.is_used.store(true, Ordering::Relaxed);
     }
@@ -126,7 +125,7 @@ impl Declare {
 
 impl Argument {
     fn of(name: Arc<str>, block: &Block, scope: &Scope, findings: &mut Diagnostics) -> Self {
-        // The default is evaluated where it is needed, and may need more than there is here.
+        // The default is evaluated on use, because it may reference names that are not in this scope.
         let is_default = |attribute: &&syntax::ast::Attribute| &*attribute.name.name == "default";
         let default = block.body.attributes().find(is_default).map(|attribute| attribute.value.clone());
         let mut rest = block.clone();

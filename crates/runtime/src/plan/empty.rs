@@ -1,11 +1,11 @@
-//! Configurations without components: they load, and nothing is collected. Mostly nobody meant that.
+//! Warns about configurations without components. They load but collect nothing, which is rarely intended.
 
 use syntax::ast::{Comment, File};
 use syntax::{Diagnostic, Span};
 
 use crate::setting;
 
-/// What to say if no block of the files can be a component.
+/// Returns a warning if no block in the files can be a component.
 pub(super) fn warning(files: &[File]) -> Option<Diagnostic> {
     let first = files.first()?;
     if files
@@ -30,7 +30,7 @@ pub(super) fn warning(files: &[File]) -> Option<Diagnostic> {
     })
 }
 
-/// A single line in which somebody may have written more than a note.
+/// Whether a line comment appears to contain blocks, as when a file has lost its line breaks.
 fn holds_blocks(comment: &Comment) -> bool {
     let text = &comment.text;
     !text.starts_with("/*") && text.contains('{') && text.contains('}') && text.contains('=')

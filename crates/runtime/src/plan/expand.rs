@@ -1,5 +1,5 @@
-//! From the bodies of a configuration to nodes: custom components and the items of `foreach` become modules,
-//! whose blocks are nodes like all others, under longer IDs.
+//! Expands the bodies of a configuration into nodes. Custom components and `foreach` items become modules,
+//! whose blocks are ordinary nodes with longer IDs.
 
 mod items;
 
@@ -21,9 +21,9 @@ use crate::import::{self, Text, Unreadable};
 use crate::module::{self, Module};
 use crate::setting::REMOTE;
 
-/// How deep modules may stand in each other.
+/// The maximum nesting depth of modules.
 const MAX_DEPTH: usize = 32;
-/// How many nodes a configuration may have, and how many modules.
+/// The maximum number of nodes in a configuration, and also of modules.
 const MAX_NODES: usize = 100_000;
 
 /// The expansion of a configuration.
@@ -31,49 +31,49 @@ pub(super) struct Expansion<'a> {
     rules: &'a Rules,
     known: &'a Known,
     pub told: Told,
-    /// In order of the source.
+    /// The nodes in source order.
     pub nodes: Vec<PlannedNode>,
     /// Imported texts.
     pub sources: Sources,
-    /// Where secrets are written, by file.
+    /// The positions of secrets, by file.
     pub secrets: Secrets,
-    /// The imports that were looked at.
+    /// The imports that were resolved.
     pub looked: Vec<Looked>,
     /// Every custom component that was defined.
     pub declares: Vec<Defined>,
-    /// The texts that are being imported, from outside inwards.
+    /// The stack of imports that are being expanded, outermost first.
     importing: Vec<Arc<Text>>,
-    /// How many modules were made. Some have no node.
+    /// The number of modules created. Some modules have no nodes.
     modules: usize,
-    /// Whether a limit was reached, so that nothing more is made.
+    /// Whether a limit was reached, which stops the expansion.
     is_full: bool,
 }
 
-/// Where secrets are written, by file.
+/// The positions of secrets, by file.
 pub(crate) type Secrets = HashMap<Arc<str>, Vec<Range<usize>>>;
 
-/// A custom component, and what was defined around it.
+/// A custom component, and the definitions that are visible to it.
 pub(super) type Defined = (Arc<Declare>, Arc<Definitions>);
 
-/// A module whose blocks are to become nodes.
+/// A module whose blocks are about to be expanded.
 struct Inside {
     module: Arc<Module>,
     bodies: Vec<Body>,
     place: Place,
-    /// What was defined around it.
+    /// The definitions that are visible to the module.
     home: Option<Arc<Definitions>>,
-    /// What the module was given.
+    /// The module's arguments.
     arguments: Vec<Given>,
-    /// For an item of `foreach`: the variable, and what it sees beside itself.
+    /// For a `foreach` item: the variable, and the enclosing names.
     item: Option<(Arc<str>, Arc<Names>)>,
 }
 
-/// A value that a module is given.
+/// An argument that is passed to a module.
 struct Given {
     name: Arc<str>,
-    /// `argument "name" { value = … }`; none if the value is not known.
+    /// `argument "name" { value = … }`, or `None` if the value is unknown.
     block: Option<Arc<Block>>,
-    /// Where the value was written; none for a default.
+    /// The names in scope where the value was written, or `None` for a default.
     from: Option<Arc<Names>>,
 }
 
@@ -100,7 +100,7 @@ impl<'a> Expansion<'a> {
         self.inside(Inside { module, bodies, place, home: None, arguments: vec![], item: None });
     }
 
-    /// Expands each custom component that nobody uses, as if somebody did: for what is wrong with it.
+    /// Expands each unused custom component as if it were used, to find its errors.
     pub fn unused(&mut self, root: &Module) {
         let mut next = 0;
         while let Some((declare, home)) = self.declares.get(next).cloned() {
@@ -124,7 +124,7 @@ impl<'a> Expansion<'a> {
         }
     }
 
-    /// What the bodies define, for whoever imports them.
+    /// Expands a module and returns its definitions, for use by an importer.
     fn inside(&mut self, inside: Inside) -> Arc<Definitions> {
         let Inside { module, bodies, place, home, arguments, item } = inside;
         let mut findings = Diagnostics::new();
@@ -160,7 +160,7 @@ impl<'a> Expansion<'a> {
             }
         }
         for block in sorted.unusable {
-            // Only for what else is wrong with it.
+            // Follow the references only to report further errors.
             let mut found = Diagnostics::new();
             links::follow(&block, &names, self.rules, &mut found);
             self.told.add(&module, found);
@@ -174,7 +174,7 @@ impl<'a> Expansion<'a> {
         definitions
     }
 
-    /// Notes where secrets are written.
+    /// Records the positions of secrets in the source.
     fn note_secrets(&mut self, blocks: &[Arc<Block>], definitions: &Arc<Definitions>) {
         let (catalog, noted) = (&self.rules.catalog, &mut self.secrets);
         secrets::each(blocks.iter().map(|block| &**block), definitions, catalog, &mut |expr| {
@@ -182,7 +182,8 @@ impl<'a> Expansion<'a> {
         });
     }
 
-    /// Whether there may be another node or module. The first block for which there may not is told.
+    /// Whether another node or module is within the limit. Reports an error at the first block that exceeds
+    /// it.
     fn has_room(&mut self, block: &Block, module: &Module) -> bool {
         if !self.is_full && self.nodes.len().max(self.modules) >= MAX_NODES {
             self.is_full = true;
@@ -193,7 +194,7 @@ impl<'a> Expansion<'a> {
         !self.is_full
     }
 
-    /// Adds a node that stands in `module` and whose expressions see `names`.
+    /// Adds a node to `module`, resolving its references in `names`.
     fn node(
         &mut self,
         id: &str,
@@ -228,7 +229,7 @@ impl<'a> Expansion<'a> {
         self.nodes.last_mut()
     }
 
-    /// What blocks define; and the texts that were imported for it, by the imports' local IDs.
+    /// Returns the definitions in `blocks`, and the imported content by the local ID of each import.
     fn definitions(
         &mut self,
         blocks: &[Arc<Block>],
@@ -262,7 +263,7 @@ impl<'a> Expansion<'a> {
         (definitions, texts)
     }
 
-    /// The text of an import; none if it is not there yet, or can't be used.
+    /// Returns the content of an import, or `None` if it is unavailable or unusable.
     fn text(&mut self, block: &Arc<Block>, names: &Names, findings: &mut Diagnostics) -> Option<Arc<Text>> {
         let id = names.module.global_id(&block.id());
         let Unreadable { findings: found, texts } =
@@ -275,7 +276,7 @@ impl<'a> Expansion<'a> {
         None
     }
 
-    /// Expands what `remotecfg` brings: a configuration that sees nothing of the one around it.
+    /// Expands the configuration from `remotecfg`, which cannot reference the local configuration.
     fn remote(&mut self, block: &Arc<Block>, names: &Names) -> Option<Arc<Text>> {
         let mut found = Diagnostics::new();
         let text = self.text(block, names, &mut found);
@@ -292,7 +293,7 @@ impl<'a> Expansion<'a> {
         Some(text)
     }
 
-    /// What an imported text defines.
+    /// Expands imported content and returns its definitions.
     fn imported(
         &mut self,
         text: &Arc<Text>,
@@ -324,7 +325,7 @@ impl<'a> Expansion<'a> {
         Some(definitions)
     }
 
-    /// A module, unless it stands too deep or within itself.
+    /// Creates a child module, unless it is nested too deeply or contains itself.
     fn module(
         &mut self,
         local_path: &str,
@@ -349,7 +350,7 @@ impl<'a> Expansion<'a> {
         None
     }
 
-    /// A custom component: its arguments, and what is inside.
+    /// Expands a custom component's arguments and body.
     fn custom(&mut self, block: &Arc<Block>, declare: &Declare, home: Arc<Definitions>, names: &Arc<Names>) {
         let secrets = declare.secrets(&home, &self.rules.catalog);
         if let Some(node) = self.node(&block.id(), Kind::Custom, block.clone(), &names.module, names) {
@@ -367,7 +368,7 @@ impl<'a> Expansion<'a> {
 }
 
 impl Given {
-    /// The value, if no component could change it.
+    /// Returns the value if it does not depend on any component.
     fn fixed(&self, inner: &Names) -> Option<Value> {
         let block = self.block.as_ref()?;
         let names = self.from.as_deref().unwrap_or(inner);
@@ -376,7 +377,7 @@ impl Given {
     }
 }
 
-/// What a block gives to the custom component that it stands for, defaults included.
+/// Returns the arguments that a block passes to its custom component, including defaults.
 fn given(block: &Block, declare: &Declare, names: &Arc<Names>, findings: &mut Diagnostics) -> Vec<Given> {
     let known = || declare.arguments.iter().map(|argument| &*argument.name);
     let is_unknown = |name: &Ident| known().all(|known| known != &*name.name);
@@ -408,7 +409,7 @@ fn given(block: &Block, declare: &Declare, names: &Arc<Names>, findings: &mut Di
     given
 }
 
-/// `argument "name" { value = … }`, as if it had been written so.
+/// Synthesizes the block `argument "name" { value = … }`.
 fn argument_block(used: &Block, name: &Arc<str>, value: Option<Expr>) -> Block {
     let null = || Expr {
         file: used.file().clone(),

@@ -1,4 +1,4 @@
-//! Resolves what expressions refer to: another block, the standard library, or nothing.
+//! Resolves the references in expressions to other blocks or to the standard library.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,20 +9,20 @@ use syntax::{Diagnostic, Diagnostics, Object, Reference, Scope, Value, nearest, 
 use super::{Dependency, IdKind, Ids, Rules};
 use crate::module::{MODULE_PATH, Module};
 
-/// What the expressions of a body see.
+/// The names that are visible to the expressions of a body.
 pub(super) struct Names {
     pub module: Arc<Module>,
     pub ids: Ids,
-    /// The arguments of the module. Those with a value have it whatever components export.
+    /// The module's arguments, each with its value if that does not depend on component exports.
     pub arguments: HashMap<Arc<str>, Option<Value>>,
-    /// What an item of `foreach` is called.
+    /// The variable name of a `foreach` item.
     pub variable: Option<Arc<str>>,
-    /// What an item of `foreach` sees beside itself.
+    /// The enclosing names, which a `foreach` item can also reference.
     pub outer: Option<Arc<Names>>,
 }
 
 impl Names {
-    /// From inside outwards.
+    /// Iterates over the scopes, innermost first.
     fn levels(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |names| names.outer.as_deref())
     }
@@ -33,7 +33,7 @@ impl Names {
             || self.levels().any(|names| names.variable.as_deref() == Some(name))
     }
 
-    /// The scope of a body that refers to nothing a component could change; none if it does.
+    /// Returns the scope for a body that does not depend on any component, or `None` if it does.
     pub fn fixed(&self, body: &Body) -> Option<Scope> {
         let mut values = Vec::new();
         for reference in references_in_body(body) {
@@ -49,22 +49,22 @@ impl Names {
     }
 }
 
-/// What `argument.name` stands for.
+/// Wraps a value in the object that `argument.name` evaluates to.
 pub(crate) fn passed(value: Value) -> Value {
     Value::object(Object::from_iter([("value", value)]))
 }
 
-/// What the expressions of a block refer to.
+/// The resolved references of a block.
 #[derive(Default)]
 pub(super) struct Links {
-    /// Other nodes.
+    /// The referenced nodes.
     pub dependencies: Vec<Dependency>,
-    /// Dotted names that can't be evaluated: an error about them has been noted, here or with what they stand
-    /// for.
+    /// The dotted names that cannot be evaluated. An error has been reported at the reference or at its
+    /// target.
     pub broken: Vec<Arc<str>>,
 }
 
-/// Follows the references of a block. Notes what is refused or refers to nothing.
+/// Resolves the references of a block, and reports those that are unresolved or not permitted.
 pub(super) fn follow(block: &Block, names: &Names, rules: &Rules, findings: &mut Diagnostics) -> Links {
     let mut links = Links::default();
     for reference in references_in_body(&block.body) {
@@ -88,22 +88,22 @@ pub(super) fn follow(block: &Block, names: &Names, rules: &Rules, findings: &mut
 }
 
 enum Resolved<'a> {
-    /// The first `length` fragments are this name in this module.
+    /// The first `length` segments name this block in this module.
     Block {
         length: usize,
         name: Arc<str>,
         kind: &'a IdKind,
         module: &'a Module,
     },
-    /// A block that is in error itself.
+    /// A block that has an error of its own.
     Unusable,
     /// The standard library or a variable.
     Ambient,
     Nothing,
 }
 
-/// The shortest beginning that is an ID wins; blocks win over the standard library, and what is near over
-/// what is further out.
+/// Resolves a reference to the shortest prefix that is a block ID. Blocks take precedence over the standard
+/// library, and inner scopes over outer ones.
 fn resolve<'a>(reference: &Reference, names: &'a Names) -> Resolved<'a> {
     let head = reference.path.first().map_or("", |(name, _)| name.as_str());
     for names in names.levels() {
@@ -129,7 +129,7 @@ fn resolve<'a>(reference: &Reference, names: &'a Names) -> Resolved<'a> {
     if names.is_ambient(head) { Resolved::Ambient } else { Resolved::Nothing }
 }
 
-/// What is wrong with a reference to something that the block never exports.
+/// Returns an error if the reference names a field that the block does not export.
 fn missing_export(reference: &Reference, length: usize, kind: &IdKind) -> Option<Diagnostic> {
     let (name, span) = reference.path.get(length)?;
     let known: Vec<&str> = match kind {
@@ -152,7 +152,7 @@ fn missing_export(reference: &Reference, length: usize, kind: &IdKind) -> Option
     Some(Diagnostic::error(&reference.file, *span, format!("field {name:?} does not exist")).with_help(help))
 }
 
-/// A custom component has its values from inside: each export that is named is a node there.
+/// Adds a dependency. A reference to a custom component depends on the `export` nodes inside it.
 fn add(
     found: &mut Vec<Dependency>,
     name: Arc<str>,
@@ -182,7 +182,7 @@ fn add(
 fn unresolved(reference: &Reference, names: &Names) -> Diagnostic {
     let dotted = reference.dotted();
     let message = format!("component {dotted:?} does not exist or is out of scope");
-    // An ID stands for as many fragments as it has itself; what follows stays.
+    // For suggestions, replace as many segments as the candidate ID has and keep the rest.
     let is_block = |kind: &IdKind| !matches!(kind, IdKind::Unusable | IdKind::Silent);
     let blocks = names.levels().flat_map(|names| &names.ids).filter(|(_, kind)| is_block(kind));
     let meant = |id: &str| format!("{id}{}", &dotted[fragments(&dotted, id.split('.').count()).len()..]);
@@ -191,7 +191,7 @@ fn unresolved(reference: &Reference, names: &Names) -> Diagnostic {
     Diagnostic::error(&reference.file, reference.span(), message).with_help(help)
 }
 
-/// The first fragments of a dotted name.
+/// Returns the first `count` segments of a dotted name.
 fn fragments(dotted: &str, count: usize) -> &str {
     let end = dotted.match_indices('.').nth(count.saturating_sub(1)).map_or(dotted.len(), |(end, _)| end);
     dotted.get(..end).unwrap_or(dotted)

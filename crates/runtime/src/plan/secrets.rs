@@ -1,4 +1,5 @@
-//! Which texts of a configuration end in secrets, also through custom components: they are shown nowhere.
+//! Finds the literals in a configuration that flow into secrets, including through custom components, so that
+//! they can be redacted everywhere.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
@@ -12,10 +13,10 @@ use crate::catalog::Catalog;
 use crate::import::Import;
 use crate::setting::IMPORTS;
 
-/// How the types of secrets are called, alone and in lists.
+/// The substring that identifies secret types, including lists of secrets.
 const SECRET: &str = "secret";
 
-/// Calls `found` with each expression whose value ends in a secret.
+/// Calls `found` with each expression whose value flows into a secret.
 pub(super) fn each<'a>(
     blocks: impl Iterator<Item = &'a Block>,
     definitions: &Arc<Definitions>,
@@ -36,7 +37,7 @@ pub(super) fn each<'a>(
                 }
             }
             (_, Some(registration)) => of_schema((registration.arguments)(), &block.body, found),
-            // Whatever stands in it; the bundle has it as a file of its own.
+            // Redact all of its content. The support bundle includes it as a separate file.
             _ if name == Import::STRING => all(&block.body),
             _ if name == "declare" => {
                 let inner = within(&block.body, definitions);
@@ -47,14 +48,14 @@ pub(super) fn each<'a>(
                 each(block.body.blocks(), &within(&block.body, definitions), catalog, found);
             }
             _ if name == "foreach" => of_items(block, definitions, catalog, found),
-            // Its definition is not there yet, so anything may be a secret.
+            // The definition is not available yet, so any argument may be a secret.
             _ if name.contains('.') && !name.starts_with(IMPORTS) => all(&block.body),
             _ => {}
         }
     }
 }
 
-/// Those of a template, and all that it is given if it makes secrets of that.
+/// Finds the secrets in a `foreach` template, and includes the collection if its items flow into secrets.
 fn of_items(block: &Block, definitions: &Arc<Definitions>, catalog: &Catalog, found: &mut dyn FnMut(&Expr)) {
     let inner = within(&block.body, definitions);
     each(block.body.blocks(), &inner, catalog, found);
@@ -69,7 +70,7 @@ fn given<'a>(block: &'a Block, name: &str) -> Option<&'a Attribute> {
     block.body.attributes().find(|attribute| &*attribute.name.name == name)
 }
 
-/// Whether the template of a `foreach` makes secrets of its items.
+/// Whether the items of a `foreach` flow into secrets in its template.
 pub(super) fn has_secret_items(block: &Block, definitions: &Arc<Definitions>, catalog: &Catalog) -> bool {
     let variable = given(block, "var").and_then(|attribute| match &attribute.value.kind {
         ExprKind::Literal(literal) => Some(literal.text.trim_matches('"').to_owned()),
@@ -83,7 +84,7 @@ pub(super) fn has_secret_items(block: &Block, definitions: &Arc<Definitions>, ca
     is_secret
 }
 
-/// What can be seen from within a body: the custom components that it declares, too.
+/// Returns the definitions that are visible inside a body, including its own `declare` blocks.
 fn within(body: &Body, outer: &Arc<Definitions>) -> Arc<Definitions> {
     let declares = body.blocks().filter(|block| block.full_name() == "declare").filter_map(|block| {
         let declare = Declare::of(Arc::new(block.clone()), &outer.scope, &mut Diagnostics::new());
@@ -98,7 +99,7 @@ fn within(body: &Body, outer: &Arc<Definitions>) -> Arc<Definitions> {
     })
 }
 
-/// The defaults of a custom component's arguments that are secrets.
+/// Finds the defaults of a custom component's secret arguments.
 fn defaults(block: &Block, home: &Arc<Definitions>, catalog: &Catalog, found: &mut dyn FnMut(&Expr)) {
     let declare = Declare::of(Arc::new(block.clone()), &home.scope, &mut Diagnostics::new());
     let secrets = declare.secrets(home, catalog);
@@ -123,7 +124,8 @@ fn of_schema(schema: &Schema, body: &Body, found: &mut dyn FnMut(&Expr)) {
     }
 }
 
-/// Addresses that are put together with a login: `"http://me:" + argument.password.value + "@host"`.
+/// Finds URLs that are assembled with credentials, such as `"http://me:" + argument.password.value +
+/// "@host"`.
 fn logins(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
     match &expr.kind {
         ExprKind::Array(items) => items.iter().for_each(|item| logins(item, found)),
@@ -140,7 +142,7 @@ fn logins(expr: &Expr, found: &mut dyn FnMut(&Expr)) {
     }
 }
 
-/// The texts in an expression, one after the other.
+/// Concatenates the literals in an expression.
 fn written(expr: &Expr, text: &mut String) {
     match &expr.kind {
         ExprKind::Literal(literal) => text.push_str(&literal.text),
@@ -154,7 +156,8 @@ fn written(expr: &Expr, text: &mut String) {
     }
 }
 
-/// Where texts stand in an expression, between their quotes. Names of environment variables are none.
+/// Collects the ranges of the string literals in an expression, excluding their quotes. Names of environment
+/// variables are skipped.
 pub(super) fn texts(expr: &Expr, found: &mut Vec<Range<usize>>) {
     match &expr.kind {
         ExprKind::Literal(_) => {
@@ -183,13 +186,13 @@ fn is_environment(function: &Expr) -> bool {
 }
 
 impl Declare {
-    /// Its arguments whose values end in a secret, and its exports that have such a value.
+    /// Returns the names of the arguments that flow into secrets, and of the exports that contain them.
     pub fn secrets(&self, home: &Arc<Definitions>, catalog: &Catalog) -> Arc<HashSet<Arc<str>>> {
         if let Some(known) = self.secrets.get() {
             return known.clone();
         }
         if self.is_looked_at.swap(true, std::sync::atomic::Ordering::Relaxed) {
-            return Arc::default(); // it contains itself
+            return Arc::default(); // recursive definition
         }
         let mut secrets = HashSet::new();
         let inner = within(&self.block.body, home);

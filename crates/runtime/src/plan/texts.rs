@@ -1,4 +1,4 @@
-//! Which text each import has: the newest one, unless that can't be used.
+//! Selects the content of each import: the newest, unless that is unusable.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -12,39 +12,39 @@ use super::links::Names;
 use crate::graph::{Graph, Node};
 use crate::import::{self, Import, Text, Unreadable};
 
-/// Which text an import is to have.
+/// The content to use for an import.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Choice {
     #[default]
     Newest,
-    /// The one that runs.
+    /// The content that is currently running.
     Running,
-    /// None, as if it had not come yet: what a server sends must not stop the rest.
+    /// No content, as if it had not arrived yet. Bad content from a server must not stop other components.
     Nothing,
 }
 
-/// What is known from the configuration that runs.
+/// The information that planning takes from the running configuration.
 #[derive(Clone, Default)]
 pub(crate) struct Known {
-    /// None if there is none.
+    /// The running graph, if there is one.
     pub graph: Option<Arc<Graph>>,
-    /// Where components have their folders; none if that is not known.
+    /// The parent of the components' data directories, if known.
     pub storage: Option<PathBuf>,
-    /// For imports that don't have their newest text.
+    /// The choices for imports that do not use their newest content.
     pub choices: HashMap<Arc<str>, Choice>,
-    /// Whether the configuration is only judged, so that this machine need not be the one that it is for.
+    /// Whether the configuration is only being validated, possibly for another machine.
     pub may_run_elsewhere: bool,
 }
 
-/// An import that was looked at.
+/// An import that was resolved.
 #[derive(Clone, Debug)]
 pub(crate) struct Looked {
     pub id: Arc<str>,
-    /// Of its newest text; none if that can't be read.
+    /// The hash of the newest content, or `None` if it cannot be read.
     pub hash: Option<String>,
-    /// Whether a component brings the text.
+    /// Whether a component provides the content.
     pub is_offered: bool,
-    /// Whether the text was brought with the arguments that the block has now. If not, another may follow.
+    /// Whether the content was fetched with the block's current arguments. If not, newer content may follow.
     pub is_current: bool,
 }
 
@@ -58,10 +58,10 @@ impl Known {
         self.node(id)?.live.arguments()
     }
 
-    /// The text of an import; none if it is not there yet.
+    /// Returns the content of an import, or `None` if it is not available yet.
     ///
     /// # Errors
-    /// It can't be read.
+    /// Fails if the content cannot be read.
     pub(super) fn text(
         &self,
         id: &str,
@@ -94,7 +94,8 @@ impl Known {
         Some(read)
     }
 
-    /// What a component offers; before it does, what it has last offered with success.
+    /// Returns the content that a component offers or, before its first offer, the last accepted content on
+    /// disk.
     fn offered(
         &self,
         id: &str,
@@ -114,7 +115,8 @@ impl Known {
         }
         let (offered, key) = import::read_stored(&self.storage.as_ref()?.join(id))?;
         let is_current = arguments.is_none_or(|arguments| import::key(&*arguments) == key);
-        // Another server, or another identity there, may want something else to run.
+        // A different server or identity may serve a different configuration, so `remotecfg` ignores a stale
+        // cache.
         let is_own = is_current || registration.name != crate::setting::REMOTE;
         is_own.then(|| (import::brought(&offered), is_current))
     }

@@ -1,4 +1,4 @@
-//! Findings in modules: the same in several uses of one text is told once.
+//! Collects findings, and reports a finding only once if it recurs in several instances of a module.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use syntax::{Diagnostic, Diagnostics};
 
 use crate::module::Module;
 
-/// Where and what.
+/// The file, offset and message that identify a finding.
 type Place = (Arc<str>, u32, String);
 
 /// Collects findings.
@@ -19,14 +19,14 @@ pub(crate) struct Told {
 
 struct Finding {
     diagnostic: Diagnostic,
-    /// The first use of the text, in words.
+    /// A description of the first module instance with this finding.
     used: Option<String>,
-    /// How many uses there are.
+    /// The number of module instances with this finding.
     uses: usize,
 }
 
 impl Told {
-    /// Adds what was found in a block that stands in `module`.
+    /// Adds the findings for a block in `module`.
     pub fn add(&mut self, module: &Module, found: impl IntoIterator<Item = Diagnostic>) {
         for diagnostic in found {
             let at = diagnostic.span.start.offset;
@@ -42,7 +42,7 @@ impl Told {
         }
     }
 
-    /// How many findings were added, the same ones included.
+    /// Returns the number of findings added, including duplicates.
     pub fn count(&self) -> usize {
         self.found.iter().map(|finding| finding.uses).sum()
     }
@@ -51,7 +51,7 @@ impl Told {
         self.found.iter().any(|finding| finding.diagnostic.severity == syntax::Severity::Error)
     }
 
-    /// All findings by place; those in modules say where these are used.
+    /// Returns all findings sorted by position. Findings in modules state where the module is used.
     pub fn finish(self) -> Diagnostics {
         let in_words = |Finding { mut diagnostic, used, uses }: Finding| {
             match (used, uses) {

@@ -1,5 +1,5 @@
-//! Whether a block means what it meant in the graph that runs. Then it is neither checked nor decoded again,
-//! so that a change costs little for all that it leaves alone. Its place in the file doesn't count.
+//! Detects blocks that are unchanged from the running graph, regardless of their position in the file. They
+//! are neither checked nor decoded again, so a reload spends little time on unaffected blocks.
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use syntax::{Scope, Value};
 use super::{Dependency, Kind, PlannedNode};
 use crate::graph::Node;
 
-/// Whether both have the same text, in which all names stand for the same nodes and values.
+/// Whether both nodes have the same syntax, and all their names resolve to the same nodes and values.
 pub(super) fn is_same_node(new: &PlannedNode, old: &Node) -> bool {
     let is_same = |new: &Dependency, old: &Dependency| new.id == old.id && new.name == old.name;
     matches!(new.kind, Kind::Component(_) | Kind::Argument | Kind::Export)
@@ -19,12 +19,13 @@ pub(super) fn is_same_node(new: &PlannedNode, old: &Node) -> bool {
         && Scopes { new: new.scope.scope(), old: old.scope.scope() }.block(&new.block, &old.block)
 }
 
-/// [`is_same_value`] for each.
+/// Applies [`is_same_value`] pairwise.
 pub(crate) fn are_same_values(new: &[Value], old: &[Value]) -> bool {
     all(new, old, is_same_value)
 }
 
-/// Whether no expression can tell the values apart. Stricter than `==`: `1 / 2` is not `1.0 / 2`.
+/// Whether no expression can distinguish the values. This is stricter than `==`, because `1 / 2` differs from
+/// `1.0 / 2`.
 pub(crate) fn is_same_value(new: &Value, old: &Value) -> bool {
     match (new, old) {
         (Value::Number(new), Value::Number(old)) => discriminant(new) == discriminant(old) && new == old,
@@ -44,7 +45,7 @@ fn all<T>(new: &[T], old: &[T], is_same: impl Fn(&T, &T) -> bool) -> bool {
     new.len() == old.len() && new.iter().zip(old).all(|(new, old)| is_same(new, old))
 }
 
-/// What two texts see beyond other nodes.
+/// The outer scopes of the two blocks that are compared.
 struct Scopes<'a> {
     new: &'a Scope,
     old: &'a Scope,
@@ -89,7 +90,8 @@ impl Scopes<'_> {
     }
 
     fn name(&self, name: &str) -> bool {
-        // Each load warns of variables that are not set and of deprecated names.
+        // Treat `sys` and deprecated names as changed, so that each load repeats the warnings about them and
+        // about unset variables.
         match (self.new.lookup(name), self.old.lookup(name)) {
             _ if name == "sys" => false,
             (Some(Value::Function(_)), _) if self.new.replacement(name).is_some() => false,

@@ -1,5 +1,5 @@
-//! What is known of values before anything runs: those that stand in the text, and examples in place of what
-//! components will export, which tell types. They go through modules as the values will.
+//! The values known before any component runs: literals from the source, and typed placeholders for component
+//! exports. They are passed through modules like the real values.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,19 +8,19 @@ use syntax::{Scope, Value};
 
 use super::{Kind, PlannedNode, passed};
 
-/// What the nodes stand for that others refer to; null for those that were not looked at so far.
+/// The values of the referenced nodes. Nodes that have not been checked yet are null.
 pub(super) struct Values {
     known: HashMap<Arc<str>, Known>,
-    /// The exports of components, by their name.
+    /// The placeholder exports by component name.
     examples: HashMap<&'static str, Value>,
 }
 
 #[derive(Clone, Default)]
 struct Known {
     value: Value,
-    /// It is the value, and not only an example.
+    /// Whether this is the real value rather than a placeholder.
     is_sure: bool,
-    /// It is what the graph that runs was checked with.
+    /// Whether the running graph was checked with the same value.
     is_unchanged: bool,
 }
 
@@ -30,12 +30,12 @@ impl Values {
         Self { known: wanted.map(|to| (to.id.clone(), Known::default())).collect(), examples: HashMap::new() }
     }
 
-    /// Whether all that a node refers to is what it was last checked with.
+    /// Whether all of a node's dependencies have the values that it was last checked with.
     pub fn are_unchanged_for(&self, node: &PlannedNode) -> bool {
         node.dependencies.iter().all(|to| self.known.get(&to.id).is_some_and(|known| known.is_unchanged))
     }
 
-    /// What the expressions of a node see.
+    /// Returns the scope for a node's expressions.
     pub fn scope(&self, node: &PlannedNode) -> Scope {
         let of = |id: &str| self.known.get(id).cloned().unwrap_or_default();
         let known: Vec<(&Arc<str>, Known)> =
@@ -47,7 +47,7 @@ impl Values {
             .awaiting(awaited)
     }
 
-    /// Notes what others see of a node. What comes of variables that are not set is not known.
+    /// Records the value that dependants see for a node. Values derived from unset variables are unknown.
     pub fn add(&mut self, node: &PlannedNode, is_set: bool) {
         if !self.known.contains_key(&node.id) {
             return;

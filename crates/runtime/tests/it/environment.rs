@@ -1,11 +1,11 @@
-//! What depends on the machine, and configurations that are right and do nothing.
+//! Tests configurations that depend on the machine, and valid configurations that do nothing.
 
 use runtime::{Source, validate};
 use syntax::{Diagnostics, Stability};
 
 use crate::support::{FAMILIES, World};
 
-/// Refers to a variable that nobody sets.
+/// A configuration that references an unset environment variable.
 const UNSET: &str = "\
 fake.node \"bad\" { count = sys.env(\"RUNTIME_TEST_NEVER_SET\") }
 fake.node \"good\" { forward_to = [fake.node.also.receiver] }

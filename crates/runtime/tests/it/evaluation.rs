@@ -1,4 +1,4 @@
-//! The first load: order, scopes, and what components are given.
+//! Tests the first load: evaluation order, scopes and the setup of components.
 
 use std::path::Path;
 
@@ -51,7 +51,7 @@ async fn a_component_gets_its_id_and_a_folder_of_its_own() {
     let (handler, _) = world.controller.http_handler("fake.node.a").unwrap();
     let reply = handler.call(http::Request::get("/").body(bytes::Bytes::new()).unwrap()).await;
     assert_eq!(reply.body(), "fake.node.a /");
-    // The runtime makes no folders; whether one is needed is the component's business.
+    // The runtime does not create data directories. Each component creates its own if it needs one.
     assert!(!Path::new(world.storage.path()).join("fake.node.a").exists());
 }
 
@@ -66,7 +66,7 @@ async fn a_failed_first_load_leaves_nothing_and_can_be_followed_by_a_good_one() 
     assert!(world.stage.only(&["run"]).is_empty());
     world.load(&config("")).await.unwrap();
     world.stage.see("run fake.node.b").await;
-    // Built anew: what the failed load had built is gone.
+    // The component is built again, because the failed load discarded its instance.
     assert_eq!(world.stage.only(&["build"]), ["build fake.node.a", "build fake.node.a", "build fake.node.b"]);
 }
 

@@ -1,4 +1,4 @@
-//! How components are.
+//! Tests component health.
 
 use crate::support::{Cue, World};
 

@@ -1,4 +1,4 @@
-//! What the API and `/metrics` are told.
+//! Tests the data exposed through the API and `/metrics`.
 
 use std::collections::BTreeMap;
 
@@ -184,7 +184,7 @@ async fn evaluations_are_timed() {
         let family = families.iter().find(|family| family.name() == name).unwrap();
         family.get_metric()[0].get_histogram().get_sample_count()
     };
-    // Three components and the log.
+    // Three components and the `logging` block.
     assert_eq!(count("alloy_component_evaluation_seconds"), 4);
     assert_eq!(count("alloy_component_dependencies_wait_seconds"), 0);
     world.stage.cue("fake.node.discovery", Cue::Export(syntax::Value::array(vec![])));

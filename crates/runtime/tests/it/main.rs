@@ -1,4 +1,4 @@
-//! The runtime over fake components.
+//! Integration tests for the runtime, with fake components.
 
 #![expect(clippy::unwrap_used, reason = "tests, and what serves them alone")]
 

@@ -1,4 +1,4 @@
-//! Custom components, imports and `foreach`: their blocks run like all others.
+//! Tests that the blocks in custom components, imports and `foreach` run like all others.
 
 use std::fs;
 use std::time::Duration;
@@ -110,7 +110,7 @@ async fn receivers_are_known_through_arguments_and_exports() {
     assert_eq!(of("stage.a/fake.node.inner"), ["fake.node.sink"]);
 }
 
-/// As Alloy's API has them.
+/// Modules must appear in the same form as in Alloy's API.
 #[tokio::test]
 async fn the_api_shows_modules_as_alloy_does() {
     let world = experimental();
@@ -193,16 +193,16 @@ async fn an_imported_file_is_followed_and_what_runs_survives_a_bad_one() {
 
     assert_eq!(world.controller.unhealthy(), ["import.file.lib"]);
 
-    // The very text that still runs is good news, too.
+    // Restoring the content that is still running also clears the error.
     fs::write(&path, DOUBLE).unwrap();
     world.health_becomes("import.file.lib", "healthy").await;
-    // The reload's complaint is over, a moment later.
+    // The reload's error is cleared shortly afterwards.
     let mut loads = world.controller.loads();
     let is_over = loads.wait_for(|loads| loads.error.is_none());
     tokio::time::timeout(Duration::from_secs(10), is_over).await.unwrap().unwrap();
     assert!(world.stage.script().is_empty(), "{:?}", world.stage.script());
 
-    // Also if a reload was quicker to see the bad one.
+    // The same applies if a reload saw the invalid content first.
     fs::write(&path, "nonsense").unwrap();
     world.load(&config).await.unwrap_err();
     fs::write(&path, DOUBLE).unwrap();
@@ -291,7 +291,7 @@ async fn metrics_say_in_which_module_a_component_is() {
 
 const ONE: &str = "declare `one` { fake.node `n` { } }";
 
-/// With quotes that survive being a value.
+/// Builds a cue that exports library source, replacing backticks with quotes that need no escaping.
 fn library(text: &str) -> Cue {
     Cue::Export(text.replace('`', "'").to_value())
 }
@@ -307,7 +307,7 @@ async fn an_import_and_its_users_can_change_at_once() {
     assert_eq!(world.health("lib.two.b").1, "waits for import.fake.lib");
     world.stage.cue("import.fake.lib", library(&(ONE.to_owned() + "\n" + &ONE.replace("one", "two"))));
     world.stage.see("run lib.two.b/fake.node.n").await;
-    // What it really lacks is an error as soon as it has answered.
+    // A missing definition becomes an error once the import has delivered its content.
     let error = world.load(&next.replace("lib.two", "lib.three")).await.unwrap_err();
     assert!(error.to_string().contains("no custom component \"three\""), "{error}");
 }
@@ -322,7 +322,7 @@ async fn a_bad_text_of_a_server_stops_neither_reloads_nor_the_next_start() {
     assert!(error.is_adopted() && error.to_string().contains("lib.alloy:1:"), "{error}");
     world.stage.see("run fake.node.local").await;
 
-    // One that can't be built runs as far as it can, and is no reason not to start later.
+    // Content that fails to build runs partially and does not prevent a later start.
     world.stage.cue("import.fake.lib", library(ONE));
     world.stage.see("run lib.one.a/fake.node.n").await;
     let kept = world.storage.path().join("import.fake.lib/definitions.json");

@@ -1,4 +1,4 @@
-//! Changed exports and who follows them.
+//! Tests the propagation of changed exports.
 
 use syntax::{ToValue as _, Value};
 

@@ -1,4 +1,4 @@
-//! From one configuration to the next.
+//! Tests reloads from one configuration to another.
 
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ async fn a_structural_error_keeps_the_old_graph_with_its_blocks() {
         .unwrap_err();
     assert!(matches!(error, LoadError::Rejected(_)));
     assert_eq!(world.controller.config_hash(), hash);
-    // What is evaluated next is the old block of `b`, not `value = 6`.
+    // The next evaluation uses the old block of `b`, not `value = 6`.
     world.stage.cue("fake.node.a", Cue::Export(7_i64.to_value()));
     world.stage.see("update fake.node.b 7 0").await;
     assert_eq!(world.stage.script(), ["update fake.node.b 7 0"]);
@@ -189,7 +189,7 @@ async fn two_components_of_one_id_never_run_at_once() {
     world.stage.see("run fake.node.a").await;
     world.stage.hold("fake.node.a");
     world.reload("").await.unwrap();
-    // It does not finish; for its successor's sake it is aborted.
+    // The old instance does not finish, so it is aborted for its successor.
     world.reload("fake.node \"a\" { }").await.unwrap();
     world.stage.see("run fake.node.a").await;
     world.stage.release("fake.node.a");

@@ -178,7 +178,7 @@ async fn a_removed_sink_is_stopped_only_when_nobody_sends_to_it_any_more() {
         &world.stage.script(),
         &["build fake.node.new", "run fake.node.new", "update fake.node.scrape null 0"],
     );
-    // Loading did not wait for it.
+    // The load did not wait for the removed component.
     world.stage.release("fake.node.old");
     world.stage.see("end fake.node.old").await;
 }
@@ -192,7 +192,7 @@ async fn a_removed_sink_takes_data_until_its_senders_send_elsewhere() {
     };
     let world = World::running(&format!("{}\n fake.node \"stubborn\" {{ }}", config("old"))).await;
     world.stage.see("run fake.node.scrape").await;
-    // Another removed component keeps what is new waiting; meanwhile `scrape` still sends to the old sink.
+    // Another removed component delays the new ones, so `scrape` still sends to the old sink.
     world.stage.hold("fake.node.stubborn");
     world.reload(&config("new")).await.unwrap();
     world.stage.see("stop fake.node.old Removed").await;

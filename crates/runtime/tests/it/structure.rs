@@ -1,4 +1,4 @@
-//! What is wrong with a configuration: golden files in `tests/broken`, renewed by `UPDATE_GOLDEN=1`.
+//! Tests configuration errors against the golden files in `tests/broken`. `UPDATE_GOLDEN=1` regenerates them.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -42,7 +42,7 @@ async fn rejected(world: &World, source: Source) -> Diagnostics {
     }
 }
 
-/// Loading and checking say the same about the structure, and loading builds nothing.
+/// Asserts that loading and validation report the same structural errors, and that loading builds nothing.
 async fn wrong_structure(name: &str) {
     let world = World::new();
     let found = shown(&rejected(&world, source(name)).await);
@@ -95,7 +95,7 @@ async fn what_only_building_finds_is_told_by_the_load_and_nothing_runs() {
     let expected = "error test.alloy:3:9: Failed to build component: building component: the moon is not in the right phase\n\
                     error test.alloy:4:36: fake.node.words.out should be number, got string\n";
     assert_eq!(found, expected);
-    // What could be built was, but nothing of it runs.
+    // The valid components were built, but none of them runs.
     assert_eq!(world.stage.only(&["build", "run"]), ["build fake.node.good", "build fake.node.words"]);
     assert!(world.controller.components().is_empty());
     assert_eq!(world.controller.config_hash(), None);

@@ -1,4 +1,4 @@
-//! A load does no work for what it leaves alone, and overlooks no change for that.
+//! Tests that a load skips unchanged blocks without missing any change.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

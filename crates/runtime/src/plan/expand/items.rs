@@ -1,5 +1,5 @@
-//! The items of `foreach`. Most templates make the same nodes of every item: then the first is expanded, and
-//! the others are copies of it under their own paths.
+//! Expands `foreach` items. Most templates produce the same nodes for every item, so only the first item is
+//! expanded and the others are copied from it with their own paths.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -16,17 +16,17 @@ use crate::plan::definitions::Definitions;
 use crate::plan::links::Names;
 use crate::plan::{Kind, PlannedNode, secrets};
 
-/// An item of which the others are copies.
+/// The item that the other items are copied from.
 struct Pattern {
     module: Arc<Module>,
-    /// Where its nodes stand.
+    /// The index range of the item's nodes.
     nodes: Range<usize>,
-    /// How many modules it has inside.
+    /// The number of modules inside the item.
     modules: usize,
 }
 
 impl Expansion<'_> {
-    /// A module for each item of a `foreach`.
+    /// Creates a module for each item of a `foreach`.
     pub(super) fn items(&mut self, block: Arc<Block>, home: &Arc<Definitions>, names: &Arc<Names>) {
         let has_secrets = secrets::has_secret_items(&block, home, &self.rules.catalog);
         let (block, template) = foreach::split(Arc::unwrap_or_clone(block));
@@ -40,7 +40,7 @@ impl Expansion<'_> {
         let fixed = scope.and_then(|scope| foreach::decode(&block, &scope).ok());
         if let Some(node) = self.node(&id, Kind::Foreach, block.clone(), &names.module, names) {
             node.secrets = has_secrets.then(|| Arc::new(["collection".into()].into()));
-            // Warnings are told by whoever evaluates.
+            // If there were warnings, leave decoding to the evaluation, which reports them.
             node.decoded =
                 fixed.clone().filter(|_| node.dependencies.is_empty() && warnings.take().is_empty());
         }
@@ -69,7 +69,7 @@ impl Expansion<'_> {
                 arguments: vec![],
                 item: Some((variable, names.clone())),
             });
-            // Findings are counted for each item.
+            // Do not copy an item that has findings, because they are counted per item.
             if index == 0 && told == self.told.count() && !self.nodes.iter().skip(nodes).any(brings_nodes) {
                 let (nodes, modules) = (nodes..self.nodes.len(), self.modules - modules);
                 pattern = Some(Pattern { module, nodes, modules });
@@ -77,7 +77,7 @@ impl Expansion<'_> {
         }
     }
 
-    /// Adds the nodes of the pattern to another item.
+    /// Copies the pattern's nodes to another item.
     fn copy(&mut self, pattern: &Pattern, item: &Arc<Module>) {
         self.modules += pattern.modules;
         let mut moved = Moved { from: &pattern.module, to: item, inner: HashMap::new() };
@@ -96,7 +96,7 @@ impl Expansion<'_> {
     }
 }
 
-/// Whether values decide which other nodes there are.
+/// Whether the node's values determine which other nodes exist.
 fn brings_nodes(node: &PlannedNode) -> bool {
     match node.kind {
         Kind::Import(_) | Kind::Foreach => true,
@@ -105,16 +105,16 @@ fn brings_nodes(node: &PlannedNode) -> bool {
     }
 }
 
-/// What stands in one item for what is in another.
+/// Maps the IDs and modules of one item to those of another.
 struct Moved<'a> {
     from: &'a Arc<Module>,
     to: &'a Arc<Module>,
-    /// The modules inside, by the path of their originals.
+    /// The copies of nested modules, keyed by the path of the original.
     inner: HashMap<String, Arc<Module>>,
 }
 
 impl Moved<'_> {
-    /// What is outside of the item stays.
+    /// Maps an ID. IDs outside the item are unchanged.
     fn id(&self, id: &Arc<str>) -> Arc<str> {
         match id.strip_prefix(self.from.id()).filter(|rest| rest.starts_with('/')) {
             Some(rest) => [self.to.id(), rest].concat().into(),

@@ -1,4 +1,4 @@
-//! The fake components: `fake.node`, which can do everything, and one per stability.
+//! The fake components: the general-purpose `fake.node`, and one for each stability level.
 
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Shadowing>(),
 ];
 
-/// Passes `value` on as `out`, refers to whatever stands in `inputs`, and misbehaves on demand.
+/// Exports `value` as `out`, references the values in `inputs`, and misbehaves on demand.
 pub struct Node {
     arguments: Arguments,
     stage: Arc<Stage>,
@@ -84,7 +84,7 @@ impl Component for Node {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let stage = setup.services().get::<Stage>().unwrap();
-        // Building happens inside the data runtime.
+        // Check that the build runs inside the data runtime.
         tokio::runtime::Handle::try_current().map_err(BuildError::new)?;
         if arguments.build_blocks {
             stage.write(format!("building {}", setup.id()));
@@ -181,7 +181,7 @@ impl Node {
     }
 }
 
-/// What the receiver of a `fake.node` leads to.
+/// The consumer behind the receiver of a `fake.node`.
 struct Input(String, Arc<Stage>);
 
 impl Consume<Samples> for Input {
@@ -230,7 +230,7 @@ impl Component for Slot {
     }
 }
 
-/// Offers the text that it is cued with.
+/// Offers the content that it receives as a cue.
 pub struct Library(Arc<Stage>, mpsc::UnboundedReceiver<Cue>);
 
 #[derive(Clone, Debug, PartialEq, Block)]
@@ -274,7 +274,7 @@ impl Component for Library {
     }
 }
 
-/// Answers with who was asked for what.
+/// Responds with the component's ID and the request path.
 struct Echo(String, Arc<Stage>);
 
 impl ComponentHttp for Echo {

@@ -1,7 +1,7 @@
-//! Fake components that tests direct, and a runtime around them.
+//! Fake components that tests control, and a runtime for them.
 //!
-//! Each fake writes what happens to it into the [`Stage`]'s script, and takes cues from there: so tests wait
-//! for events and never sleep.
+//! Each fake records its events in the script of the [`Stage`] and receives cues from it, so tests wait for
+//! events instead of sleeping.
 
 mod fakes;
 mod stage;
@@ -17,10 +17,10 @@ use tokio::runtime::Handle;
 
 pub use stage::{Cue, Stage};
 
-/// What the tests' configurations may use.
+/// The components that test configurations may use.
 pub static FAMILIES: &[&[Registration]] = &[fakes::COMPONENTS];
 
-/// Long enough for any machine; a test that needs it has failed.
+/// A timeout that is long enough for any machine. A test that reaches it has failed.
 pub const LONG: Duration = Duration::from_secs(20);
 
 /// A controller with fakes, and its stage.
@@ -56,7 +56,7 @@ impl World {
         self.controller.load(Source::text("test.alloy", config)).await
     }
 
-    /// Loads and forgets what the script had before.
+    /// Clears the script and loads `config`.
     pub async fn reload(&self, config: &str) -> Result<LoadReport, LoadError> {
         self.stage.forget();
         self.load(config).await
@@ -75,7 +75,7 @@ impl World {
         series.get_gauge().get_value() + series.get_counter().get_value()
     }
 
-    /// Waits until the component's health is like that; for what happens without an entry in the script.
+    /// Waits until the component has this health state. For changes that leave no entry in the script.
     pub async fn health_becomes(&self, id: &str, state: &str) -> String {
         let look = async {
             loop {

@@ -1,4 +1,4 @@
-//! Where tests see what fakes do, and tell them what to do.
+//! The stage, through which tests observe and control the fakes.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,24 +10,24 @@ use tokio::time::timeout;
 
 use super::LONG;
 
-/// What a running fake can be told.
+/// A command for a running fake.
 #[derive(Debug)]
 pub enum Cue {
     /// Publish this as `out`.
     Export(Value),
-    /// Say this of yourself.
+    /// Report this health.
     Healthy(&'static str),
     Unhealthy(&'static str),
-    /// Return.
+    /// Return from the run loop with this result.
     Return(Result<(), &'static str>),
     Panic(&'static str),
     /// Panic in a spawned task.
     PanicInTask(&'static str),
-    /// Return, but leave something behind that publishes this once it is released.
+    /// Return, but leave a task behind that publishes this value once the fake is released.
     Haunt(Value),
 }
 
-/// The service by which fakes and tests meet.
+/// The service that connects fakes and tests.
 #[derive(Clone, Default)]
 pub struct Stage(Arc<Inner>);
 
@@ -37,9 +37,9 @@ struct Inner {
     cues: Mutex<HashMap<String, mpsc::UnboundedSender<Cue>>>,
     /// IDs whose fakes do not return although they were stopped.
     held: watch::Sender<Vec<String>>,
-    /// Faults that are switched on, such as `consume fake.node.a`.
+    /// The enabled faults, such as `consume fake.node.a`.
     faults: Mutex<HashSet<String>>,
-    /// Whether blocking builds may go on.
+    /// Whether blocking builds may continue.
     builds: (Mutex<bool>, Condvar),
 }
 
@@ -65,7 +65,7 @@ impl Stage {
         self.0.faults.lock().contains(&format!("{step} {id}"))
     }
 
-    /// Blocks the thread until a test lets builds go on.
+    /// Blocks the thread until a test allows builds to continue.
     pub fn wait_for_builds(&self) {
         let (allowed, changed) = &self.0.builds;
         let mut allowed = allowed.lock();
@@ -82,7 +82,7 @@ impl Stage {
         self.0.script.borrow().clone()
     }
 
-    /// The script without lines that do not begin with one of the given words.
+    /// Returns the lines of the script that start with one of the given words.
     pub fn only(&self, words: &[&str]) -> Vec<String> {
         let wanted = |line: &String| words.iter().any(|word| line.split(' ').next() == Some(*word));
         self.script().into_iter().filter(wanted).collect()
