@@ -1,12 +1,12 @@
-//! What queues count where Alloy has no names for it. They bear the labels of their endpoint.
+//! The queue metrics that have no equivalent in Alloy. They carry their endpoint's labels.
 
 use delivery::{Counters, GaugeShare, Pending};
 use metrics::{Error, Metrics};
 
-/// The metrics of an endpoint's queue; `rows` says what its payloads consist of.
+/// Registers the metrics of an endpoint's queue. `rows` names the items in its payloads.
 ///
 /// # Errors
-/// Others have the names.
+/// Fails if the metric names are already in use.
 pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, Error> {
     let counter = |name: &str, help: String| metrics.counter(&format!("collector_queue_{name}_total"), &help);
     let gauge = |name: &str, help: String| {

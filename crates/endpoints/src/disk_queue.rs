@@ -1,33 +1,33 @@
-//! The block `disk_queue` of endpoints.
+//! The `disk_queue` block of endpoints.
 
 use std::path::Path;
 
 use delivery::{DiskConfig, MIN_DISK_BYTES};
 use syntax::Block;
 
-/// The part of a receiver's queue that is on disk.
+/// Configures the on-disk part of an endpoint's queue.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DiskQueue {
     /// Maximum size on disk, in bytes. Beyond it, the oldest data is dropped and counted. 0 means 8 GiB. All
     /// queues on a volume also share one budget: 80 % of the volume, or the sum of their `max_bytes` if that
     /// is larger, and never more than the free space.
     pub max_bytes: u64,
-    /// Whether what was written is synchronised each second, so that it survives a loss of power too.
+    /// Whether to sync written data to disk every second, so that it also survives a power failure.
     pub fsync: bool,
 }
 
 impl DiskQueue {
-    /// What the queue in `folder` is told.
+    /// Returns the configuration of the disk queue in `folder`.
     #[must_use]
     pub fn config(&self, folder: &Path) -> DiskConfig {
         let max_bytes = (self.max_bytes > 0).then_some(self.max_bytes);
         DiskConfig { directory: folder.to_owned(), max_bytes, fsync: self.fsync }
     }
 
-    /// Checks what can be told without a disk.
+    /// Validates the arguments without accessing the disk.
     ///
     /// # Errors
-    /// It is too small.
+    /// Fails if `max_bytes` is below the minimum.
     pub fn validate(&self) -> Result<(), String> {
         let is_too_small = self.max_bytes > 0 && self.max_bytes < MIN_DISK_BYTES;
         let error =

@@ -1,6 +1,5 @@
-//! The folders of the queues on disk, `<component>/queue/<endpoint>`, and what lies in those that no endpoint
-//! has any more: a corrected `url` or a new `name` makes another folder, a renamed component another
-//! component's.
+//! Manages the disk queue directories, `<component>/queue/<endpoint>`, including orphaned ones. Changing an
+//! endpoint's `url` or `name`, or renaming its component, changes the directory.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -12,13 +11,14 @@ use model::Labels;
 use net::HttpUrl;
 use parking_lot::Mutex;
 
-/// Within the folder of a component.
+/// The subdirectory of a component's data directory that contains its queues.
 const QUEUES: &str = "queue";
-/// Within the folder of an endpoint: a hash of the URL that its queue is for. Names alone may be those of
-/// several receivers.
+/// The file in a queue directory that stores a hash of the endpoint's URL. The name alone is ambiguous,
+/// because different receivers can have the same name.
 const RECEIVER: &str = "receiver";
 
-/// Writes down for whom the queue in a folder is. One without a queue on disk may have no folder.
+/// Records the URL that a queue belongs to. Errors are ignored, because an endpoint without a disk queue may
+/// have no directory.
 pub(crate) fn mark(folder: &Path, url: &HttpUrl) {
     drop(std::fs::write(folder.join(RECEIVER), receiver(url)));
 }
@@ -27,11 +27,11 @@ fn receiver(url: &HttpUrl) -> String {
     format!("{:016x}", [("url", url.as_written())].into_iter().collect::<Labels>().stable_hash())
 }
 
-/// The folder of the endpoint with this name.
+/// Returns the queue directory of the endpoint with this name.
 #[must_use]
 pub fn of_endpoint(data_path: &Path, name: &str) -> PathBuf {
     let safe = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-    // A name that can't be a folder's is told from others that look like it by its hash.
+    // If the name must be sanitized, append its hash to keep similar names distinct.
     let folder = match name.chars().all(safe) {
         true => name.to_owned(),
         false => {
@@ -43,10 +43,10 @@ pub fn of_endpoint(data_path: &Path, name: &str) -> PathBuf {
     data_path.join(QUEUES).join(folder)
 }
 
-/// Gives the queue in `old` to the endpoint whose folder is `new`. Neither may be in use.
+/// Moves the queue in `old` to the endpoint directory `new`. Neither may be in use.
 ///
 /// # Errors
-/// `new` has a queue already, or the folder can't be moved.
+/// Fails if `new` already contains data or the directory cannot be moved.
 pub(crate) fn follow<P: Payload>(old: &Path, new: &Path) -> io::Result<()> {
     if !old.exists() {
         return Ok(());
@@ -63,12 +63,13 @@ pub(crate) fn follow<P: Payload>(old: &Path, new: &Path) -> io::Result<()> {
     }
 }
 
-/// Before the endpoints start: what an earlier run left for one that the configuration had under another URL
-/// or name. If one queue has no endpoint and one endpoint no queue, they belong together.
+/// Handles the queues that an earlier run left under another URL or name. Call this before the endpoints
+/// start. If exactly one queue has no endpoint and exactly one endpoint has no queue, that endpoint takes the
+/// queue.
 pub(crate) fn settle<P: Payload>(component: &str, data_path: &Path, wanted: &[PathBuf]) {
     let strays = queues::<P>(data_path, |folder| !wanted.contains(folder));
-    // Where nothing waits nobody need look again; else an endpoint that comes back would seem to have a
-    // queue.
+    // Delete drained orphans. Otherwise they would be rescanned, and an endpoint that returns would appear to
+    // have a queue.
     for empty in entries(&data_path.join(QUEUES)).iter().filter(|folder| !wanted.contains(folder)) {
         if delivery::is_drained::<P>(empty) {
             drop(std::fs::remove_dir_all(empty));
@@ -95,8 +96,8 @@ pub(crate) fn settle<P: Payload>(component: &str, data_path: &Path, wanted: &[Pa
     }
 }
 
-/// Before the endpoints start: what an earlier run left for the same ones below another component of this
-/// kind, which the configuration has no more, as it was renamed.
+/// Takes over the queues of the same endpoints from components of this kind that are no longer configured,
+/// presumably after a rename. Call this before the endpoints start.
 pub(crate) fn inherit<P: Payload>(kind: &str, setup: &Setup, wanted: &[(PathBuf, &HttpUrl)]) {
     let gone = others(kind, setup.data_path()).into_iter().filter(|path| !setup.is_configured(path));
     for component in gone {
@@ -106,7 +107,7 @@ pub(crate) fn inherit<P: Payload>(kind: &str, setup: &Setup, wanted: &[(PathBuf,
             let is_other =
                 std::fs::read_to_string(old.join(RECEIVER)).is_ok_and(|known| known != receiver(url));
             let rows = if is_other { 0 } else { delivery::rows_on_disk::<P>(&old).unwrap_or(0) };
-            // What can't be taken over is told of by `report_forgotten_components`.
+            // `report_forgotten_components` reports the queues that cannot be taken over.
             if rows > 0 && !delivery::is_in_use(&old) && follow::<P>(&old, folder).is_ok() {
                 tracing::info!(component_id = setup.id(), rows, from = %component.display(), "takes over what waited on disk for a component that was renamed");
             }
@@ -114,7 +115,7 @@ pub(crate) fn inherit<P: Payload>(kind: &str, setup: &Setup, wanted: &[(PathBuf,
     }
 }
 
-/// The folders of other components of this kind.
+/// Returns the data directories of the other components of this kind.
 fn others(kind: &str, data_path: &Path) -> Vec<PathBuf> {
     let is_one = |path: &PathBuf| {
         let label = path.file_name().and_then(|name| name.to_str()?.strip_prefix(kind));
@@ -123,7 +124,7 @@ fn others(kind: &str, data_path: &Path) -> Vec<PathBuf> {
     data_path.parent().map(entries).into_iter().flatten().filter(is_one).collect()
 }
 
-/// What is to be done about `rows` of an endpoint that is gone.
+/// Returns the advice for `rows` left on disk by an endpoint that was removed.
 pub(crate) fn forgotten(rows: &str) -> String {
     format!(
         "{rows} wait on disk for an endpoint that the configuration does not have any more; give it back its `url` \
@@ -131,11 +132,11 @@ pub(crate) fn forgotten(rows: &str) -> String {
     )
 }
 
-/// Folders of other components that were told of.
+/// The orphaned queue directories that have already been reported.
 static TOLD: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// Says once what waits for components of this kind that do not run, because they were renamed or removed
-/// while nothing ran. Gives the first of it for the health.
+/// Logs each queue once that belongs to a component of this kind which was renamed or removed while the
+/// collector was stopped. Returns the first message, for the component's health.
 pub(crate) fn report_forgotten_components<P: Payload>(kind: &str, data_path: &Path) -> Option<String> {
     let mut first = None;
     for component in others(kind, data_path) {
@@ -149,7 +150,7 @@ pub(crate) fn report_forgotten_components<P: Payload>(kind: &str, data_path: &Pa
     first
 }
 
-/// What is to be done about `rows` of a component that is gone.
+/// Returns the advice for `rows` left on disk by a component that was removed.
 pub(crate) fn renamed(rows: &str) -> String {
     format!(
         "{rows} wait on disk for a component that does not run; a new one with the same endpoint takes them over at \
@@ -157,7 +158,7 @@ pub(crate) fn renamed(rows: &str) -> String {
     )
 }
 
-/// Those of a component's queues that are `wanted` and not empty, and how many rows they hold.
+/// Returns a component's non-empty queues that match `wanted`, with the number of rows in each.
 fn queues<P: Payload>(data_path: &Path, wanted: impl Fn(&PathBuf) -> bool) -> Vec<(PathBuf, u64)> {
     let folders = entries(&data_path.join(QUEUES)).into_iter().filter(wanted);
     let counted =
@@ -165,7 +166,7 @@ fn queues<P: Payload>(data_path: &Path, wanted: impl Fn(&PathBuf) -> bool) -> Ve
     counted.filter(|(_, rows)| *rows > 0).collect()
 }
 
-/// The folders in a folder; none if it can't be read.
+/// Returns the sorted subdirectories of a directory, or none if it cannot be read.
 fn entries(folder: &Path) -> Vec<PathBuf> {
     let all = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut folders: Vec<PathBuf> = all.filter(|path| path.is_dir()).collect();

@@ -1,5 +1,5 @@
-//! Keeps what comes while an endpoint is replaced by its successor, as after a rotated password: the old
-//! queue is closed, and the new one not yet open.
+//! Buffers data while an endpoint is being replaced, as after a password rotation, when the old queue is
+//! closed and the new one is not open yet.
 
 use std::sync::Arc;
 
@@ -7,12 +7,12 @@ use model::flow::{Consume, Downstream as _, Owned, QueueControl, Room};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 
-/// Stands in for an endpoint until that has started.
+/// A buffer that replaces an endpoint until it has started.
 pub(crate) struct Gap<S: Owned> {
     state: Mutex<State<S>>,
-    /// Rows that are kept at most.
+    /// The maximum number of buffered rows.
     max_rows: usize,
-    /// Counts what there was no room for.
+    /// Counts the data that is dropped because the buffer is full.
     dropped: IntCounter,
 }
 
@@ -38,7 +38,7 @@ impl<S: Owned> Gap<S> {
         Arc::new(Self { state: Mutex::new(State::Waiting { kept: Vec::new(), rows: 0 }), max_rows, dropped })
     }
 
-    /// Hands everything to the endpoint, in order; what still comes here goes there too.
+    /// Replays everything to the endpoint in order. Data that arrives later is forwarded to it as well.
     pub(crate) fn end(&self, successor: Arc<dyn Consume<S>>) {
         let mut state = self.state.lock();
         if let State::Waiting { kept, .. } = std::mem::replace(&mut *state, State::Over(successor.clone())) {
@@ -52,7 +52,7 @@ impl<S: Owned> Gap<S> {
         }
     }
 
-    /// Notes what was asked meanwhile.
+    /// Buffers a pause or resume request.
     fn note(&self, what: Kept<S>) {
         if let State::Waiting { kept, .. } = &mut *self.state.lock() {
             kept.push(what);
@@ -60,12 +60,12 @@ impl<S: Owned> Gap<S> {
     }
 }
 
-/// Tells all queues of the successor.
+/// Calls `act` on every queue of the successor.
 fn each<S: Owned>(successor: &Arc<dyn Consume<S>>, mut act: impl FnMut(&dyn QueueControl)) {
     S::KINDS.iter().for_each(|kind| successor.each(*kind, &mut act));
 }
 
-/// The endpoint never started, and is not wanted any more.
+/// Data remains only if the endpoint was removed before it ever started.
 impl<S: Owned> Drop for Gap<S> {
     fn drop(&mut self) {
         let State::Waiting { kept, rows } = self.state.get_mut() else { return };
@@ -107,7 +107,7 @@ impl<S: Owned> Consume<S> for Gap<S> {
     }
 }
 
-/// As long as it lasts.
+/// Represents the endpoint's queue until the endpoint starts.
 impl<S: Owned> QueueControl for Gap<S> {
     fn room(&self) -> Room {
         match &*self.state.lock() {
@@ -132,7 +132,7 @@ impl<S: Owned> QueueControl for Gap<S> {
     }
 
     fn is_acknowledged(&self, _: u64) -> bool {
-        false // the old queue may have data of it on disk
+        false // the old queue may still have this source's data on disk
     }
 }
 

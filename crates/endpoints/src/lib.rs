@@ -1,6 +1,8 @@
-//! The shapes of components at the edges of the process: a [`Writer`] sends data to endpoints, each with a
-//! queue of its own, and a [`Push`] listens for what others send. They are apart from `component`, so that a
-//! change of queue or server rebuilds only those families that have one.
+//! The bases for components at the edges of the process. A [`Writer`] sends data to endpoints, each with its
+//! own queue, and a [`Push`] receives data that clients send.
+//!
+//! They are separate from the `component` crate, so that a change to the queue or the server rebuilds only
+//! the families that use it.
 
 mod counters;
 mod disk_queue;

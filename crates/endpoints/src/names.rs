@@ -1,23 +1,23 @@
-//! What endpoints are called, and which of them follow which when the configuration changes.
+//! Names endpoints, and matches old endpoints to their successors when the configuration changes.
 
 use std::collections::HashSet;
 
 use model::Labels;
 use net::HttpUrl;
 
-/// The arguments of an endpoint. If they change, another endpoint takes its place.
+/// The arguments of an endpoint. If they change, the endpoint is replaced.
 pub trait Addressed: Clone + PartialEq + Send + Sync + 'static {
-    /// The name that the user has given; empty if none.
+    /// Returns the configured name, or an empty string.
     fn name(&self) -> &str;
 
-    /// Where it sends.
+    /// Returns the endpoint's URL.
     fn url(&self) -> &HttpUrl;
 }
 
-/// Checks each endpoint, whose errors then say which it is, and that no two were given the same name.
+/// Validates each endpoint and checks that configured names are unique.
 ///
 /// # Errors
-/// What is wrong with the first that is.
+/// Returns the first error, which identifies the endpoint.
 pub fn check_each<E>(
     endpoints: &[E],
     called: impl Fn(&E) -> (&str, &HttpUrl),
@@ -34,8 +34,8 @@ pub fn check_each<E>(
     Ok(())
 }
 
-/// The endpoints with names that differ: of two that would be called alike (one receiver, two tenants), the
-/// second gets a number.
+/// Assigns a unique name to each endpoint. If two would have the same name, as with two tenants of one
+/// receiver, the second gets a numeric suffix.
 pub(crate) fn named<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> {
     let mut named: Vec<(String, E)> = Vec::with_capacity(endpoints.len());
     for endpoint in endpoints {
@@ -50,13 +50,12 @@ pub(crate) fn named<E: Addressed>(endpoints: Vec<E>) -> Vec<(String, E)> {
     named
 }
 
-/// The given name, or one made of the URL, as Prometheus does it: the same for the same endpoint after a
-/// restart.
+/// Returns the configured name or, as in Prometheus, one derived from the URL that is stable across restarts.
 fn name(endpoint: &impl Addressed) -> String {
     if !endpoint.name().is_empty() {
         return endpoint.name().to_owned();
     }
-    // Without user and password, so that a rotated password keeps the name, and with it the queue on disk.
+    // Exclude the userinfo, so that rotating a password keeps the name and thus the disk queue.
     let url = endpoint.url().parsed();
     let labels: Labels =
         [("host", url.authority().rsplit('@').next().unwrap_or_default()), ("path", url.path())]
@@ -65,9 +64,11 @@ fn name(endpoint: &impl Addressed) -> String {
     format!("{:06x}", labels.stable_hash() >> 40)
 }
 
-/// Which endpoints that end are followed by which of those that begin: by the one of the same name or else,
-/// in their order, by those whose `url` or `name` is new. The others are gone. All endpoints of a component
-/// get the same data, so nobody gets what is not meant for it.
+/// Pairs each stopping endpoint with a starting one: first by name, and otherwise in order with those whose
+/// `url` or `name` is new. Also returns the endpoints without a successor.
+///
+/// All endpoints of a component receive the same data, so no successor inherits data that is not meant for
+/// it.
 pub(crate) fn successors<R>(ending: Vec<(String, R)>, beginning: &[&String]) -> (Vec<(R, String)>, Vec<R>) {
     let is_new = |name: &&&String| !ending.iter().any(|(ends, _)| ends == **name);
     let new: Vec<&String> = beginning.iter().filter(is_new).copied().collect();

@@ -1,4 +1,4 @@
-//! The way from a component into its endpoints.
+//! Distributes a component's data to its endpoints.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,12 +7,12 @@ use arc_swap::ArcSwap;
 use model::flow::{Consume, NoQueue, Owned, QueueControl, Room, Signal};
 use prometheus::IntCounter;
 
-/// The endpoints of a component: each gets all data, and one that refuses costs the others nothing.
+/// The endpoints of a component. Each receives all data, and a full endpoint does not affect the others.
 pub struct Outputs<S: Signal> {
     /// Whether the configuration has any endpoint.
     is_wanted: AtomicBool,
     consumers: ArcSwap<Vec<Arc<dyn Consume<S>>>>,
-    /// Counts what came while there was no endpoint.
+    /// Counts the data that is dropped while no endpoint is available.
     pub(crate) dropped: IntCounter,
 }
 
@@ -21,8 +21,7 @@ impl<S: Owned> Outputs<S> {
         Arc::new(Self { is_wanted: AtomicBool::new(false), consumers: ArcSwap::default(), dropped })
     }
 
-    /// Sends data to these from now on. `is_wanted`: the configuration has endpoints, whether or not they
-    /// work.
+    /// Replaces the consumers. `is_wanted` is true if any endpoint is configured, whether or not it works.
     pub(crate) fn set(&self, consumers: Vec<Arc<dyn Consume<S>>>, is_wanted: bool) {
         self.is_wanted.store(is_wanted, Ordering::Relaxed);
         self.consumers.store(Arc::new(consumers));
@@ -48,9 +47,9 @@ impl<S: Owned> Consume<S> for Outputs<S> {
     fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let consumers = self.consumers.load();
         consumers.iter().for_each(|consumer| consumer.queues(kind, visit));
-        // Without any endpoint in the configuration, nobody wants it.
+        // If no endpoint is configured, the data is discarded on purpose and causes no backpressure.
         if consumers.is_empty() && self.is_wanted.load(Ordering::Relaxed) {
-            visit(&NoQueue(Room::Full)); // what comes is lost
+            visit(&NoQueue(Room::Full)); // incoming data would be lost
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The requests of an endpoint over the HTTP client of all components.
+//! Sends an endpoint's requests with the shared HTTP client.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -12,46 +12,47 @@ use net::{Client, ClientOptions, CloudAuthConfig, Http2Use, HttpClientConfig, Ht
 use syntax::Secret;
 use tokio::time::timeout;
 
-/// So much of an answer's text explains its status.
+/// The maximum length of the response excerpt that explains a status.
 pub const EXCERPT: usize = 1024;
-/// How long an answer's text is waited for once its status is known: some servers neither say how long it is
-/// nor close the connection.
+/// How long to wait for a response body after its status. Some servers neither send a length nor close the
+/// connection.
 const EXPLANATION: Duration = Duration::from_secs(2);
-/// Most of an answer that is read for the sake of keeping the connection; a longer one costs the connection.
+/// The maximum number of response bytes that are read to keep the connection reusable. A longer response
+/// closes it.
 const MAX_ANSWER: usize = 64 << 10;
-/// Headers that say how a request travels. The protocol may have others of its own.
+/// The transport headers, which users cannot set. A protocol may reserve additional ones.
 const TRAVEL: [&str; 5] = ["host", "content-encoding", "content-length", "content-type", "connection"];
 
-/// Where and how requests are sent, as configured.
+/// The configured destination and transport settings of an endpoint.
 pub struct Address<'a> {
-    /// Where to.
+    /// The endpoint's URL.
     pub url: &'a HttpUrl,
     /// TLS, proxies and authentication.
     pub http_client: &'a HttpClientConfig,
-    /// The clouds' ways to authenticate.
+    /// Cloud provider authentication.
     pub cloud_auth: &'a CloudAuthConfig,
     /// Headers of every request.
     pub headers: HeaderMap,
-    /// Headers that the protocol decides on, beside those that every request has.
+    /// The headers that the protocol reserves, in addition to the transport headers.
     pub own: &'a [&'a str],
-    /// Requests at a time.
+    /// The maximum number of concurrent requests.
     pub connections: usize,
-    /// When HTTP/2 is spoken where the configuration does not say.
+    /// When HTTP/2 is used if the configuration does not specify it.
     pub http2: Http2Use,
     /// See [`ClientOptions::round_robin_dns`].
     pub round_robin_dns: bool,
 }
 
-/// An answer as far as it matters.
+/// The relevant parts of a response.
 #[derive(Clone, Debug, Default)]
 pub struct Answer {
     /// The status code.
     pub status: u16,
-    /// Its headers, and what followed its text.
+    /// The headers and trailers.
     pub headers: HeaderMap,
-    /// Its beginning as bytes.
+    /// The beginning of the body.
     pub body: Bytes,
-    /// The beginning of its text, or where a redirect leads.
+    /// The beginning of the body as text, or the target of a redirect.
     pub excerpt: Box<str>,
 }
 
@@ -67,8 +68,8 @@ impl Answer {
         Response { outcome, status: self.status, retry_after, message }
     }
 
-    /// In words, with what to do about it if that is known. `rows`: what was sent, such as `lines`; `url`:
-    /// what the argument of that name should be.
+    /// Describes the response, with a remedy if one is known. `rows` names the data, such as `lines`, and
+    /// `url` describes the expected value of the `url` argument.
     #[must_use]
     pub fn describe(&self, rows: &str, url: &str) -> String {
         let text = self.excerpt.trim();
@@ -100,10 +101,10 @@ pub struct Poster {
 }
 
 impl Poster {
-    /// A client for the address.
+    /// Creates a client for the address.
     ///
     /// # Errors
-    /// An argument can't work; the message names it.
+    /// Fails if an argument is unusable. The message names the argument.
     pub fn new(address: Address<'_>, setup: &Setup) -> Result<Self, BuildError> {
         let options = ClientOptions {
             http2: address.http2,
@@ -147,18 +148,18 @@ impl Poster {
         self
     }
 
-    /// Sends `body` by POST and waits for the answer. Configured headers replace the given ones.
+    /// POSTs `body` and waits for the response. Configured headers override the given ones.
     ///
     /// # Errors
-    /// No answer came; the text says why, without secrets.
+    /// Fails if no response arrives. The message gives the cause and contains no secrets.
     pub async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Answer, String> {
         self.post_to(self.url.clone(), headers, body).await
     }
 
-    /// The same to what is at `path` below the URL; it begins with `/`, and may have a query.
+    /// POSTs to `path` under the URL. The path starts with `/` and may include a query.
     ///
     /// # Errors
-    /// As [`Poster::post`], or the path can't be in a URL.
+    /// See [`Poster::post`]. Also fails if the path is invalid.
     pub async fn post_below(&self, path: &str, headers: HeaderMap, body: Bytes) -> Result<Answer, String> {
         let mut parts = self.url.clone().into_parts();
         let path = format!("{}{path}", self.url.path().trim_end_matches('/'));
@@ -185,7 +186,8 @@ impl Poster {
                 }
             }
         };
-        // The status is the answer, the text explains it: what of it does not come is not missed.
+        // The status determines the outcome and the body only explains it, so an incomplete body is
+        // acceptable.
         let _whole = timeout(EXPLANATION, explained).await;
         if !head.status.is_success() {
             self.credentials.iter().for_each(|secret| mask(&mut text, secret.expose().as_bytes()));
@@ -218,10 +220,10 @@ fn mask(text: &mut [u8], secret: &[u8]) {
     }
 }
 
-/// Configured headers. Their values are not shown, as some are keys.
+/// Parses configured headers and marks their values as sensitive, since some are credentials.
 ///
 /// # Errors
-/// A name or a value that no header can have.
+/// Fails if a name or value is invalid.
 pub fn headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (name, value) in configured {
@@ -234,7 +236,7 @@ pub fn headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, Strin
     Ok(headers)
 }
 
-/// Where a redirect leads, without what may be secret.
+/// Describes the target of a redirect, without userinfo and query.
 fn redirect(status: StatusCode, headers: &HeaderMap) -> Option<String> {
     let location: Uri =
         headers.get(header::LOCATION).filter(|_| status.is_redirection())?.to_str().ok()?.parse().ok()?;
@@ -264,7 +266,8 @@ mod tests {
         );
     }
 
-    /// What is sent with these configured headers, and what is made of `answer`.
+    /// Sends a request with these configured headers to a server that responds with `answer`. Returns the raw
+    /// request and the parsed response.
     async fn exchange(configured: &[(&str, &str)], answer: &str) -> (String, Answer) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url: HttpUrl = format!("http://{}/write", listener.local_addr().unwrap()).parse().unwrap();

@@ -1,4 +1,4 @@
-//! An endpoint that is no more than its queue.
+//! An endpoint that consists only of a queue.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use delivery::{Delivery, Drained, Payload, Status};
 use crate::transfer::Transfer;
 use crate::writer::Sending;
 
-/// A queue with the metrics of its endpoint, which vanish with it.
+/// A queue and its endpoint's metrics, which are unregistered when it is dropped.
 pub struct Queued<P: Payload> {
     delivery: Delivery<P>,
     transfer: Option<Transfer>,

@@ -1,6 +1,7 @@
-//! The shape of components that send data to endpoints, each with a queue of its own. A file gives arguments,
-//! a way in and how an endpoint starts; this one the rest: names, folders, replacing endpoints while data
-//! comes, health, debug information, the end.
+//! The base for components that send data to endpoints, each with its own queue.
+//!
+//! An implementation provides arguments and an input, and starts endpoints. This module manages names and
+//! directories, replaces endpoints while data is flowing, and handles health, debug info and shutdown.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -21,73 +22,74 @@ use crate::gap::Gap;
 use crate::names::{Addressed, named, successors};
 use crate::outputs::Outputs;
 
-/// An endpoint that could not be started is tried again so much later.
+/// The delay before retrying an endpoint that failed to start.
 const TRY_AGAIN: Duration = Duration::from_secs(1);
-/// What an endpoint that the configuration no longer has may take to send what it holds.
+/// How long a removed endpoint may take to send its remaining data.
 const REMOVED_DEADLINE: Duration = Duration::from_secs(10);
 /// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
 const RESTART_DEADLINE: Duration = Duration::from_secs(5);
-/// What endpoints may take when the process ends; below what the product allows its components.
+/// How long endpoints may take at process exit, which is below the application's deadline for components.
 pub const EXIT_DEADLINE: Duration = Duration::from_secs(12);
 
 /// A component that sends data to endpoints.
 pub trait Writer: Sized + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name used in configurations.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// How often [`Writer::tick`] is called, and the endpoints' state made the component's health.
+    /// How often [`Writer::tick`] is called and the component's health is updated from its endpoints.
     const TICK: Duration = Duration::from_secs(1);
-    /// Rows that are kept at most while an endpoint is replaced: what comes within some seconds.
+    /// The maximum number of rows buffered while an endpoint is replaced. It should cover a few seconds of
+    /// input.
     const GAP: usize;
-    /// Whether the data is shared out among the endpoints. Then a new one does not take over the queue of one
-    /// that is gone, which is not meant for it.
+    /// Whether the data is partitioned among the endpoints. If so, a new endpoint does not inherit the queue
+    /// of a removed one, whose data is not meant for it.
     const SHARES_OUT: bool = false;
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What other blocks may refer to.
+    /// The component's exports.
     type Exports: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What the UI shows.
+    /// The debug info for the UI.
     type Debug: Block;
-    /// What comes.
+    /// The signal that the component receives.
     type Input: Signal;
-    /// What endpoints take.
+    /// The signal that the endpoints consume.
     type Output: Owned;
-    /// What waits in their queues.
+    /// The payload type of the endpoints' queues.
     type Payload: Payload;
-    /// Everything that an endpoint is made of.
+    /// The complete configuration of an endpoint.
     type Endpoint: Addressed;
-    /// An endpoint at work.
+    /// A running endpoint.
     type Delivery: Sending;
 
-    /// As [`Component::unsettled`].
+    /// See [`Component::unsettled`].
     fn unsettled(_arguments: &Self::Arguments) -> Vec<Unsettled> {
         Vec::new()
     }
 
-    /// Makes what all endpoints share, and what takes the data that comes and hands it to them.
+    /// Creates the state that all endpoints share, and the consumer that passes input to `outputs`.
     ///
     /// # Errors
-    /// The arguments can't work.
+    /// Fails if the arguments are unusable.
     fn new(
         arguments: &Self::Arguments,
         setup: &Setup,
         outputs: Arc<Outputs<Self::Output>>,
     ) -> Result<(Self, impl Consume<Self::Input> + 'static), BuildError>;
 
-    /// The exports, with the receiver that leads here.
+    /// Builds the exports from the component's own receiver.
     fn exports(receiver: Receiver<Self::Input>) -> Self::Exports;
 
-    /// The endpoints that the configuration has.
+    /// Returns the configured endpoints.
     fn endpoints(arguments: &Self::Arguments) -> Vec<Self::Endpoint>;
 
-    /// What the client of an endpoint is made of.
+    /// Returns the HTTP client settings of an endpoint.
     fn client(endpoint: &Self::Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>);
 
     /// Starts an endpoint whose queue is in `folder`.
     ///
     /// # Errors
-    /// The endpoint can't work as it is configured, or its queue can't be used.
+    /// Fails if the endpoint's configuration or its queue is unusable.
     fn start(
         &self,
         name: &str,
@@ -96,42 +98,43 @@ pub trait Writer: Sized + Send + Sync + 'static {
         setup: &Setup,
     ) -> Result<Started<Self>, BuildError>;
 
-    /// Takes up what new arguments say beside the endpoints.
+    /// Applies the new arguments that do not belong to an endpoint.
     fn update(&self, _arguments: &Self::Arguments) {}
 
-    /// Takes up the ways into all endpoints, by their names, before any of the former ones is closed.
+    /// Receives the name and consumer of every endpoint. Called before any previous consumer is closed.
     fn open(&self, _arguments: &Self::Arguments, _ways: &[NamedWay<'_, Self::Output>]) {}
 
-    /// Called again and again.
+    /// Called periodically.
     fn tick(&self) {}
 
-    /// Gives the endpoints what is kept for requests to fill: some of them end.
+    /// Passes data that is buffered for batching to the endpoints. Called before endpoints stop.
     fn flush(&self) {}
 
-    /// What the UI shows of these endpoints.
+    /// Builds the debug info from the states of the endpoints.
     fn debug(endpoints: Vec<EndpointState>) -> Self::Debug;
 }
 
-/// The name of an endpoint, and what takes its data.
+/// The name of an endpoint and its consumer.
 pub type NamedWay<'a, S> = (&'a str, Arc<dyn Consume<S>>);
 
-/// An endpoint that has started, and the way into it.
+/// A started endpoint and its consumer.
 pub struct Started<W: Writer> {
     /// The endpoint.
     pub delivery: W::Delivery,
-    /// Takes its data.
+    /// The consumer of the endpoint's data.
     pub consumer: Arc<dyn Consume<W::Output>>,
 }
 
-/// An endpoint at work.
+/// A running endpoint.
 pub trait Sending: Send + 'static {
-    /// How it is doing.
+    /// Returns the endpoint's status.
     fn status(&self) -> Status;
 
-    /// Takes nothing more, sends what it has, and ends at the deadline at the latest.
+    /// Stops accepting data and sends the remaining data until the deadline.
     fn shutdown(self, deadline: Duration) -> impl Future<Output = Drained> + Send;
 
-    /// The same as the process ends, by [`EXIT_DEADLINE`]. Other nodes may take what is left.
+    /// Shuts down at process exit, within [`EXIT_DEADLINE`]. The remaining data may be transferred to other
+    /// nodes.
     fn exit(self) -> impl Future<Output = Drained> + Send
     where
         Self: Sized,
@@ -140,41 +143,41 @@ pub trait Sending: Send + 'static {
     }
 }
 
-/// How an endpoint is doing.
+/// The state of an endpoint.
 pub struct EndpointState {
-    /// Its name.
+    /// The endpoint's name.
     pub name: String,
-    /// Where it sends, without credentials.
+    /// The endpoint's URL, without credentials.
     pub url: String,
-    /// What is wrong with it; empty if nothing.
+    /// The current error, or an empty string.
     pub error: String,
-    /// The numbers.
+    /// The queue's statistics.
     pub status: Status,
 }
 
-/// A writer as a component.
+/// Adapts a `Writer` to the `Component` trait.
 pub struct Writing<W: Writer> {
     writer: W,
     arguments: W::Arguments,
     receiver: Receiver<W::Input>,
     outputs: Arc<Outputs<W::Output>>,
     endpoints: Vec<Running<W>>,
-    /// Stand in for endpoints that have not started, by name.
+    /// The buffers for endpoints that have not started, by name.
     gaps: Vec<(String, Arc<Gap<W::Output>>)>,
-    /// How many there should be.
+    /// The number of configured endpoints.
     wanted: usize,
-    /// Why the newest arguments were not taken up, if they were not.
+    /// The reason why the newest arguments were rejected, if they were.
     refused: Option<String>,
     /// When endpoints were last started.
     tried: Instant,
-    /// Endpoints that the configuration no longer has, sending what they hold.
+    /// The removed endpoints that are still sending their remaining data.
     draining: JoinSet<()>,
 }
 
 struct Running<W: Writer> {
     name: String,
     endpoint: W::Endpoint,
-    /// Its queue on disk.
+    /// The directory of the endpoint's disk queue.
     folder: PathBuf,
     delivery: W::Delivery,
     consumer: Arc<dyn Consume<W::Output>>,
@@ -233,7 +236,7 @@ impl<W: Writer> Component for Writing<W> {
             let first = folders::report_forgotten_components::<W::Payload>(W::NAME, &data_path);
             first.map(|first| found.set(first))
         };
-        drop(tokio::task::spawn_blocking(report)); // beside the data path; nobody waits for it
+        drop(tokio::task::spawn_blocking(report)); // runs in the background
         // After a panic the endpoints still shut down in order, so that their buffers reach the disk.
         let supervisor = context.setup().supervisor().clone();
         let stop =
@@ -242,14 +245,14 @@ impl<W: Writer> Component for Writing<W> {
         supervisor.catch(|| self.writer.flush());
         let ending = join_all(self.endpoints.into_iter().map(|endpoint| endpoint.end(stop)));
         join(ending, self.draining.join_all()).await;
-        // Now nobody need wait for what is left.
+        // Clear the receiver, so that sources no longer wait for the remaining data.
         self.receiver.clear();
         Ok(())
     }
 }
 
 impl<W: Writer> Running<W> {
-    /// Sends what there is to send. What is left then goes to other nodes, if they take it, and else stays on
+    /// Sends the remaining data. Whatever is left goes to other nodes if they accept it, or else stays on
     /// disk.
     async fn end(self, stop: Stop) {
         if stop == Stop::Removed {
@@ -269,13 +272,13 @@ impl<W: Writer> Running<W> {
         about.report(left.await, &advice);
     }
 
-    /// Sends until the deadline, and says what has to be done about what stays on disk.
+    /// Sends until the deadline, and logs `advice` if data is lost or remains on disk.
     async fn leave(self, deadline: Duration, advice: &str) {
         let about = About::new(&self.name, &self.endpoint, &self.folder);
         about.report(self.delivery.shutdown(deadline).await, advice);
     }
 
-    /// Ends at once. What waits on disk is the successor's.
+    /// Stops immediately and moves the disk queue to the successor's directory.
     async fn make_way(self, successor: &Path) {
         let Drained { lost, on_disk } = self.delivery.shutdown(Duration::ZERO).await;
         let moved = if self.folder == successor {
@@ -299,9 +302,9 @@ impl<W: Writer> Running<W> {
         }
     }
 
-    /// What is wrong with it, the worst first; empty if nothing is.
+    /// Returns the endpoint's errors, most severe first, or an empty string.
     fn trouble(status: &Status) -> String {
-        // Dropped data names the trouble with the disk.
+        // The message about dropped data already includes the disk error.
         let dropping = status.dropping.as_ref().or(status.disk.as_ref());
         let sending = status.retrying.as_ref().or(status.rejected.as_ref());
         let messages: Vec<&str> =
@@ -318,7 +321,7 @@ impl<W: Writer> Running<W> {
     }
 }
 
-/// An endpoint as messages name it.
+/// The fields that identify an endpoint in log messages.
 struct About<'a> {
     remote_name: &'a str,
     url: String,
@@ -350,7 +353,8 @@ impl<W: Writer> Writing<W> {
                     Event::Stop(stop) => return stop,
                 },
                 _ = ticks.tick() => {
-                    // Something still had the queue of an endpoint, such as itself a moment ago.
+                    // Retry endpoints that failed to start, for example because a predecessor still held the
+                    // queue.
                     if self.endpoints.len() < self.wanted && self.tried.elapsed() >= TRY_AGAIN {
                         self.take_up(self.arguments.clone(), context.setup()).await;
                     }
@@ -372,8 +376,8 @@ impl<W: Writer> Writing<W> {
         Ok(Running { name, endpoint, folder, delivery, consumer })
     }
 
-    /// Takes up new arguments, unless no client can be made for one of their endpoints: then all go on as
-    /// they are. That is tried first, as an endpoint has ended by the time that its successor starts.
+    /// Applies new arguments, unless an HTTP client cannot be built for one of their endpoints. This is
+    /// checked first, because an endpoint has already stopped when its successor starts.
     pub async fn update(&mut self, arguments: W::Arguments, setup: &Setup) {
         if let Some(error) = self.without_client(&arguments) {
             setup.health().refused(error);
@@ -384,7 +388,7 @@ impl<W: Writer> Writing<W> {
         }
     }
 
-    /// Why no client can be made for the first new endpoint of which that is so.
+    /// Returns the error of the first new endpoint whose HTTP client cannot be built.
     fn without_client(&self, arguments: &W::Arguments) -> Option<String> {
         let is_new = |new: &W::Endpoint| self.endpoints.iter().all(|running| running.endpoint != *new);
         W::endpoints(arguments).into_iter().filter(is_new).find_map(|endpoint| {
@@ -395,9 +399,11 @@ impl<W: Writer> Writing<W> {
         })
     }
 
-    /// Endpoints that are as before go on untouched. A changed one ends first, as its successor takes over
-    /// its queue on disk, also if the change gives it another name; it is restored if the successor cannot
-    /// start. One that is gone is drained beside the others.
+    /// Reconciles the running endpoints with the arguments.
+    ///
+    /// Unchanged endpoints keep running. A changed endpoint stops first, because its successor takes over its
+    /// disk queue, even under a new name. It is restored if the successor cannot start. Removed endpoints
+    /// drain in the background.
     async fn take_up(&mut self, arguments: W::Arguments, setup: &Setup) {
         self.writer.flush();
         self.writer.update(&arguments);
@@ -484,12 +490,12 @@ impl<W: Writer> Writing<W> {
         Some(restored)
     }
 
-    /// Gives the endpoints what is kept for requests to fill.
+    /// Passes data that is buffered for batching to the endpoints.
     pub fn flush(&self) {
         self.writer.flush();
     }
 
-    /// Ends every endpoint within the deadline, and says of each URL what is left.
+    /// Stops all endpoints within the deadline, and returns the undelivered data for each URL.
     pub async fn shutdown(self, deadline: Duration) -> Vec<(String, Drained)> {
         self.writer.flush();
         let endings = self.endpoints.into_iter().map(|running| async move {
@@ -498,7 +504,7 @@ impl<W: Writer> Writing<W> {
         join(join_all(endings), self.draining.join_all()).await.0
     }
 
-    /// Lets data into the endpoints that are at work, and into the gaps of others.
+    /// Routes data to the running endpoints and to the buffers of those that have not started.
     fn open(&self) {
         let running = self.endpoints.iter().map(|running| (&*running.name, running.consumer.clone()));
         let gaps = self.gaps.iter().map(|(name, gap)| (&**name, gap.clone() as Arc<dyn Consume<W::Output>>));
@@ -516,10 +522,10 @@ impl<W: Writer> Writing<W> {
         }
     }
 
-    /// Healthy means working: an endpoint that can't deliver shows.
+    /// Reports health. An endpoint that cannot deliver makes the component unhealthy.
     fn report(&self, setup: &Setup, forgotten: Option<&String>) {
         if self.endpoints.len() < self.wanted {
-            return; // an endpoint could not be started; its error stays
+            return; // keep the error of the endpoint that failed to start
         }
         let states = self.endpoints.iter().map(Running::state).filter(|state| !state.error.is_empty());
         let troubles = states.map(|state| format!("endpoint {}: {}", state.name, state.error));

@@ -1,4 +1,4 @@
-//! Datagrams of those who send without asking whether they arrive.
+//! Receives UDP datagrams, whose senders get no acknowledgement.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -9,11 +9,11 @@ use net::server::canonical;
 use tokio::net::UdpSocket;
 use tokio::task::JoinHandle;
 
-/// What the kernel keeps while nobody reads; as in Alloy (`loki/source/syslog/internal/syslogtarget`).
+/// The size of the kernel's receive buffer, as in Alloy (`loki/source/syslog/internal/syslogtarget`).
 const BUFFER: usize = 1 << 20;
-/// The largest datagram that there can be.
+/// The maximum size of a datagram.
 const LARGEST: usize = 64 << 10;
-/// Datagrams that are taken at a time.
+/// The maximum number of datagrams per batch.
 const BATCH: usize = 500;
 
 /// A socket that is read in batches.
@@ -23,24 +23,24 @@ pub struct Datagrams {
 }
 
 impl Datagrams {
-    /// Listens on `HOST:PORT`; without a host, on all addresses.
+    /// Listens on `HOST:PORT`, or on all addresses if the host is empty.
     ///
     /// # Errors
-    /// The address can't be had.
+    /// Fails if the address cannot be bound.
     pub fn listen(address: &str) -> io::Result<Self> {
         let socket = net::server::datagrams(address, BUFFER)?;
         Ok(Self { socket: UdpSocket::from_std(socket)?, buffer: vec![0; LARGEST] })
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     ///
     /// # Errors
-    /// The system does not say.
+    /// Fails if the operating system cannot report it.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
-    /// Waits for some datagrams.
+    /// Waits for the next batch of datagrams.
     pub async fn next(&mut self) -> Vec<(IpAddr, Vec<u8>)> {
         let mut come = Vec::new();
         while come.is_empty() {
@@ -57,8 +57,7 @@ impl Datagrams {
     }
 }
 
-/// What is done with a datagram: the address that it came to as it is configured, the sender, and the
-/// content.
+/// A datagram handler. It receives the configured listen address, the sender and the payload.
 pub(crate) type Take = dyn Fn(&str, IpAddr, &[u8]) + Send + Sync;
 
 /// The sockets of a component, by their configured addresses.
@@ -72,11 +71,12 @@ impl Sockets {
         Self { take, open: Vec::new() }
     }
 
-    /// Listens on these addresses and on no others. One that can't be had leaves the others.
+    /// Listens on exactly these addresses. If one cannot be bound, the sockets that are already open stay
+    /// open.
     pub async fn change(&mut self, addresses: &[String]) -> Result<(), BuildError> {
         for (_, _, gone) in self.open.extract_if(.., |(address, _, _)| !addresses.contains(address)) {
             gone.abort();
-            drop(gone.await); // the socket is closed then, and others can have its port
+            drop(gone.await); // wait until the port is released
         }
         for address in addresses {
             if !self.open.iter().any(|(known, _, _)| known == address) {

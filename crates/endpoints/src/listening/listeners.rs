@@ -1,4 +1,4 @@
-//! The servers of a component that listens, and how they change while requests are answered.
+//! Manages a component's HTTP servers and reconfigures them while requests are in progress.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ impl Answer for WithListener {
     }
 }
 
-/// See the module.
+/// The HTTP servers of a component.
 pub(crate) struct Listeners {
     metrics: ServerMetrics,
     answer: Arc<dyn Answer>,
@@ -40,10 +40,10 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    /// Listens on each address.
+    /// Starts a server for each configuration.
     ///
     /// # Errors
-    /// One of them can't be had.
+    /// Fails if a server cannot be started.
     pub fn start(
         configs: &[HttpServerConfig],
         metrics: ServerMetrics,
@@ -62,15 +62,15 @@ impl Listeners {
         Server::start(config, self.metrics.clone(), Arc::new(WithListener(listener, self.answer.clone())))
     }
 
-    /// Where they listen.
+    /// Returns the bound addresses.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.running.iter().map(|(_, server)| server.address()).collect()
     }
 
-    /// Listens as these say from now on. Those who are in a server that goes are served to the end.
+    /// Applies new server configurations. Removed servers finish their requests in progress.
     ///
     /// # Errors
-    /// One can't be had; those of before go on.
+    /// Fails if a server cannot be started or changed. The previous servers keep running.
     pub async fn change(&mut self, configs: &[HttpServerConfig], within: Duration) -> Result<(), BuildError> {
         let wanted = |server: &Server| configs.iter().any(|config| server.listens_as(config));
         let (mut stays, mut goes): (Vec<_>, Vec<_>) =
@@ -106,7 +106,7 @@ impl Listeners {
             if started.is_err()
                 && let Some((old, server)) = goes.iter_mut().find(same_port)
             {
-                // Of one port, several addresses may exclude each other.
+                // Different addresses with the same port can conflict, so close the old server first.
                 server.close(within).await;
                 started = self.listen(config, index);
                 if started.is_err() {
@@ -118,12 +118,12 @@ impl Listeners {
         Ok(())
     }
 
-    /// Accepts nothing more, and returns when others can listen there.
+    /// Stops accepting connections and returns once the addresses are released.
     pub async fn close(&mut self, within: Duration) {
         join_all(self.running.iter_mut().map(|(_, server)| server.close(within))).await;
     }
 
-    /// Finishes running requests, and breaks off what still runs at the deadline.
+    /// Waits for requests in progress, and aborts those that exceed `within`.
     pub async fn shutdown(self, within: Duration) {
         join_all(self.running.into_iter().map(|(_, server)| server.shutdown(within))).await;
     }

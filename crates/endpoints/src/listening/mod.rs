@@ -1,4 +1,4 @@
-//! The shape of components that listen for what others push.
+//! The base for components that receive pushed data.
 
 mod datagrams;
 mod expansion;

@@ -1,6 +1,7 @@
-//! The shape of components that listen for what others push. A file gives arguments and answers requests;
-//! this one the rest: the server, new arguments while requests are under way, the question for room, health,
-//! the end.
+//! The base for components that receive pushed data.
+//!
+//! An implementation provides arguments and handles requests. This module runs the servers, applies new
+//! arguments while requests are in progress, checks downstream capacity, reports health and handles shutdown.
 
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
@@ -25,118 +26,118 @@ use super::datagrams::Sockets;
 use super::listeners::Listeners;
 use super::refusal::Refusal;
 
-/// How often the component says how it is.
+/// How often the component reports its health.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
-/// What running requests may take at most when the component ends; below what the product allows its
+/// The maximum time for requests in progress at shutdown, which is below the application's deadline for
 /// components.
 const MAX_SHUTDOWN: Duration = Duration::from_secs(12);
-/// Bytes of bodies that may be under way at a time.
+/// The maximum total size of the request bodies in progress, in bytes.
 const MAX_UNDER_WAY: usize = 128 << 20;
-/// A body from this size on (two hundred times the usual one) is processed aside, so that nobody else waits
-/// for it.
+/// Bodies of at least this size, about 200 times the usual, are processed on a blocking thread so that they
+/// do not delay other tasks.
 const LARGE: usize = 256 << 10;
-/// So many of those at a time: each takes up to 32 MiB unpacked.
+/// The maximum number of large bodies processed at once. Each can take 32 MiB when decompressed.
 const MAX_LARGE: usize = 2;
 
-/// A component that others push to.
+/// A component that receives pushed data.
 pub trait Push: Sized + Send + Sync + 'static {
-    /// The block's name.
+    /// The component name used in configurations.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// What the names of the server's metrics begin with, as in Alloy.
+    /// The name prefix of the server's metrics, as in Alloy.
     const METRICS: &'static str;
-    /// Whether a request is taken only when every receiver has room, rather than one of them.
+    /// Whether a request requires capacity in every receiver instead of in at least one.
     const WAITS_FOR_ALL: bool = false;
     /// How often [`Push::tick`] is called.
     const TICK: Duration = Duration::from_secs(60);
-    /// What the block takes.
+    /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What the UI shows.
+    /// The debug info for the UI.
     type Debug: Block;
-    /// What comes.
+    /// The signal that the component receives.
     type Signal: Signal;
 
-    /// As [`Component::unsettled`].
+    /// See [`Component::unsettled`].
     fn unsettled(_arguments: &Self::Arguments) -> Vec<Unsettled> {
         Vec::new()
     }
 
-    /// Prepares for requests.
+    /// Creates the component's state.
     ///
     /// # Errors
-    /// The arguments can't work.
+    /// Fails if the arguments are unusable.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
-    /// Where and how it listens.
+    /// Returns the configuration of each HTTP server.
     fn servers(arguments: &Self::Arguments) -> Vec<HttpServerConfig>;
 
-    /// How long running requests may take when it stops.
+    /// Returns how long requests in progress may take at shutdown.
     fn shutdown_within(_arguments: &Self::Arguments) -> Duration {
         MAX_SHUTDOWN
     }
 
-    /// Where the data goes.
+    /// Returns the downstream receivers.
     fn outputs(arguments: &Self::Arguments) -> Vec<Receiver<Self::Signal>>;
 
-    /// Takes up new arguments while requests are answered.
+    /// Applies new arguments. Requests may be in progress.
     fn update(&self, arguments: &Self::Arguments);
 
-    /// The name of the route that a path belongs to, for metrics: `api_v1_push`, or `other`.
+    /// Returns the route label for a path, such as `api_v1_push` or `other`.
     fn route(path: &str) -> &'static str;
 
-    /// Where it takes datagrams: `HOST:PORT` each.
+    /// Returns the UDP listen addresses, each as `HOST:PORT`.
     fn datagrams(_arguments: &Self::Arguments) -> Vec<String> {
         Vec::new()
     }
 
-    /// Takes a datagram that came to one of these addresses. Its sender does not hear what becomes of it.
+    /// Handles a datagram that arrived at one of the UDP addresses. The sender gets no response.
     fn take(_intake: &Arc<Intake<Self>>, _address: &str, _from: IpAddr, _datagram: &[u8]) {}
 
-    /// The answer to a request.
+    /// Handles a request.
     fn answer(intake: Arc<Intake<Self>>, request: Request<RequestBody>) -> BoxFuture<'static, Reply>;
 
-    /// Called now and then.
+    /// Called periodically.
     fn tick(&self) {}
 
-    /// What the UI shows of a component that listens on these addresses.
+    /// Returns the debug info, given the bound addresses.
     fn debug(&self, listening_on: String) -> Self::Debug;
 }
 
-/// What the requests of a component share.
+/// The state that all of a component's requests share.
 pub struct Intake<P: Push> {
-    /// The component's own part.
+    /// The component-specific state.
     pub push: P,
-    /// Its ID.
+    /// The component's ID.
     pub id: Box<str>,
     next: ArcSwap<Fanout<P::Signal>>,
     memory: Memory,
     large: Semaphore,
-    /// Why the last request was refused, if nothing was taken since.
+    /// The reason why the last request was rejected, if none has been accepted since.
     trouble: Mutex<Option<Room>>,
     supervisor: Supervisor,
 }
 
 impl<P: Push> Intake<P> {
-    /// Where the data goes.
+    /// Returns the downstream receivers.
     pub fn next(&self) -> Guard<Arc<Fanout<P::Signal>>> {
         self.next.load()
     }
 
-    /// Refuses while there is no room further down, so that no receiver gets a part of a request that comes
-    /// again. To be asked before a body is read, and once more when it is.
+    /// Rejects a request while there is no downstream capacity, so that no receiver gets part of a request
+    /// that will be retried. Call this both before and after reading the body.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if there is no capacity.
     pub fn ask_for_room(&self, kind: <P::Signal as Signal>::Kind) -> Result<(), Refusal> {
         let next = self.next();
         self.admit(if P::WAITS_FOR_ALL { next.room_in_all(kind) } else { next.room(kind) })
     }
 
-    /// The same for a component that has looked for room itself.
+    /// Admits or rejects a request based on a capacity that the component determined itself.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if there is no capacity.
     pub fn admit(&self, room: Room) -> Result<(), Refusal> {
         *self.trouble.lock() = Some(room).filter(|room| *room != Room::Free);
         if room == Room::Free { Ok(()) } else { Err(Refusal::Downstream(room)) }
@@ -152,10 +153,10 @@ impl<P: Push> Intake<P> {
         if is_rejected { Err(Refusal::Downstream(Room::Blocked)) } else { Ok(result) }
     }
 
-    /// Reads a body of at most `limit` bytes, within what the bodies of all requests may take.
+    /// Reads a body of at most `limit` bytes, within the memory budget that all requests share.
     ///
     /// # Errors
-    /// It is too large, late, or broken off.
+    /// Fails if the body is too large, times out or is aborted, or if the budget is exhausted.
     pub async fn read(
         &self,
         request: Request<RequestBody>,
@@ -164,11 +165,11 @@ impl<P: Push> Intake<P> {
         Ok(RequestBody::read(request, limit, &self.memory).await?)
     }
 
-    /// Does what takes time for large bodies. `size`: how many bytes there may be to look at, packed ones
-    /// unpacked.
+    /// Runs `process`, on a blocking thread if the body is large. `size` is the number of bytes that may have
+    /// to be processed after decompression.
     ///
     /// # Errors
-    /// What `process` says.
+    /// Returns the error of `process`, or a downstream error if it panics or a receiver rejects the data.
     pub async fn process<T: Send + 'static>(
         self: &Arc<Self>,
         body: ReadBody,
@@ -216,7 +217,7 @@ impl<P: Push> Answer for Intake<P> {
     }
 }
 
-/// A push as a component.
+/// Adapts a `Push` to the `Component` trait.
 pub struct Pushing<P: Push> {
     arguments: P::Arguments,
     intake: Arc<Intake<P>>,
@@ -256,7 +257,7 @@ impl<P: Push> Component for Pushing<P> {
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let mut ticks = tokio::time::interval(P::TICK);
-        ticks.reset(); // the first one comes at once otherwise
+        ticks.reset(); // skip the immediate first tick
         let mut looks = tokio::time::interval(HEALTH_INTERVAL);
         let mut refused = None;
         loop {
@@ -288,7 +289,7 @@ impl<P: Push> Component for Pushing<P> {
 }
 
 impl<P: Push> Pushing<P> {
-    /// Where it listens.
+    /// Returns the bound TCP and UDP addresses.
     #[must_use]
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.listeners.addresses().into_iter().chain(self.sockets.addresses()).collect()
@@ -298,19 +299,19 @@ impl<P: Push> Pushing<P> {
         self.addresses().iter().map(ToString::to_string).collect::<Vec<_>>().join(between)
     }
 
-    /// Where it listens first.
+    /// Returns the first bound address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.addresses()[0]
     }
 
-    /// The component's own part.
+    /// Returns the component-specific state.
     #[must_use]
     pub fn push(&self) -> &P {
         &self.intake.push
     }
 
-    /// Healthy means working: arguments that could not be had show, and so do receivers that refuse.
+    /// Reports health. Rejected arguments and downstream backpressure both make the component unhealthy.
     pub fn report(&self, setup: &Setup, refused: Option<&String>) {
         let downstream = *self.intake.trouble.lock();
         match (refused, downstream) {
@@ -324,11 +325,10 @@ impl<P: Push> Pushing<P> {
         }
     }
 
-    /// Takes up new arguments. The server goes first: if it can't be had as it is wanted, nothing else
-    /// changes either.
+    /// Applies new arguments. The servers change first, and nothing else changes if that fails.
     ///
     /// # Errors
-    /// The server can't be had; all is as before.
+    /// Fails if a server cannot be started or changed. The previous arguments stay in effect.
     pub async fn update(&mut self, arguments: P::Arguments, setup: &Setup) -> Result<(), BuildError> {
         let next = Fanout::new(P::outputs(&arguments), setup).map_err(BuildError::new)?;
         if let Err(error) = self.listen(&arguments).await {

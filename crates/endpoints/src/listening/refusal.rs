@@ -1,39 +1,38 @@
-//! Why a request that was pushed is not taken, and how that is answered.
+//! The reasons for rejecting a pushed request, and their HTTP responses.
 
 use http::header::{ALLOW, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderValue, Response, StatusCode};
 use model::flow::Room;
 use net::server::{ReadError, Reply};
 
-/// What a sender is told to wait if a receiver further down has no room. Prometheus' sender takes whole
-/// seconds.
+/// The `Retry-After` value under backpressure. Prometheus accepts only whole seconds.
 const COME_AGAIN: HeaderValue = HeaderValue::from_static("1");
 
-/// See the module.
+/// The reason why a request is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum Refusal {
-    /// Only POST is taken.
+    /// The method is not POST.
     #[error("only POST is taken here")]
     Method,
-    /// A format, or a part of one, that is not taken.
+    /// The request uses an unsupported format or feature.
     #[error("{0}")]
     Unsupported(String),
-    /// The request can't be read.
+    /// The request is malformed.
     #[error("{0}")]
     Malformed(String),
-    /// Its body did not come as it must.
+    /// The body could not be read.
     #[error(transparent)]
     Unread(#[from] ReadError),
     /// The body is within its limit, but the data that it expands to is not.
     #[error("{0}")]
     ExpandsTooMuch(String),
-    /// There is no room for what is in it.
+    /// There is no downstream capacity for the data.
     #[error("a receiver further down did not take it: {0}; send it again")]
     Downstream(Room),
 }
 
 impl Refusal {
-    /// As a label of counters.
+    /// Returns the reason as a metric label value.
     #[must_use]
     pub fn reason(&self) -> &'static str {
         match self {
@@ -57,7 +56,7 @@ impl Refusal {
             }
             Self::Unread(ReadError::Late) => StatusCode::REQUEST_TIMEOUT,
             Self::Malformed(_) | Self::Unread(_) if !self.may_come_again() => StatusCode::BAD_REQUEST,
-            // Not 429: Prometheus' sender drops what is answered with that unless it is told otherwise.
+            // Use 503 instead of 429, because by default Prometheus drops the data on a 429.
             _ => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
@@ -66,7 +65,7 @@ impl Refusal {
         matches!(self, Self::Unread(ReadError::Busy) | Self::Downstream(_))
     }
 
-    /// The answer.
+    /// Builds the HTTP response.
     #[must_use]
     pub fn reply(&self) -> Reply {
         let mut reply = text(self.status(), &self.to_string());
@@ -80,7 +79,7 @@ impl Refusal {
     }
 }
 
-/// An answer in plain text.
+/// Builds a plain-text response.
 #[must_use]
 pub fn text(status: StatusCode, message: &str) -> Reply {
     let mut reply = Response::new(format!("{message}\n").into());
