@@ -1,17 +1,17 @@
-//! The example of a component, and the variants of it that the checks load.
+//! A component's example configuration, and the variants of it that the checks load.
 
 use syntax::ast::{Block, Body};
 use syntax::{Schema, Span, parse};
 
-/// See [`crate`]. Ports that examples listen on are replaced by free ones.
+/// An example as described in [`crate`]. Its listen ports are replaced with free ones.
 pub(crate) struct Example {
-    /// The ID of the component that is tried.
+    /// The ID of the component under test.
     pub id: String,
     /// The configuration with the short block.
     pub short: String,
-    /// The same with the fuller one in its place.
+    /// The configuration with the fuller block in place of the short one.
     pub full: String,
-    /// Where the block's body is in `short`, with its braces.
+    /// The span of the block's body in `short`, including its braces.
     body: Span,
 }
 
@@ -35,7 +35,7 @@ impl Example {
         replaced(&self.short, self.body, &format!("{{\n{body}\n}}"))
     }
 
-    /// The short block with an argument that does not exist, and its line.
+    /// Returns the short block with an unknown argument added, and that argument's line number.
     pub fn with_unknown_argument(&self, name: &str) -> (String, u32) {
         let at = Span::new(self.body.start, self.body.start);
         let mut text = replaced(&self.short, at, "");
@@ -43,8 +43,8 @@ impl Example {
         (text, self.body.start.line + 1)
     }
 
-    /// The fuller block, sending to `receiver` alone; none if it sends to nobody. Where it sends is in
-    /// `forward_to`, or in the attributes of a block `output`.
+    /// Returns the fuller block with `receiver` as its only destination, or `None` if it has no destinations.
+    /// Destinations are in `forward_to` or in the attributes of an `output` block.
     pub fn sending_to(&self, schema: &Schema, receiver: impl Fn(&str) -> &'static str) -> Option<String> {
         let output = schema.fields.iter().find(|field| field.name == "output");
         let inner = output.and_then(|output| output.nested).map(|nested| nested());
@@ -63,8 +63,8 @@ impl Example {
         Some(text).filter(|_| !attributes.is_empty())
     }
 
-    /// The fuller block with `statement` at the start of the nested block `path`, which is added, with what
-    /// it needs, where it is not there.
+    /// Returns the fuller block with `statement` at the start of the nested block `path`. Missing blocks are
+    /// added with their required attributes.
     pub fn with_statement(&self, path: &[&syntax::Field], statement: &str) -> String {
         let (file, _) = parse("example", &self.full);
         let mut body = file.body.blocks().find(|block| block.id() == self.id).map_or(&file.body, |b| &b.body);
@@ -77,7 +77,7 @@ impl Example {
         let wrapped = missing.iter().rev().fold(statement.to_owned(), |inner, field| {
             format!("{} {{\n{}{inner}\n}}", field.name, needed(field))
         });
-        // An attribute that is there already would be there twice.
+        // Replace an existing attribute instead of duplicating it.
         let name = wrapped.split([' ', '=']).next().unwrap_or_default();
         let present = body.attributes().find(|attribute| &*attribute.name.name == name);
         match present {
@@ -91,7 +91,7 @@ impl Example {
     }
 }
 
-/// The attributes without which a block is refused, with anything that they take.
+/// Returns the required string attributes of a block, with dummy values.
 fn needed(block: &syntax::Field) -> String {
     let schema = block.nested.map(|nested| nested());
     let fields = schema.into_iter().flat_map(|schema| &schema.fields);
@@ -112,9 +112,9 @@ fn replaced(text: &str, span: Span, with: &str) -> String {
     [&text[..range.start], with, &text[range.end..]].concat()
 }
 
-/// Examples listen on ports that may be taken here.
+/// Replaces the listen ports of an example with port 0, because they may be in use on this machine.
 fn with_free_ports(text: &str) -> String {
-    /// `listens`: the block is a receiver, whose `endpoint` is its own.
+    /// `listens` is true inside a receiver, whose `endpoint` is a listen address.
     fn ports(body: &Body, listens: bool, found: &mut Vec<(Span, &str)>) {
         for attribute in body.attributes() {
             match &*attribute.name.name {

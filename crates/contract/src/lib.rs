@@ -1,9 +1,11 @@
-//! What every component has to keep, tried on its example: it runs, takes new arguments, keeps the last good
-//! ones, ends without leaving anything, tells no secret, and shows the queues behind it.
+//! The conformance suite that every component must pass on its example configuration.
 //!
-//! The example of `family.name` is `examples/family.name.alloy`: a short block first, later a fuller one of
-//! the same component, to which nothing refers. `examples/family.name.broken` has a body that can be read and
-//! can't work, for components that may refuse arguments while they run.
+//! A component must run, apply new arguments, keep the last good ones after an error, stop without leaks,
+//! never expose a secret, and report the queues downstream of it.
+//!
+//! The example for `family.name` is `examples/family.name.alloy`. It contains a short block, followed by a
+//! fuller block of the same component that nothing references. For components that can reject arguments at
+//! run time, `examples/family.name.broken` contains a body that is well-formed but unusable.
 
 mod edit;
 mod log;
@@ -24,23 +26,23 @@ use runtime::Families;
 use syntax::Value;
 use world::World;
 
-/// How long a component may take to end; the product allows its components 25 s.
+/// How long a component may take to stop. The application allows 25 s.
 const END: Duration = Duration::from_secs(20);
-/// What is looked for where no secret may be.
+/// The marker value of secrets, which must not appear in any output.
 pub(crate) const MARK: &str = "marked-secret-5b1e";
 
-/// What the checks need beside a component.
+/// The environment that the checks run in.
 pub struct Suite {
     /// All components that examples may use.
     pub families: Families,
-    /// What the product offers to components.
+    /// Creates the shared services for components.
     pub services: fn() -> Services,
-    /// How long what should happen by itself may take.
+    /// The timeout for asynchronous effects.
     pub patience: Duration,
 }
 
 impl Suite {
-    /// Tries a component on its example; what it does not keep.
+    /// Checks a component against its example and returns the violations.
     #[must_use]
     pub fn check(&self, component: &Registration, example: &str, broken: Option<&str>) -> Vec<String> {
         let example = match Example::read(component.name, example) {
@@ -64,7 +66,7 @@ impl Suite {
         (!told).then(|| format!("an unknown argument in line {line} is not refused there: {found:?}"))
     }
 
-    /// From the short block to the fuller one, to one that can't work, and away.
+    /// Loads the short block, the fuller block and the broken body in turn, then removes the component.
     fn changes_and_is_removed(&self, example: &Example, broken: Option<&str>) -> Vec<String> {
         let mut findings = Vec::new();
         let world = World::start(self);
@@ -76,7 +78,7 @@ impl Suite {
         }
         if let Some(broken) = broken {
             let before = world.arguments(&example.id);
-            // A file that is read with each request may be missing at a start too.
+            // A file that is read per request may be missing without failing a start either.
             let fails_start = || World::start(self).load(&example.with_body(broken)).is_err();
             if world.load(&example.with_body(broken)).is_ok() && fails_start() {
                 findings.push("arguments that fail a start don't fail the reload".to_owned());
@@ -103,7 +105,7 @@ impl Suite {
         loaded.into_iter().chain(world.end()).collect()
     }
 
-    /// What has a receiver and receivers behind it passes questions on to their queues.
+    /// Checks that a component which forwards data reports the capacity of its downstream queues.
     fn shows_its_queues(&self, component: &Registration, example: &Example) -> Option<String> {
         let text = example.sending_to((component.arguments)(), sink::receiver_of)?;
         let world = World::start(self);
@@ -111,7 +113,8 @@ impl Suite {
             return Some(format!("with another receiver: {error}"));
         }
         let exports = world.exports(&example.id)?;
-        // One that is not ready yet may have no room of its own, so that only the other way round tells.
+        // A component that is not ready may have no capacity itself, so only the absence of capacity is
+        // tested.
         world.collected.set_room(Room::Blocked);
         let told = sink::room_behind(component.name, &exports)?;
         if told != Room::Blocked {
@@ -129,7 +132,7 @@ impl Suite {
         for (argument, text) in texts {
             let world = World::start(self);
             let error = world.load(&text).err().unwrap_or_default();
-            std::thread::sleep(Duration::from_millis(50)); // let it begin its work
+            std::thread::sleep(Duration::from_millis(50)); // let the component start its work
             let places = [("an error", error), ("the API", world.shown()), ("the log", log.take())];
             let told = places.iter().find(|(_, text)| text.contains(MARK));
             findings.extend(told.map(|(place, text)| {
@@ -142,7 +145,7 @@ impl Suite {
     }
 }
 
-/// All values in an object, however deep.
+/// Visits every value in an object, recursively.
 pub(crate) fn each_value(value: &Value, visit: &mut dyn FnMut(&Value)) {
     visit(value);
     if let Some(object) = value.to_object() {

@@ -1,4 +1,4 @@
-//! What this process logs.
+//! Captures the log output of this process.
 
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use tracing_subscriber::filter::LevelFilter;
 
-/// The log since it was last taken; one for the whole process.
+/// The process-wide log output since the last `take`.
 #[derive(Clone, Default)]
 pub(crate) struct Log(Arc<Mutex<Vec<u8>>>);
 
@@ -27,7 +27,7 @@ impl Write for Log {
     }
 }
 
-/// Keeps what is logged from now on, down to the level that users may set.
+/// Starts capturing logs down to the debug level, the lowest that users can set.
 pub(crate) fn captured() -> &'static Log {
     static LOG: OnceLock<Log> = OnceLock::new();
     LOG.get_or_init(|| {
@@ -35,7 +35,7 @@ pub(crate) fn captured() -> &'static Log {
         let writer = log.clone();
         let subscriber = tracing_subscriber::fmt().with_max_level(LevelFilter::DEBUG).with_ansi(false);
         let subscriber = subscriber.with_writer(move || writer.clone()).finish();
-        // Another subscriber would mean that nothing is checked.
+        // With another subscriber installed, the log checks would pass vacuously.
         assert!(tracing::subscriber::set_global_default(subscriber).is_ok(), "this process logs elsewhere");
         log
     })

@@ -1,6 +1,6 @@
-//! One component outside of any configuration.
+//! Runs a single component without a configuration.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,12 +10,12 @@ use syntax::{FromValue, Scope, Value};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Far more than anything here takes.
+/// A timeout far longer than any operation here needs.
 const SOON: Duration = Duration::from_secs(60);
 
-/// A component that runs alone.
+/// A component that runs on its own.
 pub struct Running {
-    /// Those seen last; null if it has none yet.
+    /// The last observed exports, or null if there are none yet.
     pub exports: Value,
     registration: &'static Registration,
     control: InstanceControl,
@@ -28,7 +28,7 @@ impl Running {
     /// Builds and runs the component `name` with the arguments in `body`.
     ///
     /// # Errors
-    /// The arguments can't be read, or the component refuses them.
+    /// Fails if the arguments cannot be decoded or the component rejects them.
     pub fn start(components: &'static [Registration], name: &str, body: &str) -> Result<Self, String> {
         let registration = components.iter().find(|registration| registration.name == name).unwrap();
         let (sender, changed) = mpsc::unbounded_channel();
@@ -54,12 +54,12 @@ impl Running {
         })
     }
 
-    /// Gives it new arguments.
+    /// Sends new arguments to the component.
     pub fn update(&self, body: &str) {
         assert!(self.control.update(decode(self.registration, body).unwrap()));
     }
 
-    /// The next exports that differ from the last.
+    /// Waits for the next changed exports.
     pub async fn next(&mut self) -> Value {
         self.exports =
             tokio::time::timeout(SOON, self.changed.recv()).await.expect("no new exports").unwrap();
@@ -79,7 +79,8 @@ impl Running {
         Vec::<Target>::from_value(&value).unwrap().iter().map(|target| target.0.to_string()).collect()
     }
 
-    /// Waits until the health is as wanted: `unhealthy: no answer`. Health can only be looked at.
+    /// Polls until the health has this state and its message contains `part`. Health has no change
+    /// notification.
     pub async fn until(&self, state: &str, part: &str) -> String {
         let wait = async {
             loop {
@@ -95,7 +96,7 @@ impl Running {
             .unwrap_or_else(|_| panic!("{state} {part:?} awaited: {:?}", self.control.health()))
     }
 
-    /// What it says of its inside.
+    /// Returns the component's debug info.
     pub async fn debug_info(&self) -> String {
         format!("{:?}", self.control.debug_info().await)
     }
@@ -106,13 +107,13 @@ impl Running {
         prometheus::TextEncoder::new().encode_to_string(&self.control.registry().gather()).unwrap()
     }
 
-    /// Whether no exports came that were not looked at.
+    /// Whether there are no unread exports.
     #[must_use]
     pub fn is_quiet(&mut self) -> bool {
         self.changed.try_recv().is_err()
     }
 
-    /// Stops it as a reload does that removes it.
+    /// Stops the component as if a reload had removed it.
     pub async fn stop(self) {
         self.control.stop(Stop::Removed);
         tokio::time::timeout(SOON, self.task).await.expect("did not stop").unwrap().unwrap();

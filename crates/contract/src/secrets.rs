@@ -1,11 +1,11 @@
-//! Variants of an example in which one secret is a marked text.
+//! Variants of an example in which one secret has a marker value.
 
 use syntax::{Field, FieldKind, Schema};
 
 use crate::MARK;
 use crate::edit::Example;
 
-/// Every secret that the arguments have, by its path, with a configuration that sets it.
+/// Returns the path of every secret argument, with a configuration that sets it to the marker.
 pub(crate) fn marked(schema: &'static Schema, example: &Example) -> Vec<(String, String)> {
     let mut found = Vec::new();
     walk(schema, &mut Vec::new(), &mut found);
@@ -31,7 +31,7 @@ fn walk(
         if field.kind == FieldKind::Attribute && field.type_name.contains("secret") {
             found.push((path.clone(), field));
         }
-        // Blocks may hold blocks of their own kind.
+        // Limit the depth, because blocks can be recursive.
         if let Some(nested) = field.nested
             && path.len() < 4
         {

@@ -1,4 +1,4 @@
-//! `contract.sink`: the queue that the checks look at, as a component.
+//! `contract.sink`: a component that exposes the mock queue which the checks control.
 
 use component::{
     BuildError, Component, Context, Event, MetricsReceiver, Receiver, Registration, RunError, Setup,
@@ -10,12 +10,12 @@ use otlp::{Kind, Otlp};
 use syntax::{Block, Value};
 use testkit::{Collected, CollectedLines, CollectedProfiles, CollectedTelemetry};
 
-/// The component.
+/// The registration of `contract.sink`.
 pub(crate) static COMPONENTS: &[Registration] = &[Registration::of::<Sink>()];
-/// A block of it.
+/// The block that instantiates the sink.
 pub(crate) const BLOCK: &str = "\ncontract.sink \"end\" { }\n";
 
-/// What components that send such data refer to.
+/// Returns the expression for the sink's receiver of this type.
 pub(crate) fn receiver_of(type_name: &str) -> &'static str {
     match type_name {
         name if name.contains(Logs::RECEIVER) => "contract.sink.end.logs",
@@ -66,9 +66,9 @@ impl Component for Sink {
     }
 }
 
-/// How much room there is behind the receiver among a component's exports, if there is one.
+/// Returns the capacity of the receiver in a component's exports, if there is one.
 pub(crate) fn room_behind(name: &str, exports: &Value) -> Option<Room> {
-    // Connectors have to answer for what they take, not for what they give.
+    // A connector is checked for the signal that it consumes, not the one that it emits.
     let kinds: &[Kind] = if name.starts_with("otelcol.connector.") { &[Kind::Traces] } else { &Kind::ALL };
     let mut found = None;
     crate::each_value(exports, &mut |value| {

@@ -1,4 +1,4 @@
-//! A runtime with nothing in it but what is tried.
+//! An isolated runtime that contains only the configuration under test.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 
 use crate::{END, Suite, sink};
 
-/// Lines that a finding may have.
+/// The maximum number of lines in a finding.
 const SHOWN: usize = 5;
 
 /// A controller with a data runtime of its own, so that its tasks can be counted.
@@ -30,7 +30,7 @@ pub(crate) struct World {
     snapshot: Mutex<Option<(Instant, Vec<MetricFamily>)>>,
 }
 
-/// What the product says of a configuration before it runs.
+/// Validates a configuration and returns its diagnostics.
 pub(crate) fn validate(suite: &Suite, text: &str) -> Vec<String> {
     let found =
         runtime::validate(&Source::text("example", text), suite.families, Stability::Experimental, "0");
@@ -68,7 +68,7 @@ impl World {
     /// Loads a configuration.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns the rendered load error.
     pub fn load(&self, text: &str) -> Result<(), String> {
         let loaded = self.runtime.block_on(self.controller.load(Source::text("example", text)));
         loaded.map(drop).map_err(|error| error.render(false))
@@ -78,8 +78,8 @@ impl World {
         self.controller.components().into_iter().find(|info| info.local_id == id).map(|info| info.health)
     }
 
-    /// Why a component does not run, if so. Nobody answers at the addresses of examples, so it may be
-    /// unhealthy.
+    /// Returns the reason if a component is not running. Being unhealthy does not count, because the
+    /// addresses in examples are unreachable.
     pub fn trouble(&self, id: &str) -> Option<String> {
         match self.health(id) {
             None => Some("it is not there".to_owned()),
@@ -89,12 +89,12 @@ impl World {
         }
     }
 
-    /// Whether a component has ended or was never there.
+    /// Whether a component has stopped or does not exist.
     pub fn is_gone(&self, id: &str) -> bool {
         self.trouble(id).is_some()
     }
 
-    /// Waits until a component says that something is wrong.
+    /// Waits until a component is unhealthy and returns its message.
     pub fn becomes_unhealthy(&self, id: &str) -> Option<String> {
         soon(self.patience, || self.health(id).filter(|health| health.state == HealthState::Unhealthy))
             .map(|health| health.message)
@@ -106,14 +106,15 @@ impl World {
         Some(format!("{:?}", detail.arguments))
     }
 
-    /// Takes data without a way to watch it: its receiver was not filled by a shape, nor with `fill_last`.
+    /// Whether a component receives data without supporting live debugging. This happens if its receiver was
+    /// filled neither by a base trait nor with `fill_last`.
     pub fn is_hidden(&self, id: &str) -> bool {
         let mut takes = false;
         if let Some(exports) = self.exports(id) {
             crate::each_value(&exports, &mut |value| takes |= value.is_sink());
         }
         let is_there = || self.controller.tap(id).filter(component::Tap::is_there);
-        // Some fill their receiver only once they run.
+        // Some components fill their receiver only after they have started.
         takes && soon(self.patience, is_there).is_none()
     }
 
@@ -142,7 +143,7 @@ impl World {
             as u64
     }
 
-    /// Everything that can be read over HTTP.
+    /// Returns everything that the HTTP API and `/metrics` expose.
     pub fn shown(&self) -> String {
         let ids = self.controller.components().into_iter().map(|info| info.local_id);
         let bodies = ids.filter_map(|id| self.runtime.block_on(self.controller.component_json(&id)));
@@ -157,12 +158,12 @@ impl World {
             .unwrap_or_else(|error| error.to_string())
     }
 
-    /// What is still there though no component is.
+    /// Describes the metrics that remain after all components were removed, if there are any.
     pub fn left_behind(&self) -> Option<String> {
         let left = || {
             let metrics = self.metrics();
             let of_components = metrics.lines().filter(|line| line.contains("component_id=\""));
-            // Nothing belongs into the process' own registry: nobody shows it, and it forgets nothing.
+            // Components must not use the global registry, which is never exposed or cleaned up.
             let global = prometheus::gather();
             let some: Vec<&str> =
                 global.iter().map(|family| family.name()).chain(of_components).take(SHOWN).collect();
@@ -171,7 +172,7 @@ impl World {
         soon(self.patience, || left().ok()).is_none().then(|| left().err().unwrap_or_default())
     }
 
-    /// Ends everything; what does not.
+    /// Shuts down the runtime and describes the components or tasks that did not stop.
     pub fn end(self) -> Option<String> {
         let unfinished = self.runtime.block_on(self.controller.shutdown(END));
         if !unfinished.is_empty() {
@@ -186,7 +187,7 @@ impl World {
     }
 }
 
-/// Waits for something for a while.
+/// Polls `look` until it returns a value or the timeout expires.
 fn soon<T>(patience: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
     let begun = Instant::now();
     loop {
@@ -198,7 +199,7 @@ fn soon<T>(patience: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T>
     }
 }
 
-/// The families and `contract.sink`. Leaked, as catalogues are static; a few words for each check.
+/// Adds `contract.sink` to the families. The list must be static, so each check leaks a few words of memory.
 fn with_sink(families: Families) -> Families {
     let all: Vec<&'static [Registration]> = families.iter().copied().chain([sink::COMPONENTS]).collect();
     Box::leak(all.into_boxed_slice())

@@ -1,6 +1,6 @@
-//! The suite finds what is wrong with components that are wrong on purpose, and nothing with one that is not.
+//! Tests that the suite detects deliberately faulty components and passes a correct one.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 mod wrong;
 
@@ -25,7 +25,7 @@ wrong.NAME \"full\" {
 ";
 
 fn check(name: &str) -> Vec<String> {
-    // What is wrong stays wrong; only what is not must have its time.
+    // Faults are permanent, so only the correct component needs a long timeout.
     let patience = Duration::from_millis(if name == "nothing" { 10_000 } else { 300 });
     let suite = Suite { families: FAMILIES, services: Services::default, patience };
     let full_name = format!("wrong.{name}");
@@ -33,7 +33,7 @@ fn check(name: &str) -> Vec<String> {
     suite.check(component, &EXAMPLE.replace("NAME", name), Some("forward_to = []\nlevel = 100"))
 }
 
-/// One after the other: what is logged belongs to whoever is tried.
+/// The checks run sequentially, because the captured log is attributed to the component under test.
 #[test]
 fn each_fault_is_found_and_no_other() {
     assert_eq!(check("nothing"), [""; 0]);

@@ -1,4 +1,4 @@
-//! A component that hands metrics on, and what can be wrong with it.
+//! A component that forwards metrics, with selectable faults.
 
 use component::{
     BuildError, Component, Context, Event, Fanout, MetricsReceiver, Registration, RunError, Services, Setup,
@@ -8,7 +8,7 @@ use model::flow::{Consume, QueueControl, Samples};
 use prometheus::IntCounter;
 use syntax::{Block, Secret};
 
-/// What is wrong.
+/// The faults.
 const NOTHING: u8 = 0;
 const QUEUES: u8 = 1;
 const SECRET: u8 = 2;
@@ -58,10 +58,10 @@ pub struct Exports {
     receiver: MetricsReceiver,
 }
 
-/// With what it says when it is healthy.
+/// Holds the message that the component reports when it is healthy.
 pub struct Wrong<const FAULT: u8>(String);
 
-/// Hands on, and shows the queues behind it unless that is the fault.
+/// Forwards data, and reports the downstream queues unless that is the fault.
 struct Entrance(Fanout, bool);
 
 impl Consume<Samples> for Entrance {
