@@ -1,4 +1,4 @@
-//! The end of a way: a queue that keeps everything and does what it is told.
+//! A mock queue at the end of a pipeline, which stores all samples and has a configurable capacity.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
-/// Takes batches, keeps them in order, and notes what else it is asked. Clones share it.
+/// Stores batches in order and records control calls. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Collected(Arc<Shared>);
 
@@ -28,46 +28,46 @@ struct State {
 }
 
 impl Collected {
-    /// From now on there is this much room; without any it drops what comes, as a queue does.
+    /// Sets the reported capacity. Without capacity, incoming data is dropped as by a real queue.
     pub fn set_room(&self, room: Room) {
         self.0.state.lock().room = Some(room);
     }
 
-    /// Everything that came and was not taken out, in order.
+    /// Removes and returns the stored batches, in order.
     pub fn take(&self) -> Vec<Batch> {
         std::mem::take(&mut self.0.state.lock().batches)
     }
 
-    /// The same, left there.
+    /// Returns the stored batches without removing them.
     #[must_use]
     pub fn batches(&self) -> Vec<Batch> {
         self.0.state.lock().batches.clone()
     }
 
-    /// Waits for the next batch; look at what is there after this call and before the wait.
+    /// Returns a future for the next batch. Check the stored batches between this call and awaiting it.
     pub fn news(&self) -> Notified<'_> {
         self.0.news.notified()
     }
 
-    /// How many times it was asked to flush.
+    /// Returns the number of flush calls.
     #[must_use]
     pub fn flushes(&self) -> usize {
         self.asked().iter().filter(|asked| *asked == "flush").count()
     }
 
-    /// How many batches came.
+    /// Returns the number of stored batches.
     #[must_use]
     pub fn len(&self) -> usize {
         self.0.state.lock().batches.len()
     }
 
-    /// Whether none came.
+    /// Whether no batch is stored.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How many samples came.
+    /// Returns the number of stored samples.
     #[must_use]
     pub fn samples(&self) -> usize {
         self.0.state.lock().batches.iter().map(Batch::len).sum()
@@ -84,7 +84,8 @@ impl Collected {
             .next()
     }
 
-    /// What came and what was asked, in order: `batch 1000`, `pause 7`, `resume 7`, `flush`.
+    /// Returns all batches and control calls in order, such as `batch 1000`, `pause 7`, `resume 7` and
+    /// `flush`.
     #[must_use]
     pub fn asked(&self) -> Vec<String> {
         self.0.state.lock().asked.clone()
@@ -106,7 +107,7 @@ impl Consume<Samples> for Collected {
     }
 }
 
-/// What is paused counts as not acknowledged until it is resumed.
+/// A paused source counts as unacknowledged until it is resumed.
 impl QueueControl for Collected {
     fn room(&self) -> Room {
         self.0.state.lock().room.unwrap_or(Room::Free)

@@ -1,4 +1,4 @@
-//! A server of the protocol of `remotecfg`.
+//! A mock server for the `remotecfg` protocol.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use proto::collector::{
 
 use crate::server::{Server, answer};
 
-/// See the module. Ends when it is dropped.
+/// A mock `remotecfg` server, which stops when it is dropped.
 pub struct ConfigServer {
     server: Server,
     state: Arc<Mutex<State>>,
@@ -25,7 +25,7 @@ struct State {
     asked: Vec<Asked>,
 }
 
-/// What a collector has asked.
+/// A request from a collector.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(missing_docs, reason = "named like the messages")]
 pub enum Asked {
@@ -35,12 +35,12 @@ pub enum Asked {
 }
 
 impl ConfigServer {
-    /// Starts one that sends `content` to everybody.
+    /// Starts a server that sends `content` to all clients.
     pub async fn start(content: &str) -> Self {
         Self::at(([127, 0, 0, 1], 0).into(), content).await
     }
 
-    /// The same at an address, for one that comes back.
+    /// Starts a server at a given address, to simulate a restart.
     pub async fn at(address: SocketAddr, content: &str) -> Self {
         let state = Arc::new(Mutex::new(State { content: content.to_owned(), asked: Vec::new() }));
         let shared = state.clone();
@@ -48,18 +48,18 @@ impl ConfigServer {
         Self { server, state }
     }
 
-    /// The server.
+    /// Returns the underlying HTTP server.
     #[must_use]
     pub const fn server(&self) -> &Server {
         &self.server
     }
 
-    /// Sends this from now on.
+    /// Replaces the content that is served.
     pub fn send(&self, content: &str) {
         content.clone_into(&mut self.state.lock().content);
     }
 
-    /// What was asked so far.
+    /// Returns all requests so far.
     #[must_use]
     pub fn asked(&self) -> Vec<Asked> {
         self.state.lock().asked.clone()
@@ -90,7 +90,7 @@ impl State {
         answer(200, body)
     }
 
-    /// The text serves as its own hash.
+    /// Builds the response, using the content as its own hash.
     fn config(&self, known: &str) -> GetConfigResponse {
         match known == self.content && !known.is_empty() {
             true => GetConfigResponse { not_modified: true, ..GetConfigResponse::default() },

@@ -1,6 +1,7 @@
-//! What tests of several crates need. It uses no crate that is tested with it but `model` and `proto`.
+//! Test helpers shared by several crates. Of the crates that are tested with it, it depends only on `model`
+//! and `proto`.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 mod collected;
 mod config_server;
@@ -20,13 +21,13 @@ pub use lines::{CollectedLines, Line};
 pub use profiles::CollectedProfiles;
 pub use telemetry::CollectedTelemetry;
 
-/// How long anything may take that is not itself under test, on a machine that is busy with others.
+/// The timeout for operations that are not themselves under test, long enough for a heavily loaded machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Waits until something is so.
+/// Waits until a condition is true.
 ///
 /// # Panics
-/// It does not become so within [`PATIENCE`].
+/// Panics if it does not become true within [`PATIENCE`].
 pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     let begun = Instant::now();
     while !is_so() {

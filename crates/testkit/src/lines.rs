@@ -1,4 +1,4 @@
-//! The same end of a way for log lines.
+//! A mock receiver that stores log lines.
 
 use std::sync::Arc;
 
@@ -8,20 +8,20 @@ use parking_lot::Mutex;
 
 use crate::Collected;
 
-/// A line with what belongs to it.
+/// A stored log line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {
-    /// Its labels, as they are shown.
+    /// The formatted stream labels.
     pub labels: String,
     /// Nanoseconds since the epoch.
     pub time: i64,
-    /// Its text.
+    /// The text of the line.
     pub text: String,
-    /// Its structured metadata.
+    /// The structured metadata.
     pub metadata: Vec<(String, String)>,
 }
 
-/// Takes lines and keeps them in order. Clones share them.
+/// Stores log lines in order. Clones share their state.
 #[derive(Clone, Default)]
 pub struct CollectedLines {
     lines: Arc<Mutex<Vec<Line>>>,
@@ -29,31 +29,31 @@ pub struct CollectedLines {
 }
 
 impl CollectedLines {
-    /// The queue that is asked; it shares its answers with `queue`.
+    /// Creates a receiver that delegates capacity checks and control calls to `queue`.
     #[must_use]
     pub fn with(queue: Collected) -> Self {
         Self { lines: Arc::default(), queue }
     }
 
-    /// What is asked of it.
+    /// Returns the queue that records control calls.
     #[must_use]
     pub fn queue(&self) -> &Collected {
         &self.queue
     }
 
-    /// Everything that came and was not taken out.
+    /// Removes and returns the stored lines.
     #[must_use]
     pub fn take(&self) -> Vec<Line> {
         std::mem::take(&mut self.lines.lock())
     }
 
-    /// How many lines are there.
+    /// Returns the number of stored lines.
     #[must_use]
     pub fn len(&self) -> usize {
         self.lines.lock().len()
     }
 
-    /// Whether there are none.
+    /// Whether no line is stored.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

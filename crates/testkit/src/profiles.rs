@@ -1,4 +1,4 @@
-//! A receiver of profiles that keeps them.
+//! A mock receiver that stores profiles.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::Collected;
 
-/// Takes profiles and keeps them in order. Clones share them.
+/// Stores profiles in order. Clones share their state.
 #[derive(Clone, Default)]
 pub struct CollectedProfiles {
     profiles: Arc<Mutex<Vec<Profile>>>,
@@ -16,25 +16,25 @@ pub struct CollectedProfiles {
 }
 
 impl CollectedProfiles {
-    /// The queue that is asked; it shares its answers with `queue`.
+    /// Creates a receiver that delegates capacity checks and control calls to `queue`.
     #[must_use]
     pub fn with(queue: Collected) -> Self {
         Self { profiles: Arc::default(), queue }
     }
 
-    /// Everything that came and was not taken out.
+    /// Removes and returns the stored profiles.
     #[must_use]
     pub fn take(&self) -> Vec<Profile> {
         std::mem::take(&mut self.profiles.lock())
     }
 
-    /// How many profiles are there.
+    /// Returns the number of stored profiles.
     #[must_use]
     pub fn len(&self) -> usize {
         self.profiles.lock().len()
     }
 
-    /// Whether there are none.
+    /// Whether no profile is stored.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0

@@ -1,4 +1,4 @@
-//! An HTTP server on loopback that answers as a test says, and remembers what it was asked.
+//! A mock HTTP server on loopback that calls a test's handler and records the requests.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 
 type Answering = dyn Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync;
 
-/// See the module. Ends when it is dropped.
+/// A mock HTTP server, which stops when it is dropped.
 pub struct Server {
     address: SocketAddr,
     asked: Arc<Mutex<Vec<Request<Bytes>>>>,
@@ -25,18 +25,18 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts one that answers with `answer`.
+    /// Starts a server that handles requests with `answer`.
     ///
     /// # Panics
-    /// Loopback has no free port.
+    /// Panics if loopback has no free port.
     pub async fn start(answer: impl Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync + 'static) -> Self {
         Self::at(([127, 0, 0, 1], 0).into(), answer).await
     }
 
-    /// Starts one at an address, for a server that comes back.
+    /// Starts a server at a given address, to simulate a restart.
     ///
     /// # Panics
-    /// The address is taken.
+    /// Panics if the address is in use.
     pub async fn at(
         address: SocketAddr,
         answer: impl Fn(&Request<Bytes>) -> Response<Bytes> + Send + Sync + 'static,
@@ -46,13 +46,13 @@ impl Server {
         let asked = Arc::new(Mutex::new(Vec::new()));
         let (answer, log): (Arc<Answering>, _) = (Arc::new(answer), asked.clone());
         let task = tokio::spawn(async move {
-            // Connections end with the server.
+            // Dropping the set closes the connections together with the server.
             let mut connections = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let (answer, log) = (answer.clone(), log.clone());
                 connections.spawn(async move {
                     let service = service_fn(move |request| reply(request, answer.clone(), log.clone()));
-                    // A client that goes away is no fault of the server.
+                    // A client that disconnects is not an error.
                     let _ = Builder::new(TokioExecutor::new())
                         .serve_connection(TokioIo::new(stream), service)
                         .await;
@@ -62,7 +62,7 @@ impl Server {
         Self { address, asked, task }
     }
 
-    /// Where it listens.
+    /// Returns the bound address.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
@@ -74,7 +74,7 @@ impl Server {
         format!("http://{}{path}", self.address)
     }
 
-    /// What it was asked since the last call.
+    /// Returns the requests received since the last call.
     #[must_use]
     pub fn take(&self) -> Vec<Request<Bytes>> {
         std::mem::take(&mut self.asked.lock())
@@ -100,10 +100,10 @@ async fn reply(
     Ok(response.map(Full::new))
 }
 
-/// An answer with a status and a body.
+/// Builds a response with a status and a body.
 ///
 /// # Panics
-/// There is no such status.
+/// Panics if the status is invalid.
 #[must_use]
 pub fn answer(status: u16, body: impl Into<Bytes>) -> Response<Bytes> {
     let mut response = Response::new(body.into());

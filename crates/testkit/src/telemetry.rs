@@ -1,4 +1,4 @@
-//! The same end of a way for OpenTelemetry's data.
+//! A mock receiver that stores OpenTelemetry data.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::Collected;
 
-/// Takes telemetry and keeps it in order. Clones share it.
+/// Stores telemetry in order. Clones share their state.
 #[derive(Clone, Default)]
 pub struct CollectedTelemetry {
     telemetry: Arc<Mutex<Vec<Telemetry>>>,
@@ -16,25 +16,25 @@ pub struct CollectedTelemetry {
 }
 
 impl CollectedTelemetry {
-    /// The queue that is asked; it shares its answers with `queue`.
+    /// Creates a receiver that delegates capacity checks and control calls to `queue`.
     #[must_use]
     pub fn with(queue: Collected) -> Self {
         Self { telemetry: Arc::default(), queue }
     }
 
-    /// What is asked of it.
+    /// Returns the queue that records control calls.
     #[must_use]
     pub fn queue(&self) -> &Collected {
         &self.queue
     }
 
-    /// Everything that came and was not taken out.
+    /// Removes and returns the stored telemetry.
     #[must_use]
     pub fn take(&self) -> Vec<Telemetry> {
         std::mem::take(&mut self.telemetry.lock())
     }
 
-    /// How many spans, data points and log records came.
+    /// Returns the number of stored spans, data points and log records.
     #[must_use]
     pub fn items(&self) -> usize {
         self.telemetry.lock().iter().map(Telemetry::items).sum()

@@ -1,5 +1,5 @@
-//! `cargo run -p testkit --bin apiserver -- [ADDRESS] [PODS]`: the stand-in for the API server of Kubernetes
-//! as a program, for kubectl and for benchmarks. Prints its URL, then runs until it is ended.
+//! `cargo run -p testkit --bin apiserver -- [ADDRESS] [PODS]`: runs the mock Kubernetes API server for
+//! kubectl and benchmarks. It prints its URL and runs until it is terminated.
 
 use testkit::kubernetes::{ApiServer, synthetic_pod};
 

@@ -1,4 +1,4 @@
-//! What the stand-in says to a request.
+//! The responses of the mock API server.
 
 use std::convert::Infallible;
 
@@ -10,33 +10,33 @@ use serde_json::{Value, json};
 
 pub(super) type Answer = Response<UnsyncBoxBody<Bytes, Infallible>>;
 
-/// An answer in JSON.
+/// Builds a JSON response.
 pub(super) fn json_answer(status: StatusCode, value: &Value) -> Answer {
     let body = Full::new(Bytes::from(value.to_string())).boxed_unsync();
     let answer = Response::builder().status(status).header(header::CONTENT_TYPE, "application/json");
     answer.body(body).unwrap()
 }
 
-/// A refusal as the API server words it.
+/// An error response in the API server's format.
 #[derive(Clone, Debug)]
 pub struct Refusal {
     /// The status code.
     pub code: u16,
-    /// `Forbidden`, `Expired`, `TooManyRequests`
+    /// The reason code, such as `Forbidden`, `Expired` or `TooManyRequests`.
     pub reason: String,
-    /// The sentence for people.
+    /// The human-readable message.
     pub message: String,
-    /// Seconds for the header `Retry-After`.
+    /// The value of the `Retry-After` header in seconds.
     pub retry_after: Option<u64>,
 }
 
 impl Refusal {
-    /// One without `Retry-After`.
+    /// Creates an error without `Retry-After`.
     pub fn new(code: u16, reason: &str, message: impl Into<String>) -> Self {
         Self { code, reason: reason.to_owned(), message: message.into(), retry_after: None }
     }
 
-    /// As an object of kind Status.
+    /// Returns the error as a `Status` object.
     pub(super) fn status(&self) -> Value {
         json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
@@ -55,7 +55,7 @@ impl From<Refusal> for Answer {
     }
 }
 
-/// A list, or only the metadata of its objects if the client asks for no more.
+/// Builds a list, with only the metadata of its objects if the client requested that.
 pub(super) fn list(
     kind: &str,
     api_version: &str,
@@ -72,7 +72,7 @@ pub(super) fn list(
     json!({"kind": format!("{kind}List"), "apiVersion": api_version, "metadata": metadata, "items": items})
 }
 
-/// The metadata alone.
+/// Reduces an object to its metadata.
 pub(super) fn partial(object: &Value) -> Value {
     json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": object["metadata"]})
 }

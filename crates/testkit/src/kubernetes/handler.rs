@@ -1,4 +1,4 @@
-//! Answers requests: discovery of the API, lists, watches, and changes of single objects.
+//! Handles API discovery, lists, watches and changes to single objects.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::selector::fits;
 use super::store::{Key, resource};
 use super::watch::{USUAL, Watch, error_line};
 
-/// With all fields: the Python client takes no less.
+/// Returns the version response. The Python client requires all of these fields.
 fn version() -> Value {
     json!({
         "major": "1", "minor": "35", "gitVersion": "v1.35.0", "gitCommit": "", "gitTreeState": "clean",
@@ -33,7 +33,7 @@ pub(super) fn answer(shared: &Arc<Shared>, parts: &Parts, body: &Bytes) -> Resul
         "/version" => return found(&version()),
         "/api" => return found(&json!({"kind": "APIVersions", "versions": ["v1"]})),
         "/apis" => return found(&group_list(&shared.store.lock().kinds)),
-        // What a kubelet answers.
+        // The kubelet's endpoint.
         "/pods" => return found(&pods(shared)),
         path => {
             let api_version = path.trim_start_matches("/apis/").trim_start_matches("/api/");
@@ -62,7 +62,7 @@ fn pods(shared: &Shared) -> Value {
     list("Pod", "v1", items, json!({}), false)
 }
 
-/// Only if there are tokens; then they count, and what the roles say.
+/// Authenticates and authorizes a request against the stored roles. Skipped if no tokens are registered.
 fn authorize(shared: &Shared, parts: &Parts, path: &Path, query: &Query) -> Result<(), Refusal> {
     let tokens = shared.tokens.lock();
     if tokens.is_empty() {
@@ -114,8 +114,8 @@ fn get(shared: &Shared, path: &Path) -> Result<Answer, Refusal> {
     Ok(json_answer(StatusCode::OK, &object))
 }
 
-/// A list, or as much of it as `limit` allows. Where it goes on, stands in `continue`: revision, namespace
-/// and name.
+/// Returns up to `limit` objects. The `continue` token contains the revision, namespace and name to resume
+/// at.
 fn page(shared: &Shared, path: &Path, query: &Query) -> Result<Answer, Refusal> {
     let store = shared.store.lock();
     let resource = resource(&path.kind);
@@ -234,7 +234,7 @@ fn change(shared: &Shared, method: &Method, path: &Path, body: &Bytes) -> Result
     Ok(json_answer(status, &stored))
 }
 
-/// RFC 7386, which is enough for what clients change here.
+/// Applies a JSON merge patch (RFC 7386), which is sufficient for the clients in tests.
 fn merge(object: &mut Value, patch: Value) {
     let Value::Object(patch) = patch else {
         *object = patch;

@@ -1,19 +1,19 @@
-//! Which kinds of objects the stand-in serves.
+//! The object kinds that the mock API server supports.
 
 use serde_json::{Value, json};
 
-/// A kind of objects as the API names it.
+/// An object kind and its names in the API.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kind {
     /// Empty for the core group.
     pub group: String,
-    /// `v1`
+    /// The version, such as `v1`.
     pub version: String,
-    /// `pods`
+    /// The plural resource name, such as `pods`.
     pub resource: String,
-    /// `Pod`
+    /// The kind, such as `Pod`.
     pub kind: String,
-    /// Whether its objects lie in namespaces.
+    /// Whether the objects are namespaced.
     pub is_namespaced: bool,
 }
 
@@ -62,7 +62,7 @@ const BUILT_IN: &[Row] = &[
     ("rbac.authorization.k8s.io", "v1", true, &[("Role", "roles"), ("RoleBinding", "rolebindings")]),
 ];
 
-/// Those that every API server has.
+/// Returns the kinds that every API server has.
 pub(super) fn built_in() -> Vec<Kind> {
     let kinds = BUILT_IN.iter().flat_map(|(group, version, is_namespaced, kinds)| {
         kinds.iter().map(|(kind, resource)| Kind {
@@ -77,13 +77,13 @@ pub(super) fn built_in() -> Vec<Kind> {
 }
 
 impl Kind {
-    /// `v1`, `apps/v1`
+    /// Returns the API version, such as `v1` or `apps/v1`.
     #[must_use]
     pub fn api_version(&self) -> String {
         if self.group.is_empty() { self.version.clone() } else { format!("{}/{}", self.group, self.version) }
     }
 
-    /// Those that a CustomResourceDefinition describes, a kind for each version.
+    /// Returns the kinds that a CustomResourceDefinition defines, one per version.
     pub(super) fn defined_by(definition: &Value) -> Vec<Self> {
         let spec = &definition["spec"];
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -109,7 +109,7 @@ impl Kind {
     }
 }
 
-/// `/api/v1`, `/apis/apps/v1`: the kinds of a group.
+/// Builds the resource list of a group, as served at `/api/v1` or `/apis/apps/v1`.
 pub(super) fn resource_list(kinds: &[Kind], api_version: &str) -> Option<Value> {
     let resources: Vec<Value> =
         kinds.iter().filter(|kind| kind.api_version() == api_version).map(Kind::description).collect();
@@ -118,7 +118,7 @@ pub(super) fn resource_list(kinds: &[Kind], api_version: &str) -> Option<Value> 
     })
 }
 
-/// `/apis`: the groups.
+/// Builds the group list that is served at `/apis`.
 pub(super) fn group_list(kinds: &[Kind]) -> Value {
     let mut names: Vec<(&str, &str)> = kinds
         .iter()

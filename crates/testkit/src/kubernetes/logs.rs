@@ -1,4 +1,4 @@
-//! The logs of containers, as `kubectl logs -f` gets them.
+//! Serves container logs, as `kubectl logs -f` requests them.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

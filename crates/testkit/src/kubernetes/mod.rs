@@ -1,6 +1,5 @@
-//! A stand-in for the API server of Kubernetes: objects in memory, lists in pages, watches that resume, roles
-//! that count, and faults on demand. kubectl and the Python client use it as a real one. It also answers
-//! `/pods`, as a kubelet does.
+//! A mock Kubernetes API server with in-memory objects, paginated lists, resumable watches, RBAC and fault
+//! injection. kubectl and the Python client work with it. It also serves a kubelet's `/pods` endpoint.
 
 mod answer;
 mod handler;
@@ -35,26 +34,26 @@ use rbac::Account;
 use store::{Store, resource};
 pub use synthetic::synthetic_pod;
 
-/// What goes wrong, until it is changed again.
+/// The injected faults, which stay in effect until they are changed.
 #[derive(Clone, Debug)]
 pub struct Faults {
-    /// Connections are closed at once, and so are those that are open.
+    /// Whether the server is down, which closes both new and open connections.
     pub is_away: bool,
-    /// Requests whose path ends in the text are refused.
+    /// A path suffix, and the error that matching requests receive.
     pub refuse: Option<(String, Refusal)>,
-    /// How long a request waits for its answer.
+    /// The delay before each response.
     pub delay: Duration,
-    /// Whether a watch may begin with the objects that are there.
+    /// Whether watches can start with the existing objects (`sendInitialEvents`).
     pub has_watch_list: bool,
-    /// Whether a watch from a forgotten revision is refused; else its first event is the error.
+    /// Whether a watch from a compacted revision fails with an HTTP status instead of an error event.
     pub is_gone_a_status: bool,
-    /// How often a watch without changes is told its revision.
+    /// The interval between bookmarks on an idle watch.
     pub bookmark_every: Duration,
-    /// How long after the first objects a watch is told that they are complete.
+    /// The delay between a watch's initial events and the bookmark that ends them.
     pub completes_after: Duration,
-    /// Whether it is told that at all, or only the revision.
+    /// Whether that bookmark marks the end of the initial events or only carries the revision.
     pub completes: bool,
-    /// A watch that goes on from a revision is told this error.
+    /// An error event to send to watches that resume from a revision.
     pub error_event: Option<Refusal>,
 }
 
@@ -74,20 +73,20 @@ impl Default for Faults {
     }
 }
 
-/// A request that came.
+/// A recorded request.
 #[derive(Clone, Debug)]
 pub struct Asked {
     /// Path and query.
     pub uri: String,
-    /// Its headers.
+    /// The request headers.
     pub headers: HeaderMap,
 }
 
 struct Shared {
     store: Mutex<Store>,
-    /// The revision, for watches that wait.
+    /// The current revision, which wakes waiting watches.
     changed: tokio::sync::watch::Sender<u64>,
-    /// Grows when all connections end.
+    /// A counter that is incremented to close all connections.
     cut: tokio::sync::watch::Sender<u64>,
     faults: Mutex<Faults>,
     tokens: Mutex<HashMap<String, Account>>,
@@ -95,7 +94,7 @@ struct Shared {
     logs: Mutex<logs::Logs>,
 }
 
-/// A running server on a port of its own. It ends with the runtime that it was started in.
+/// A running server on its own port. It stops with the runtime that started it.
 #[derive(Clone)]
 pub struct ApiServer {
     shared: Arc<Shared>,
@@ -103,15 +102,15 @@ pub struct ApiServer {
 }
 
 impl ApiServer {
-    /// Starts it on loopback, with nothing in it.
+    /// Starts an empty server on loopback.
     pub async fn start() -> Self {
         Self::listen("127.0.0.1:0").await
     }
 
-    /// Starts it on an address.
+    /// Starts an empty server on an address.
     ///
     /// # Panics
-    /// The address can't be listened on.
+    /// Panics if the address cannot be bound.
     pub async fn listen(address: &str) -> Self {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -135,16 +134,16 @@ impl ApiServer {
         server
     }
 
-    /// `http://127.0.0.1:…`
+    /// Returns the server's URL, such as `http://127.0.0.1:…`.
     #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}", self.address)
     }
 
-    /// Stores an object, new or in place of another one.
+    /// Creates or replaces an object.
     ///
     /// # Panics
-    /// Its kind is not known.
+    /// Panics if its kind is unknown.
     pub fn apply(&self, object: Value) {
         let mut store = self.shared.store.lock();
         let kind = store.kind_of(&object).cloned().unwrap_or_else(|| panic!("no such kind: {object}"));
@@ -152,10 +151,10 @@ impl ApiServer {
         self.shared.changed.send_replace(store.revision);
     }
 
-    /// Removes an object by its plural: `pods`, a namespace (or none) and a name.
+    /// Deletes an object by its plural resource name, its namespace (empty if it has none) and its name.
     ///
     /// # Panics
-    /// There is none.
+    /// Panics if the object does not exist.
     pub fn delete(&self, plural: &str, namespace: &str, name: &str) {
         let mut store = self.shared.store.lock();
         let kind = store.kinds.iter().find(|kind| kind.resource == plural).map(resource).unwrap();
@@ -177,7 +176,7 @@ impl ApiServer {
         self.shared.changed.send_modify(|_| {});
     }
 
-    /// Forgets all changes, so that no watch can go on from before.
+    /// Discards the change history, so that no watch can resume from an earlier revision.
     pub fn compact(&self) {
         self.shared.store.lock().compact();
     }
@@ -187,7 +186,7 @@ impl ApiServer {
         self.shared.cut.send_modify(|cuts| *cuts += 1);
     }
 
-    /// Changes what goes wrong.
+    /// Changes the injected faults.
     pub fn faults(&self, change: impl FnOnce(&mut Faults)) {
         let mut faults = self.shared.faults.lock();
         change(&mut faults);
@@ -196,19 +195,19 @@ impl ApiServer {
         }
     }
 
-    /// From now on only those with a token are answered, and Roles and their bindings count. This one is a
-    /// service account's.
+    /// Registers a token for a service account. From then on, all requests need a token and are checked
+    /// against roles and bindings.
     pub fn allow(&self, token: &str, namespace: &str, name: &str) {
         let account = Account { namespace: namespace.to_owned(), name: name.to_owned() };
         self.shared.tokens.lock().insert(token.to_owned(), account);
     }
 
-    /// A token that counts no more.
+    /// Revokes a token.
     pub fn revoke(&self, token: &str) {
         self.shared.tokens.lock().remove(token);
     }
 
-    /// All requests so far.
+    /// Returns all requests so far.
     #[must_use]
     pub fn asked(&self) -> Vec<Asked> {
         self.shared.asked.lock().clone()
@@ -222,7 +221,7 @@ async fn serve(shared: Arc<Shared>, socket: TcpStream) {
     let builder = auto::Builder::new(TokioExecutor::new());
     tokio::select! {
         _ = cut.changed() => {}
-        // A client that goes away is no fault.
+        // A client that disconnects is not an error.
         _ = builder.serve_connection(TokioIo::new(socket), service) => {}
     }
 }

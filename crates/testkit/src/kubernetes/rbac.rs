@@ -1,4 +1,4 @@
-//! Who may do what, by the Roles and bindings that were stored.
+//! Authorizes requests against the stored roles and bindings.
 
 use serde_json::Value;
 
@@ -12,7 +12,7 @@ pub(super) struct Account {
     pub name: String,
 }
 
-/// What somebody wants to do.
+/// The attributes of a request that are authorized.
 pub(super) struct Wish<'a> {
     pub verb: &'a str,
     pub kind: &'a Kind,

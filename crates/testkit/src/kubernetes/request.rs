@@ -1,4 +1,4 @@
-//! What a request asks for.
+//! Parses request paths and queries.
 
 use http::{HeaderMap, Uri, header};
 
@@ -42,13 +42,13 @@ impl Query {
         query
     }
 
-    /// After an error event nothing comes any more.
+    /// Whether `lines` contains an error event, which ends the watch.
     pub fn is_over(&self, lines: &[u8]) -> bool {
         lines.windows(14).any(|text| text == b"\"type\":\"ERROR\"")
     }
 }
 
-/// What a path names.
+/// The parts of a resource path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Path {
     pub kind: Kind,
@@ -58,7 +58,7 @@ pub(super) struct Path {
 }
 
 impl Path {
-    /// `/api/v1/namespaces/a/pods/b`, `/apis/apps/v1/deployments`
+    /// Parses a path such as `/api/v1/namespaces/a/pods/b` or `/apis/apps/v1/deployments`.
     pub fn new(path: &str, kinds: &[Kind]) -> Option<Self> {
         let mut parts = path.trim_matches('/').split('/');
         let group = match parts.next()? {

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-/// Whether an object fits `labelSelector` and `fieldSelector`. An error is what the API server says to them.
+/// Whether an object matches `labelSelector` and `fieldSelector`. An invalid selector yields the API server's
+/// error message.
 pub(super) fn fits(object: &Value, labels: &str, fields: &str) -> Result<bool, String> {
     for requirement in split(labels) {
         if !fits_label(&object["metadata"]["labels"], requirement)? {
@@ -27,7 +28,7 @@ pub(super) fn fits(object: &Value, labels: &str, fields: &str) -> Result<bool, S
     Ok(true)
 }
 
-/// At commas outside of brackets.
+/// Splits a selector at the commas outside parentheses.
 fn split(selector: &str) -> impl Iterator<Item = &str> {
     let mut depth = 0;
     let parts = selector.split(move |character| {

@@ -1,4 +1,4 @@
-//! Objects, the revision that grows with each change, and what changed.
+//! The object store, with a revision counter and a change history.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,13 +19,13 @@ pub(super) struct Change {
     pub after: Option<Arc<Value>>,
 }
 
-/// Everything that the server knows.
+/// The complete state of the server.
 pub(super) struct Store {
     pub kinds: Vec<Kind>,
     pub revision: u64,
     objects: BTreeMap<Key, Arc<Value>>,
     log: VecDeque<Change>,
-    /// Changes up to this revision are forgotten.
+    /// The revision up to which changes have been discarded.
     pub compacted: u64,
 }
 
@@ -44,7 +44,7 @@ impl Store {
         self.objects.get(key).cloned()
     }
 
-    /// Objects of a resource in the order of their names, from one name on.
+    /// Iterates over the objects of a resource in name order, starting after the key `after`.
     pub fn list<'a>(
         &'a self,
         resource: &'a str,
@@ -59,7 +59,7 @@ impl Store {
             .filter(move |((_, in_namespace, _), _)| namespace.is_empty() || in_namespace == namespace)
     }
 
-    /// Stores an object as it is, with a new version.
+    /// Stores an object with a new resource version.
     pub fn put(&mut self, kind: &Kind, mut object: Value) -> Arc<Value> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let key = (resource(kind), text(&object["metadata"]["namespace"]), text(&object["metadata"]["name"]));
@@ -102,7 +102,7 @@ impl Store {
         self.log.push_back(Change { revision: self.revision, resource, before, after });
     }
 
-    /// Changes after a revision; `None` if some of them are forgotten.
+    /// Returns the changes after a revision, or `None` if some of them have been discarded.
     pub fn since(&self, revision: u64) -> Option<impl Iterator<Item = &Change>> {
         let from = self.log.partition_point(|change| change.revision <= revision);
         (revision >= self.compacted).then(|| self.log.range(from..))
@@ -114,7 +114,8 @@ impl Store {
     }
 }
 
-/// The first part of a key: resources of different groups may have one name.
+/// Returns the first part of a key. It includes the group, because resource names are not unique across
+/// groups.
 pub(super) fn resource(kind: &Kind) -> String {
     format!("{}/{}", kind.group, kind.resource)
 }

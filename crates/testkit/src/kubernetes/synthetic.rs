@@ -1,12 +1,12 @@
-//! Pods as a large cluster has them.
+//! Generates pods that resemble those of a large cluster.
 
 use serde_json::{Value, json};
 
-/// Pods of one Deployment.
+/// The number of pods per Deployment.
 const REPLICAS: usize = 20;
 
-/// A pod of some 10 KB, two fifths of it `managedFields`, with two or three ports; `generation` makes another
-/// one of it.
+/// Generates a pod of about 10 KB, two fifths of it `managedFields`, with two or three ports. A different
+/// `generation` yields a changed version of the same pod.
 #[must_use]
 pub fn synthetic_pod(number: usize, generation: usize) -> Value {
     let (template, node) = (number / REPLICAS, number % 250);

@@ -1,4 +1,4 @@
-//! A watch: changes as lines of JSON, for as long as the client wants them.
+//! Streams the changes of a watch as JSON lines.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -18,20 +18,20 @@ use super::request::Query;
 use super::selector::fits;
 use super::store::Change;
 
-/// What a client watches, and how far it has been told.
+/// The filter and progress of a watch.
 pub(super) struct Watch {
     pub shared: Arc<Shared>,
     pub query: Query,
     pub kind: String,
     pub api_version: String,
-    /// The key's first part.
+    /// The first part of the store key.
     pub resource: String,
     pub namespace: String,
     pub revision: u64,
     pub ends_at: Instant,
-    /// What is to be sent before anything else.
+    /// The data to send before any change.
     pub first: Vec<u8>,
-    /// When the client is told that the first objects were all, if it has not been.
+    /// When to send the bookmark that ends the initial events, if it is still pending.
     pub complete_at: Option<Instant>,
 }
 
@@ -84,7 +84,7 @@ impl Watch {
         told
     }
 
-    /// What a change is for this client: an object that no longer fits is deleted.
+    /// Converts a change to an event for this watch. An object that no longer matches is reported as deleted.
     fn line_of(&self, change: &Change) -> Option<Vec<u8>> {
         if change.resource != self.resource {
             return None;
@@ -131,5 +131,5 @@ fn line(event: &str, object: &Value) -> Vec<u8> {
     line
 }
 
-/// As long as a watch lasts that asks for no other time.
+/// The duration of a watch that specifies no timeout.
 pub(super) const USUAL: Duration = Duration::from_secs(1800);
