@@ -1,4 +1,4 @@
-//! `remote.http`: what a server answers.
+//! `remote.http`: polls a URL and exports the response body.
 
 use std::time::Duration;
 
@@ -7,25 +7,25 @@ use component::remote::Remote;
 use net::{Page, PageConfig};
 use syntax::{Block, OptionalSecret};
 
-/// Reads a page again and again, and exports its text.
+/// Polls an HTTP URL and exports the response body as a string.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The page.
+    /// The request to send and the polling interval.
     #[syntax(squash)]
     pub page: PageConfig,
-    /// Marks the text as a secret, which is never shown.
+    /// Whether to export the content as a secret, which hides it in the UI and the API.
     pub is_secret: bool,
 }
 
-/// The page.
+/// The fetched content.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
-    /// Its text without white space around it; a secret if `is_secret` is set.
+    /// The response body without surrounding whitespace. A secret if `is_secret` is true.
     #[syntax(required)]
     pub content: OptionalSecret,
 }
 
-/// The component.
+/// The `remote.http` implementation.
 pub struct Http {
     page: Page,
     is_secret: bool,

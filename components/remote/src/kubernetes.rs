@@ -1,4 +1,4 @@
-//! `remote.kubernetes.secret` and `remote.kubernetes.configmap`: what one object of Kubernetes holds.
+//! `remote.kubernetes.secret` and `remote.kubernetes.configmap`: export the data of a Kubernetes object.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -12,23 +12,23 @@ use kubernetes::{Api, ClientArguments, Watches, right};
 use syntax::{Block, OptionalSecret};
 use tokio::time::timeout;
 
-/// Reads an object of Kubernetes again and again, and exports what it holds.
+/// Polls a Kubernetes Secret or ConfigMap and exports its data.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The namespace that the object is in.
+    /// Namespace of the object. Must not be empty.
     #[syntax(required)]
     pub namespace: String,
-    /// The object's name.
+    /// Name of the object. Must not be empty.
     #[syntax(required)]
     pub name: String,
-    /// How often to read it.
+    /// How often to read the object. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub poll_frequency: Duration,
-    /// How long that may take.
+    /// Timeout for each read. Must be greater than 0.
     #[syntax(default = Duration::from_secs(15))]
     pub poll_timeout: Duration,
-    /// Which API server to ask.
+    /// Connection settings for the API server.
     #[syntax(block)]
     pub client: ClientArguments,
 }
@@ -44,22 +44,22 @@ impl Arguments {
     }
 }
 
-/// What the object holds.
+/// The data of the object.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
-    /// The values by name; those of a Secret are secrets.
+    /// The object's values by key. The values of a Secret are exported as secrets.
     #[syntax(attr, required)]
     pub data: BTreeMap<String, OptionalSecret>,
 }
 
-/// A kind of objects that holds values.
+/// A kind of Kubernetes object that contains key-value data.
 pub trait Holder: Object {
-    /// The component that reads it.
+    /// The name of the component that reads this kind.
     const COMPONENT: &'static str;
-    /// What it is called in messages.
+    /// The name of the kind in messages.
     const KIND: &'static str;
 
-    /// The values.
+    /// Returns the object's data.
     fn values(self) -> BTreeMap<String, OptionalSecret>;
 }
 
@@ -81,10 +81,10 @@ impl Holder for ConfigMap {
     }
 }
 
-/// An object of Kubernetes.
+/// Reads a Kubernetes object of the kind `H`.
 pub struct Held<H> {
     arguments: Arguments,
-    /// Kept, so that not every reading logs in anew.
+    /// The API client, which is kept so that each read does not authenticate again.
     api: Arc<Api>,
     holder: PhantomData<fn() -> H>,
 }

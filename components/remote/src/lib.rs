@@ -1,5 +1,5 @@
-//! The family `remote.*`: values that are kept elsewhere. Each component is a file and one line in
-//! [`COMPONENTS`].
+//! The `remote.*` components, which read values from external systems. Each component is one module and one
+//! entry in [`COMPONENTS`].
 
 pub mod http;
 pub mod kubernetes;
@@ -12,7 +12,8 @@ use component::remote::Reader;
 use kubernetes::Held;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 
-/// What stands in the path of a URL as it is: AWS' signature wants everything else encoded.
+/// The characters to percent-encode in URL paths. AWS signatures require all but `/` and the unreserved
+/// characters to be encoded.
 const IN_PATH: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
 
 /// The components of this family.

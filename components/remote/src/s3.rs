@@ -1,4 +1,4 @@
-//! `remote.s3`: an object in a bucket of S3 or of a service like it.
+//! `remote.s3`: polls an object in Amazon S3 or a compatible service.
 
 use std::time::Duration;
 
@@ -11,44 +11,45 @@ use percent_encoding::utf8_percent_encode;
 use prometheus::{IntCounter, IntGauge};
 use syntax::{Block, OptionalSecret, Secret};
 
-/// The largest object that is read. What is meant for configurations is far smaller.
+/// The maximum object size, far more than configuration content needs.
 const MAX_OBJECT: usize = 16 << 20;
-/// How long a request may take.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Reads an object again and again, and exports its text.
+/// Polls an object in Amazon S3 or a compatible service and exports its content as a string.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The object: `s3://bucket/folder/file`.
+    /// Location of the object, in the form `s3://bucket/path/to/file`.
     #[syntax(required)]
     pub path: String,
-    /// How often to read it; more than `30s`.
+    /// How often to read the object. Must be greater than `30s`.
     #[syntax(default = Duration::from_secs(600))]
     pub poll_frequency: Duration,
-    /// Marks the text as a secret, which is never shown.
+    /// Whether to export the content as a secret, which hides it in the UI and the API.
     pub is_secret: bool,
-    /// Which service to ask, and as whom.
+    /// Connection settings and credentials for the S3 service.
     #[syntax(block)]
     pub client: S3Client,
 }
 
-/// Which service to ask, and as whom. Without keys, those of the environment count, as for AWS' own tools.
+/// Connection settings and credentials for the S3 service. If no keys are set, credentials come from the same
+/// sources as in the AWS tools.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct S3Client {
-    /// Access key.
+    /// Access key ID. Must be set together with `secret`.
     pub key: String,
-    /// Secret key.
+    /// Secret access key. Must be set together with `key`.
     pub secret: Secret,
-    /// URL of a service that is not AWS.
+    /// URL of an S3-compatible service. If empty, the region's Amazon S3 endpoint is used.
     pub endpoint: String,
-    /// Whether any certificate of the service is accepted.
+    /// Whether to skip verification of the service's TLS certificate.
     pub disable_ssl: bool,
-    /// Whether the bucket stands in the URL's path instead of the host's name.
+    /// Whether to put the bucket name in the URL path instead of in the host name.
     pub use_path_style: bool,
-    /// The bucket's region.
+    /// Region of the bucket. If empty, the region comes from the environment.
     pub region: String,
-    /// The region to sign for, if `endpoint` is set and it is another one.
+    /// Region to sign requests for, if a custom `endpoint` requires one other than `region`.
     pub signing_region: String,
 }
 
@@ -80,7 +81,8 @@ impl Arguments {
         let (scheme, host) =
             base.split_once("://").ok_or("endpoint is not a URL; write https://host:port")?;
         let key = utf8_percent_encode(key, crate::IN_PATH);
-        // As in AWS' own tools: an address has no names below it, and a certificate covers one level of them.
+        // Like the AWS tools, use path style for IP addresses, which have no subdomains, and for bucket names
+        // with dots, which a wildcard certificate does not cover.
         let is_address = base.parse::<HttpUrl>().is_ok_and(|base| base.parsed().domain().is_none());
         let url = match *use_path_style || is_address || scheme == "https" && bucket.contains('.') {
             true => format!("{scheme}://{host}/{bucket}/{key}"),
@@ -90,15 +92,15 @@ impl Arguments {
     }
 }
 
-/// The object.
+/// The content of the object.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
-    /// Its text; a secret if `is_secret` is set.
+    /// The object's content as a string. A secret if `is_secret` is true.
     #[syntax(required)]
     pub content: OptionalSecret,
 }
 
-/// The component.
+/// The `remote.s3` implementation.
 pub struct S3 {
     arguments: Arguments,
     url: HttpUrl,
@@ -178,6 +180,7 @@ impl S3 {
     }
 }
 
+/// Extracts the code and message from an error body such as
 /// `<Error><Code>NoSuchKey</Code><Message>…</Message>…` (Amazon S3 API reference, "Error responses").
 fn reason(body: &str) -> String {
     let part = |name: &str| {

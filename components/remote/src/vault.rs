@@ -1,4 +1,4 @@
-//! `remote.vault`: a secret that HashiCorp Vault or OpenBao keeps in a key-value store of version 2.
+//! `remote.vault`: reads a secret from a KV version 2 engine of HashiCorp Vault or OpenBao.
 
 mod clouds;
 mod login;
@@ -21,53 +21,54 @@ use tokio::time::{Instant, sleep, timeout};
 use clouds::Clouds;
 pub use login::AuthBlock;
 
-/// The largest answer that is read. Vault takes secrets of up to 1 MiB
+/// The maximum response size. Vault accepts secrets of up to 1 MiB
 /// (<https://developer.hashicorp.com/vault/docs/internals/limits>).
 const MAX_ANSWER: usize = 4 << 20;
-/// A token is renewed when two thirds of its time are over, as Vault's own clients do it.
+/// The fraction of a token's lifetime after which it is renewed, as in Vault's own clients.
 const RENEWED_AFTER: f64 = 2.0 / 3.0;
-/// The status of requests with a token that is not good, or not good for this.
+/// The status for a token that is invalid or lacks permission.
 const REFUSED: &str = "403 Forbidden";
-/// Renewals are at least this far apart.
+/// The minimum time between renewals.
 const MIN_RENEWAL: Duration = Duration::from_secs(1);
 
-/// Reads a secret of Vault, again if that is wanted, and renews the login.
+/// Reads a secret from a KV version 2 engine of HashiCorp Vault or OpenBao and exports its values. The
+/// component renews its token and can reread the secret periodically.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// The server's URL.
+    /// URL of the Vault server.
     #[syntax(required)]
     pub server: HttpUrl,
-    /// The namespace to ask in; by default, that of `VAULT_NAMESPACE`.
+    /// Vault namespace for all requests. If empty, `VAULT_NAMESPACE` is used.
     pub namespace: String,
-    /// Where the secret is: the store's path, `/`, and the secret's own path. With `key`, the store's path.
+    /// Location of the secret, as `MOUNT/SECRET`. If `key` is set, this is only the engine's mount path.
     #[syntax(required)]
     pub path: String,
-    /// The secret's path, for stores whose own path has a `/`.
+    /// Path of the secret within the engine. Set this if the mount path contains a `/`.
     pub key: String,
-    /// How often to read the secret again; `0s` for never.
+    /// How often to reread the secret. With `0s`, it is reread only when the token is renewed.
     pub reread_frequency: Duration,
-    /// Timeouts and retries.
+    /// Timeout and retry settings for requests to Vault.
     #[syntax(block)]
     pub client_options: VaultClient,
-    /// How to log in: exactly one.
+    /// Authentication method. Exactly one `auth.*` block must be set.
     #[syntax(blocks)]
     pub auth: Vec<AuthBlock>,
 }
 
-/// Timeouts and retries.
+/// Timeout and retry settings for requests to Vault.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct VaultClient {
-    /// How long to wait at least before a request is sent again.
+    /// Minimum delay before a request is retried.
     #[syntax(default = Duration::from_millis(1000))]
     pub min_retry_wait: Duration,
-    /// How long to wait at most.
+    /// Maximum delay before a request is retried.
     #[syntax(default = Duration::from_millis(1500))]
     pub max_retry_wait: Duration,
-    /// How often a request is sent again if the server does not answer, or says that the fault is its own.
+    /// Maximum number of retries after a connection error, a timeout, or a 5xx or 412 response.
     #[syntax(default = 2_u32)]
     pub max_retries: u32,
-    /// How long a request may take.
+    /// Timeout for each attempt of a request. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub timeout: Duration,
 }
@@ -84,7 +85,7 @@ impl Arguments {
         self.place().map(drop)
     }
 
-    /// The store's path and the secret's.
+    /// Returns the engine's mount path and the secret's path.
     fn place(&self) -> Result<(&str, &str), String> {
         if !self.key.is_empty() {
             return Ok((&self.path, &self.key));
@@ -98,15 +99,15 @@ impl Arguments {
     }
 }
 
-/// The secret.
+/// The data of the secret.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Exports {
-    /// Its texts by name. What is no text is left out.
+    /// The secret's values by key. Values that are not strings are omitted.
     #[syntax(attr, required)]
     pub data: BTreeMap<String, Secret>,
 }
 
-/// The component.
+/// The `remote.vault` implementation.
 pub struct Vault {
     arguments: Arguments,
     client: Client,
@@ -117,10 +118,10 @@ pub struct Vault {
     reads: IntCounter,
 }
 
-/// As whom requests are made.
+/// The Vault token that authenticates requests.
 struct Token {
     text: Secret,
-    /// When it should be renewed, if it ends.
+    /// When to renew the token, or `None` if it does not expire.
     renew_at: Option<Instant>,
 }
 
@@ -132,7 +133,7 @@ impl Remote for Vault {
 
     fn new(mut arguments: Arguments, setup: &Setup) -> Result<Self, String> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(|error| error.to_string());
-        // The variables of Vault's own clients.
+        // These are the environment variables that Vault's own clients use.
         let variable = |name| std::env::var(name).unwrap_or_default();
         if arguments.namespace.is_empty() {
             arguments.namespace = variable("VAULT_NAMESPACE");
@@ -182,7 +183,7 @@ impl Remote for Vault {
         let answer = match self.ask(Method::GET, &path, None, Some(&token)).await {
             Ok(answer) => answer,
             Err(error) => {
-                // The token may have been revoked. A secret that is not there is no reason to log in again.
+                // The token may have been revoked. Other errors, such as a missing secret, need no new login.
                 if error.contains(REFUSED) {
                     self.token = None;
                 }
@@ -197,7 +198,7 @@ impl Remote for Vault {
 }
 
 impl Vault {
-    /// The token, renewed if it is time; another one if that is refused.
+    /// Returns the token, renewing it if that is due. Logs in if there is no token or the renewal fails.
     async fn token(&mut self) -> Result<Secret, String> {
         if let Some(Token { text, renew_at }) = self.token.take() {
             if renew_at.is_none_or(|at| Instant::now() < at) {
@@ -223,7 +224,7 @@ impl Vault {
         text
     }
 
-    /// Asks below `/v1/`, again if the server does not answer.
+    /// Sends a request to a path under `/v1/`, retrying transient failures.
     async fn ask(
         &self,
         method: Method,
@@ -248,7 +249,7 @@ impl Vault {
         }
     }
 
-    /// The error says whether it is worth trying again.
+    /// Sends a request once. The flag in the error is true if the failure is retryable.
     async fn once(
         &self,
         method: &Method,
@@ -258,7 +259,7 @@ impl Vault {
     ) -> Result<Value, (bool, String)> {
         let wrong = |error: &dyn std::fmt::Display| (false, error.to_string());
         let server = self.arguments.server.as_written().trim_end_matches('/');
-        // Mounts, names and secrets may have any character, as in Vault's own clients.
+        // As in Vault's own clients, mounts, names and secret paths may contain any character.
         let path = utf8_percent_encode(path, crate::IN_PATH);
         let mut request = Request::builder().method(method).uri(format!("{server}/v1/{path}"));
         request = request.header("x-vault-request", "true");
@@ -277,11 +278,11 @@ impl Vault {
         if status.is_success() {
             return Ok(answer);
         }
-        // `{"errors": ["permission denied"]}`
+        // An error body looks like `{"errors": ["permission denied"]}`.
         let errors = answer["errors"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let told = errors.collect::<Vec<_>>().join("; ");
         let told = if told.is_empty() { String::new() } else { format!(": {}", told.trim()) };
-        // 412: a replica has not caught up yet, which clients are to wait for.
+        // 412 means that a replica has not caught up yet, and clients are expected to retry.
         let is_passing = status.is_server_error() || status == StatusCode::PRECONDITION_FAILED;
         Err((is_passing, format!("{status}{told}")))
     }

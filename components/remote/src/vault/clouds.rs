@@ -1,5 +1,6 @@
-//! Logins at Vault as a machine of a cloud: the cloud gives a proof, and Vault checks it. What is sent is in
-//! <https://developer.hashicorp.com/vault/api-docs/auth>, under each method's "Login".
+//! Vault authentication with a cloud identity. The cloud provider issues a proof of identity, which Vault
+//! verifies. The request formats are documented under each method's "Login" in
+//! <https://developer.hashicorp.com/vault/api-docs/auth>.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,81 +19,84 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use syntax::{Block, Secret};
 
-/// Where all three clouds tell a machine who it is.
+/// The address of the instance metadata service in all three clouds.
 const METADATA: &str = "169.254.169.254";
 /// <https://cloud.google.com/iam/docs/reference/credentials/rest/v1/projects.serviceAccounts/signJwt>
 const GOOGLE_SIGNER: &str = "https://iamcredentials.googleapis.com";
 const GOOGLE_SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
-/// Vault refuses claims that hold for more than 15 minutes, unless the role says otherwise.
+/// The lifetime of a signed JWT. Vault rejects lifetimes above 15 minutes unless the role allows them.
 const CLAIM_LASTS: Duration = Duration::from_secs(600);
-/// The version that Vault's own client asks Azure for.
+/// The Azure metadata API version that Vault's own client uses.
 const AZURE_VERSION: &str = "2021-05-01";
-/// What Vault is to ask AWS in our name.
+/// The STS request that Vault sends on the collector's behalf.
 const WHO_AM_I: &str = "Action=GetCallerIdentity&Version=2011-06-15";
-/// The region of STS' global address, which Vault asks unless it is told otherwise.
+/// The region of the global STS endpoint, which Vault uses by default.
 const GLOBAL_REGION: &str = "us-east-1";
-/// How long a cloud may take for a proof.
+/// The timeout for requests to a cloud provider.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// As a role or user of AWS, or as one of its instances.
+/// Authenticates as an AWS IAM role or user, or as an EC2 instance.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "AuthAws::check")]
 pub struct AuthAws {
-    /// `iam` for whoever's keys AWS' tools find, `ec2` for the instance.
+    /// Authentication type: `iam` to use the credentials from the AWS credential chain, or `ec2` to use the
+    /// instance identity.
     #[syntax(required, name = "type")]
     pub kind: String,
-    /// For `iam`: the region of the STS that Vault asks.
+    /// Region of the STS endpoint that Vault calls. Used only with the `iam` type.
     #[syntax(default = "us-east-1")]
     pub region: String,
-    /// The role; without it, that which is called as the IAM principal or the instance's image.
+    /// Vault role to log in with. If empty, Vault uses the role named after the IAM principal or the
+    /// instance's image.
     pub role: String,
-    /// For `iam`: Vault's `iam_server_id_header_value`, which binds the proof to this server.
+    /// Value of Vault's `iam_server_id_header_value`, which binds the signed request to that server. Used
+    /// only with the `iam` type.
     pub iam_server_id_header: String,
-    /// For `ec2`, which proof is sent: `pkcs7` or `identity`.
+    /// Proof of the instance identity to send with the `ec2` type: `pkcs7` or `identity`.
     #[syntax(default = "pkcs7")]
     pub ec2_signature_type: String,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "aws")]
     pub mount_path: String,
 }
 
-/// As a machine of Azure with a managed identity.
+/// Authenticates with the managed identity of an Azure machine.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthAzure {
-    /// The role.
+    /// Vault role to log in with.
     #[syntax(required)]
     pub role: String,
-    /// For whom the machine's token is made out.
+    /// Resource (audience) to request the managed identity's token for.
     #[syntax(default = "https://management.azure.com/")]
     pub resource_url: String,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "azure")]
     pub mount_path: String,
 }
 
-/// As a machine or a service account of Google Cloud.
+/// Authenticates as a Google Compute Engine instance or a Google Cloud service account.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "AuthGcp::check")]
 pub struct AuthGcp {
-    /// The role.
+    /// Vault role to log in with.
     #[syntax(required)]
     pub role: String,
-    /// `gce` for the machine, `iam` for a service account.
+    /// Authentication type: `gce` for the instance or `iam` for a service account.
     #[syntax(required, name = "type")]
     pub kind: String,
-    /// The service account's address, for `iam`.
+    /// Email address of the service account. Required with the `iam` type.
     pub iam_service_account: String,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "gcp")]
     pub mount_path: String,
 }
 
-/// Where proofs are had.
+/// The cloud provider endpoints that issue proofs of identity.
 pub(super) struct Clouds {
-    /// May name other places, as for the clouds' own libraries.
+    /// The environment, which can override the endpoints as in the providers' SDKs.
     environment: Environment,
     google_signer: String,
-    /// The component's folder.
+    /// The component's data directory.
     folder: PathBuf,
 }
 
@@ -122,7 +126,8 @@ impl Clouds {
         asked.map_err(|error| format!("the machine's metadata: {error}"))
     }
 
-    /// Vault lets an instance log in again only with the nonce of its first login, also after a restart.
+    /// Returns the instance's nonce. It is stored on disk, because Vault requires the nonce of the first
+    /// login for every later one, even after a restart.
     async fn nonce(&self) -> Result<String, String> {
         let file = self.folder.join("nonce");
         if let Some(known) = tokio::fs::read_to_string(&file).await.ok().filter(|known| !known.is_empty()) {
@@ -165,7 +170,7 @@ impl AuthAws {
         Ok(proof)
     }
 
-    /// A signed question to STS, which Vault sends: it learns who we are, and not our key.
+    /// Builds a signed STS request for Vault to send. Vault learns the identity but not the secret key.
     async fn of_principal(&self, clouds: &Clouds) -> Result<Value, String> {
         let region = if self.region.is_empty() { GLOBAL_REGION } else { &self.region };
         let url = match region {
@@ -207,7 +212,7 @@ impl AuthAws {
     async fn of_instance(&self, clouds: &Clouds) -> Result<Value, String> {
         let base = clouds.metadata("AWS_EC2_METADATA_SERVICE_ENDPOINT");
         let wanted = Request::put(format!("{base}/latest/api/token"));
-        // Instances that give no token are asked without one.
+        // If no IMDSv2 token is available, query the metadata without one.
         let token = clouds.of_machine(wanted.header("x-aws-ec2-metadata-token-ttl-seconds", "60")).await;
         let part = |name: &str| {
             let request = Request::get(format!("{base}/latest/dynamic/instance-identity/{name}"));
@@ -301,7 +306,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers as the three clouds do, and only to who asks as their documentation says.
+    /// Mocks the three clouds, responding only to requests that follow their documentation.
     async fn clouds(folder: &std::path::Path) -> (Server, Clouds) {
         let server = Server::start(|request| {
             let has = |name, value: &str| request.headers().get(name).is_some_and(|known| known == value);

@@ -1,4 +1,5 @@
-//! Ways to log in at Vault: one request each (<https://developer.hashicorp.com/vault/api-docs/auth>).
+//! Vault authentication methods (<https://developer.hashicorp.com/vault/api-docs/auth>). Each login is one
+//! request.
 
 use std::collections::BTreeMap;
 
@@ -9,117 +10,117 @@ use syntax::{Block, BlockEnum, Secret};
 use super::Vault;
 use super::clouds::{AuthAws, AuthAzure, AuthGcp};
 
-/// How to log in.
+/// The method for authenticating with Vault.
 #[derive(BlockEnum, Clone, Debug, PartialEq)]
 #[syntax(prefix = "auth")]
 pub enum AuthBlock {
-    /// With a token that is there already.
+    /// Authenticates with an existing Vault token.
     Token(AuthToken),
-    /// As a role of machines.
+    /// Authenticates with the AppRole method.
     Approle(AuthAppRole),
-    /// As a role or user of AWS, or as one of its instances.
+    /// Authenticates as an AWS IAM role or user, or as an EC2 instance.
     Aws(AuthAws),
-    /// As a machine of Azure.
+    /// Authenticates with the managed identity of an Azure machine.
     Azure(AuthAzure),
-    /// As a machine or a service account of Google Cloud.
+    /// Authenticates as a Google Compute Engine instance or a Google Cloud service account.
     Gcp(AuthGcp),
-    /// As a service account of Kubernetes.
+    /// Authenticates with a Kubernetes service account token.
     Kubernetes(AuthKubernetes),
-    /// As a user of a directory.
+    /// Authenticates as an LDAP user.
     Ldap(AuthLdap),
-    /// As a user of Vault.
+    /// Authenticates with a Vault user name and password.
     Userpass(AuthUserPass),
-    /// In any other way.
+    /// Authenticates with any other method by sending custom data to its login path.
     Custom(AuthCustom),
 }
 
-/// With a token that is there already.
+/// Authenticates with an existing Vault token.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthToken {
-    /// The token.
+    /// Vault token to send with requests.
     #[syntax(required)]
     pub token: Secret,
 }
 
-/// As a role of machines.
+/// Authenticates with the AppRole method.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthAppRole {
-    /// The role's ID.
+    /// Role ID of the AppRole.
     #[syntax(required)]
     pub role_id: String,
-    /// The secret's ID, or a token that it is wrapped in.
+    /// Secret ID of the AppRole or, if `wrapping_token` is true, a token that wraps it.
     #[syntax(required)]
     pub secret: Secret,
-    /// Whether `secret` is a token that the secret's ID is wrapped in.
+    /// Whether `secret` is a response-wrapping token that must be unwrapped to get the secret ID.
     pub wrapping_token: bool,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "approle")]
     pub mount_path: String,
 }
 
-/// As a service account of Kubernetes.
+/// Authenticates with a Kubernetes service account token.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthKubernetes {
-    /// The role.
+    /// Vault role to log in with.
     #[syntax(required)]
     pub role: String,
-    /// The file with the service account's token.
+    /// Path of the file that contains the service account token. The file is read for each login.
     #[syntax(default = "/var/run/secrets/kubernetes.io/serviceaccount/token")]
     pub service_account_file: String,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "kubernetes")]
     pub mount_path: String,
 }
 
-/// As a user of a directory.
+/// Authenticates as an LDAP user.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthLdap {
-    /// The user's name.
+    /// Name of the user to log in as.
     #[syntax(required)]
     pub username: String,
-    /// The user's password.
+    /// Password of the user.
     #[syntax(required)]
     pub password: Secret,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "ldap")]
     pub mount_path: String,
 }
 
-/// As a user of Vault.
+/// Authenticates with a Vault user name and password.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthUserPass {
-    /// The user's name.
+    /// Name of the user to log in as.
     #[syntax(required)]
     pub username: String,
-    /// The user's password.
+    /// Password of the user.
     #[syntax(required)]
     pub password: Secret,
-    /// Where the method is mounted.
+    /// Mount path of the authentication method in Vault.
     #[syntax(default = "userpass")]
     pub mount_path: String,
 }
 
-/// In any other way.
+/// Authenticates with any other method by sending custom data to its login path.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct AuthCustom {
-    /// Where to log in: `auth/NAME/login`.
+    /// Login path of the method, such as `auth/NAME/login`.
     #[syntax(required)]
     pub path: String,
-    /// What to send there.
+    /// Key-value pairs to send as the body of the login request.
     #[syntax(required)]
     pub data: BTreeMap<String, Secret>,
-    /// Has no effect: the component's `namespace` counts.
+    /// Has no effect: the component's `namespace` argument is used instead.
     pub namespace: String,
 }
 
 impl AuthBlock {
-    /// The token, and the server's answer.
+    /// Logs in and returns the token and the server's response.
     pub(super) async fn log_in(&self, vault: &Vault) -> Result<(Secret, Value), String> {
         let (path, body) = match self {
             Self::Token(AuthToken { token }) => {
-                // Tells when it ends.
+                // Look up the token's remaining lifetime.
                 let about = vault.ask(Method::GET, "auth/token/lookup-self", None, Some(token)).await;
-                // It may not be allowed to know.
+                // The token may lack the permission for this lookup.
                 let about = about.unwrap_or_default();
                 let lasts = if about["data"]["renewable"] == true {
                     about["data"]["ttl"].clone()

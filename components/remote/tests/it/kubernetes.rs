@@ -1,4 +1,4 @@
-//! `remote.kubernetes.*` against the stand-in for an API server.
+//! Tests `remote.kubernetes.*` against a mock API server.
 
 use contract::Running;
 use serde_json::json;
@@ -25,7 +25,7 @@ async fn a_secret_comes_when_it_is_there_and_follows_its_changes() {
     running.until("unhealthy", "secret a/x: the API server answers 404 Not Found").await;
     assert!(running.is_quiet(), "nothing is exported before there is something");
     let secret = |data: serde_json::Value| json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "x", "namespace": "a"}, "data": data});
-    // "hunter2", and bytes that are no text.
+    // "hunter2", and bytes that are not valid UTF-8.
     server.apply(secret(json!({"password": "aHVudGVyMg==", "binary": "/w==", "empty": null})));
     running.next().await;
     assert_eq!(value(&running, "password"), Some(OptionalSecret::hidden("hunter2")));

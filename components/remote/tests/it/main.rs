@@ -1,6 +1,6 @@
-//! The family's components as the runtime runs them.
+//! Integration tests that run the `remote.*` components as the runtime does.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 mod kubernetes;
 mod vault;

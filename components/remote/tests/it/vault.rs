@@ -1,4 +1,4 @@
-//! `remote.vault` against answers as Vault's API documentation has them.
+//! Tests `remote.vault` against mock responses from Vault's API documentation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +13,7 @@ fn password(running: &Running) -> String {
     Secret::from_value(data.get("password").unwrap()).unwrap().expose().to_owned()
 }
 
-/// Tokens last 3 s and may be renewed once; the secret is another one after each login.
+/// Starts a mock Vault. Tokens last 3 s and can be renewed once, and the secret changes after each login.
 async fn server() -> Server {
     let logins = Arc::new(AtomicU64::new(0));
     Server::start(move |request| {
