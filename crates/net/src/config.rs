@@ -35,7 +35,7 @@ pub struct HttpClientConfig {
     /// Authenticates with a token from the OAuth 2.0 client credentials flow.
     #[syntax(block)]
     pub oauth2: Option<OAuth2Config>,
-    /// Bearer token to authenticate with.
+    /// Bearer token to send in the `Authorization` header.
     pub bearer_token: Secret,
     /// File containing a bearer token to authenticate with. It is read again when it changes.
     pub bearer_token_file: String,
@@ -116,9 +116,9 @@ impl HttpClientConfig {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "BasicAuth::validate")]
 pub struct BasicAuth {
-    /// Basic auth username.
+    /// User name for basic authentication.
     pub username: String,
-    /// Basic auth password.
+    /// Password for basic authentication. Cannot be combined with `password_file`.
     pub password: Secret,
     /// File containing the basic auth password. It is read again when it changes.
     pub password_file: String,

@@ -67,10 +67,10 @@ impl Dialer {
         Self(Parts { tls: self.0.tls.for_any_name(), ..self.0 })
     }
 
-    /// Connects to a name or an address.
+    /// Connects to a host name or IP address.
     ///
     /// # Errors
-    /// Names host, port and the step that failed.
+    /// The error names the host, the port and the step that failed.
     pub async fn connect(&self, host: &str, port: u16, deadline: Instant) -> Result<Wire, Error> {
         let dialled = tokio::time::timeout_at(deadline, self.0.dial(host, port, deadline)).await;
         let late = || Err(StepError::new(Step::Connect, "no connection in time"));

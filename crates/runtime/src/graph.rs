@@ -22,7 +22,7 @@ pub(crate) struct Graph {
     pub sources: Sources,
     /// The positions of secrets in the source texts.
     pub secrets: Secrets,
-    /// In evaluation order.
+    /// The nodes in evaluation order.
     nodes: Vec<Arc<Node>>,
     index: Arc<BTreeMap<Arc<str>, usize>>,
     folders: OnceLock<Arc<HashSet<PathBuf>>>,

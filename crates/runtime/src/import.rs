@@ -38,7 +38,7 @@ pub(crate) struct ImportFile {
     /// Path of the file or directory to import.
     #[syntax(required)]
     filename: String,
-    /// Which file change detector to use: `fsnotify` or `poll`.
+    /// How changes are detected: `fsnotify` for file system events, or `poll`.
     #[syntax(default = "fsnotify")]
     detector: String,
     /// How often to poll for changes. With `fsnotify`, polling catches changes that produced no event. Must

@@ -261,7 +261,7 @@ fn shown(value: &Value) -> Option<Value> {
             Some(Value::Array(Arc::new(items)))
         }
         Value::Object(fields) => shown_fields(fields, shown_as),
-        // Targets.
+        // Capsules such as targets are redacted like objects.
         Value::Capsule(_) => shown(&Value::Object(value.to_object()?)),
         _ => None,
     }

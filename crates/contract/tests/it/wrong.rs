@@ -98,7 +98,7 @@ impl<const FAULT: u8> Component for Wrong<FAULT> {
             TASK => drop(tokio::spawn(std::future::pending::<()>())),
             METRIC => {
                 let counter = IntCounter::new("wrong_total", "For all components at once.").unwrap();
-                prometheus::register(Box::new(counter)).unwrap_or_default(); // when it is built again
+                prometheus::register(Box::new(counter)).unwrap_or_default(); // fails on a rebuild
             }
             _ => {}
         }

@@ -11,15 +11,15 @@ use crate::url::OptionalUrl;
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "OAuth2Config::validate")]
 pub struct OAuth2Config {
-    /// OAuth2 client ID.
+    /// Client ID to request tokens with. Must be set.
     pub client_id: String,
-    /// OAuth2 client secret.
+    /// Client secret. Exactly one of `client_secret` and `client_secret_file` must be set.
     pub client_secret: Secret,
     /// File containing the OAuth2 client secret. It is read again when it changes.
     pub client_secret_file: String,
-    /// List of scopes to authenticate with.
+    /// Scopes to request for the token.
     pub scopes: Vec<String>,
-    /// URL to fetch the token from.
+    /// URL of the token endpoint. Must be set.
     pub token_url: OptionalUrl,
     /// Additional form parameters for the token request. They replace default parameters of the same name.
     pub endpoint_params: BTreeMap<String, String>,

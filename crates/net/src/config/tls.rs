@@ -38,7 +38,7 @@ pub struct TlsConfig {
     /// Name to send in the SNI extension and to verify the server's certificate against. Defaults to the host
     /// that is connected to.
     pub server_name: String,
-    /// Disables validation of the server certificate.
+    /// Whether to accept any server certificate without verifying it.
     pub insecure_skip_verify: bool,
     /// Minimum acceptable TLS version: `TLS10`, `TLS11`, `TLS12` (the default) or `TLS13`.
     pub min_version: Option<TlsVersion>,

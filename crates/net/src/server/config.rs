@@ -25,8 +25,7 @@ pub struct ServerConfig {
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "HttpServerConfig::validate")]
 pub struct HttpServerConfig {
-    /// Network address on which the server listens for new connections. By default, all addresses of this
-    /// machine.
+    /// Address on which the server listens. If empty, it listens on all addresses of the machine.
     pub listen_address: String,
     /// Port on which the server listens. If 0, the system assigns a free port.
     #[syntax(default = 8080_u16)]
@@ -104,22 +103,23 @@ syntax::text_enum! {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "ServerTlsConfig::check")]
 pub struct ServerTlsConfig {
-    /// PEM data of the server TLS certificate.
+    /// PEM-encoded server certificate. Exactly one of `cert_pem` and `cert_file` must be set.
     pub cert_pem: String,
     /// Path to the server TLS certificate on disk. It is read again when it changes.
     pub cert_file: String,
-    /// PEM data of the server TLS key.
+    /// PEM-encoded private key of the server. Exactly one of `key_pem` and `key_file` must be set.
     pub key_pem: Secret,
     /// Path to the server TLS key on disk. It is read again when it changes.
     pub key_file: String,
     /// Client authentication to use: `NoClientCert` (the default), `RequestClientCert`,
     /// `RequireAnyClientCert`, `VerifyClientCertIfGiven` or `RequireAndVerifyClientCert`.
     pub client_auth_type: Option<ClientAuth>,
-    /// PEM data of the client CA to validate requests against.
+    /// PEM-encoded CA certificates that client certificates are verified against.
     pub client_ca_pem: String,
     /// Alias of `client_ca_pem`. Alloy accepts this name, although its documentation uses `client_ca_pem`.
     pub client_ca: String,
-    /// Path to the client CA file on disk to validate requests against. It is read again when it changes.
+    /// Path of the CA certificates that client certificates are verified against. The file is reread when it
+    /// changes.
     pub client_ca_file: String,
     /// Comma-separated TLS 1.2 cipher suites, by their Go names, such as
     /// `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`. If empty, all supported suites are enabled. Unsupported
