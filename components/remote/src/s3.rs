@@ -49,7 +49,7 @@ pub struct S3Client {
     pub use_path_style: bool,
     /// Region of the bucket. If empty, the region comes from the environment.
     pub region: String,
-    /// Region to sign requests for, if a custom `endpoint` requires one other than `region`.
+    /// Region to sign requests for, if it differs from `region`, as a custom `endpoint` may require.
     pub signing_region: String,
 }
 

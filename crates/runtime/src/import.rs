@@ -38,11 +38,11 @@ pub(crate) struct ImportFile {
     /// Path of the file or directory to import.
     #[syntax(required)]
     filename: String,
-    /// How changes are detected: `fsnotify` for file system events, or `poll`.
+    /// Must be `fsnotify` or `poll`. Has no effect: changes are always detected by both file system events
+    /// and polling.
     #[syntax(default = "fsnotify")]
     detector: String,
-    /// How often to poll for changes. With `fsnotify`, polling catches changes that produced no event. Must
-    /// be greater than 0.
+    /// How often to poll for changes that produced no file system event. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     poll_frequency: Duration,
 }
