@@ -1,6 +1,5 @@
-//! What a sample costs on its way into a request, in time, bytes on the wire and memory: filled into a
-//! template, against encoded and compressed the ordinary way. The tables at the start compare with requests
-//! as Prometheus makes them.
+//! Measures the time, wire bytes and memory needed to encode a sample, with and without a template. The
+//! initial tables compare the results with requests encoded as Prometheus encodes them.
 
 mod host;
 
@@ -31,8 +30,9 @@ fn main() {
     }
 }
 
-/// For `valgrind --tool=callgrind --toggle-collect='encode::request'`: the difference between two numbers of
-/// sends is what one costs, on a machine however busy. `timestamps`: shared, own, or odd (without template).
+/// Entry point for `valgrind --tool=callgrind --toggle-collect='encode::request'`. The difference between
+/// runs with two send counts gives the cost of a send, regardless of machine load. `timestamps` is `shared`,
+/// `own`, or `odd` (no template).
 fn count_instructions(version: &str, timestamps: &str, sends: u64) {
     let host = Host::new(0, 0);
     let mut scratch = Scratch::default();
@@ -49,8 +49,8 @@ fn count_instructions(version: &str, timestamps: &str, sends: u64) {
     println!("{} samples a send", host.layout.len());
 }
 
-/// Bytes on the wire and in memory per sample and series. In groups of one value each, targets differ in
-/// their instance alone.
+/// Prints wire bytes per sample and memory per series. In grouped runs, targets have the same values and
+/// differ only in `instance`.
 fn bytes_per_sample() {
     println!(
         "                                      | bytes per sample: first send, fifth, last, and that with zstd | templates per series"
@@ -97,7 +97,8 @@ fn total(bodies: &[Bytes]) -> f64 {
     bodies.iter().map(Bytes::len).sum::<usize>() as f64
 }
 
-/// What values cost that change seldom: each constant one with this probability per tick.
+/// Measures the cost of rarely changing values. Each constant value changes with a fixed probability per
+/// tick.
 fn seldom_changes() {
     println!("values that change seldom:");
     for every in [100, 1000, 10_000] {
@@ -130,7 +131,7 @@ fn seldom_changes() {
     }
 }
 
-/// Adds one to the values of the rows that are `meant`.
+/// Adds one to the values of the rows that `meant` selects.
 fn change(batch: &mut Batch, meant: impl Fn(usize, f64) -> bool) {
     let values = batch
         .values
@@ -144,7 +145,7 @@ fn samples(batches: &[Batch]) -> f64 {
     batches.iter().map(Batch::len).sum::<usize>() as f64
 }
 
-/// Compressed bytes per sample of the requests that Prometheus makes of these batches.
+/// Returns the compressed bytes per sample that Prometheus would send for these batches.
 fn as_prometheus(batches: &[Batch], max_samples: usize) -> f64 {
     let all: Vec<TimeSeries> = batches
         .iter()
@@ -166,13 +167,13 @@ fn as_prometheus(batches: &[Batch], max_samples: usize) -> f64 {
     sizes.sum::<usize>() as f64 / samples(batches)
 }
 
-/// Series sent by template.
+/// Encodes series with a template.
 #[divan::bench(args = [Message::V1, Message::V2])]
 fn template(bencher: Bencher<'_, '_>, message: Message) {
     bench_ticks(bencher, message, |_| {});
 }
 
-/// Series sent by template with a timestamp of their own each.
+/// Encodes series with a template and per-series timestamps.
 #[divan::bench]
 fn template_with_own_timestamps(bencher: Bencher<'_, '_>) {
     let own = |batch: &mut Batch| {
@@ -181,7 +182,7 @@ fn template_with_own_timestamps(bencher: Bencher<'_, '_>) {
     bench_ticks(bencher, Message::V1, own);
 }
 
-/// What zstd adds to a request.
+/// Measures the additional cost of zstd.
 #[divan::bench(args = [Message::V1, Message::V2])]
 fn zstd(bencher: Bencher<'_, '_>, message: Message) {
     let encoder = encoder(message);
@@ -192,7 +193,7 @@ fn zstd(bencher: Bencher<'_, '_>, message: Message) {
     bencher.counter(ItemsCount::new(host.layout.len())).bench_local(|| scratch.to_zstd(&body));
 }
 
-/// A send in which a value changes per chunk that had been constant: the template is widened.
+/// Measures a send in which one constant value per chunk changes, which widens the template.
 #[divan::bench]
 fn widening_templates(bencher: Bencher<'_, '_>) {
     let host = Host::new(0, 0);
@@ -210,13 +211,13 @@ fn widening_templates(bencher: Bencher<'_, '_>) {
         .bench_local_refs(|encoder| request(encoder, &batch, &mut scratch));
 }
 
-/// Series encoded and compressed for this request.
+/// Encodes and compresses series without a template.
 #[divan::bench(args = [Message::V1, Message::V2])]
 fn ordinary(bencher: Bencher<'_, '_>, message: Message) {
-    bench_ticks(bencher, message, |batch| batch.timestamp = 1 << 43); // no template holds it
+    bench_ticks(bencher, message, |batch| batch.timestamp = 1 << 43); // outside the template range
 }
 
-/// The second sight of a target, which makes its templates.
+/// Measures the second scrape of a target, which builds its templates.
 #[divan::bench(args = [Message::V1, Message::V2])]
 fn making_templates(bencher: Bencher<'_, '_>, message: Message) {
     let host = Host::new(0, 0);
@@ -233,7 +234,7 @@ fn making_templates(bencher: Bencher<'_, '_>, message: Message) {
         .bench_local_refs(|encoder| request(encoder, &batch, &mut scratch));
 }
 
-/// Scrape after scrape of one host, each changed by `edit`.
+/// Encodes consecutive scrapes of one host, each modified by `edit`.
 fn bench_ticks(bencher: Bencher<'_, '_>, message: Message, mut edit: impl FnMut(&mut Batch)) {
     let encoder = encoder(message);
     let host = Host::new(0, 0);
@@ -259,7 +260,7 @@ fn encoder(message: Message) -> Encoder {
     Encoder::new(Labels::empty(), None, Content::default(), message, 2000)
 }
 
-#[inline(never)] // where `callgrind --toggle-collect` counts
+#[inline(never)] // keeps the symbol for `callgrind --toggle-collect`
 fn request(encoder: &Encoder, batch: &Batch, scratch: &mut Scratch) -> Bytes {
     let mut request = encoder.request(32 << 10, scratch);
     let row = encoder.add(&mut request, batch, 0, i64::MIN, scratch);
@@ -267,7 +268,7 @@ fn request(encoder: &Encoder, batch: &Batch, scratch: &mut Scratch) -> Bytes {
     request.finish(scratch)
 }
 
-/// The requests that shards would make of these batches.
+/// Returns the requests that shards would build from these batches.
 fn requests(encoder: &Encoder, batches: &[Batch]) -> Vec<Bytes> {
     let mut done = Vec::new();
     let mut scratch = Scratch::default();

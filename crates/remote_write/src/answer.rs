@@ -19,9 +19,9 @@ pub enum Verdict {
 /// The properties of a request that its response depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
-    /// What it contained.
+    /// The contents of the request.
     pub sent: Tally,
-    /// Its encoding.
+    /// The encoding of the request.
     pub dialect: Encoding,
     /// Whether the receiver has accepted this encoding before.
     pub confirmed: bool,
@@ -104,7 +104,7 @@ fn rejected_samples(text: &str) -> usize {
     distinct.into_iter().fold(0, |sum, (count, _)| count.saturating_add(sum))
 }
 
-/// An answer in words, with what to do about it if that is known.
+/// Describes a response or error, with advice if the cause is known.
 pub fn describe(answer: &Result<Response, PostError>) -> String {
     let response = match answer {
         Err(error) => return error.to_string(),
@@ -155,7 +155,7 @@ mod tests {
         judge(&Response { status, body_excerpt: text.into(), ..Response::default() }, asked)
     }
 
-    /// The verdict on an answer that says what was written.
+    /// Classifies a response that reports written counts.
     fn written(status: u16, asked: Asked, written: Written) -> Verdict {
         judge(&Response { status, written, ..Response::default() }, asked)
     }

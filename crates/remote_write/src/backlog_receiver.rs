@@ -1,4 +1,4 @@
-//! Where an endpoint takes what the same endpoint of a node that left had not delivered.
+//! Receives the backlog of the same endpoint on a departing node.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use crate::batch::{Queued, check};
 use crate::endpoint::Entrance;
 use crate::frame::{self, Head, Malformed};
 
-/// Shipments that are remembered: as many nodes as can leave at the same time.
+/// The number of shipments to remember, which limits how many nodes can leave concurrently.
 const MAX_SHIPMENTS: usize = 1024;
 
-/// Takes frames for an endpoint, one at a time. Clones share it.
+/// Accepts frames for an endpoint, one at a time. Clones share their state.
 #[derive(Clone)]
 pub struct BacklogReceiver(Arc<Intake>);
 
@@ -24,25 +24,25 @@ struct Intake {
     shipments: Mutex<Shipments>,
 }
 
-/// What became of a frame.
+/// The result of receiving a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// The endpoint has it, now or since before.
+    /// The endpoint has accepted the frame, now or in an earlier attempt.
     All,
-    /// There is no room for it; there will be.
+    /// The queue has no capacity. The sender should retry.
     Later,
 }
 
-/// Why a frame is not taken, now or later.
+/// The reason why a frame is permanently rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TakeError {
-    /// It can't be read.
+    /// The frame cannot be decoded.
     #[error("what came of a node that leaves is malformed; is it a later version?")]
     Malformed,
-    /// Frames before it were not taken here.
+    /// This receiver has not accepted the preceding frames.
     #[error("frames before this one have not come; this node has started anew")]
     OutOfTurn,
-    /// The endpoint has ended.
+    /// The endpoint has stopped.
     #[error("the endpoint takes nothing more; its node leaves as well")]
     Closed,
 }
@@ -52,11 +52,10 @@ impl BacklogReceiver {
         Self(Arc::new(Intake { entrance, shipments: Mutex::default() }))
     }
 
-    /// Takes a frame; one that comes again is not taken twice. What it holds goes before what is held back of
-    /// the same sources.
+    /// Accepts a frame and ignores duplicates. Its batches are sent before held batches of the same sources.
     ///
     /// # Errors
-    /// [`TakeError`]; it makes no sense to send the frame again.
+    /// Returns [`TakeError`] if the frame must not be retried.
     pub async fn take(&self, frame: Bytes) -> Result<Taken, TakeError> {
         let Intake { entrance, shipments } = &*self.0;
         let mut shipments = shipments.lock().await;
@@ -68,7 +67,7 @@ impl BacklogReceiver {
         if shipments.is_known(head)? {
             return Ok(Taken::All);
         }
-        // Unpacking takes a while. If its thread is gone, the process ends.
+        // Decompression is slow, so it runs on a blocking thread. That fails only at process exit.
         let batches = spawn_blocking(move || frame::read(&frame))
             .await
             .map_err(|_| TakeError::Closed)?
@@ -88,12 +87,12 @@ impl BacklogReceiver {
     }
 }
 
-/// Shipments and their next frames.
+/// The next expected frame number of each shipment.
 #[derive(Default)]
 struct Shipments(VecDeque<(u64, u32)>);
 
 impl Shipments {
-    /// Whether this frame was taken before.
+    /// Returns whether this frame was already accepted.
     fn is_known(&self, head: Head) -> Result<bool, TakeError> {
         let next =
             self.0.iter().find(|(shipment, _)| *shipment == head.shipment).map_or(0, |(_, next)| *next);

@@ -1,4 +1,4 @@
-//! Batches of samples as what waits in a queue.
+//! Batches of samples as queue payloads.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,14 +9,14 @@ use model::Batch;
 use crate::codec::Columns;
 use crate::encode::Tally;
 
-/// Counted for every batch beside its columns: the entries in queues and the headers of its allocations.
+/// The bytes charged per batch in addition to its columns, for queue entries and allocation headers.
 const OVERHEAD: usize = 256;
 
 /// The first of the 256 sources of pushed samples. The time of a pushed batch is that of its first sample only,
 /// so these batches keep their order of arrival.
 pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
 
-/// A batch that waits.
+/// A queued batch.
 #[derive(Clone, Debug)]
 pub struct Queued(pub Batch);
 
@@ -58,8 +58,8 @@ impl Payload for Queued {
         self.0.timestamp
     }
 
-    /// Its columns, its details, and its series if nobody else holds them (pushed data; the layouts of
-    /// scraped targets, and chunks of them that come back from disk, are the scraper's memory).
+    /// Counts the columns, the details, and the series that only this batch references, as with pushed data.
+    /// Layouts of scraped targets count as the scraper's memory, even if the batch was read from disk.
     fn bytes(&self) -> usize {
         let batch = &self.0;
         let columns = size_of::<f64>() * batch.len() * if batch.timestamps.is_some() { 2 } else { 1 };
@@ -78,7 +78,7 @@ impl Payload for Queued {
     }
 }
 
-/// Whether columns and details belong to the layout; says which do not.
+/// Checks that the columns and details match the layout. The error names the part that does not.
 pub(crate) fn check(batch: &Batch) -> Result<(), &'static str> {
     let rows = batch.layout.len();
     if batch.values.len() != rows
@@ -114,7 +114,7 @@ mod tests {
         assert!(pushed > queued.bytes());
         queued.0.timestamps = Some(vec![0; 10].into());
         assert_eq!(queued.bytes(), OVERHEAD + 160);
-        // As it comes back from disk: a layout of its own made of chunks that the scraper still has.
+        // A batch read from disk has its own layout, made of chunks that the scraper still references.
         let read = Batch::new(1, Arc::new(Layout::new(layout.chunks().to_vec())), 1, vec![0.0; 10]);
         assert_eq!(Queued(read).bytes(), OVERHEAD + 80);
     }

@@ -1,5 +1,5 @@
-//! What an endpoint of remote write is told: plain values, defaults of `prometheus.remote_write`, and the
-//! checks that need no endpoint. Reading them from a configuration is the component's part.
+//! The configuration of a remote write endpoint, with the defaults of `prometheus.remote_write` and static
+//! validation. The component is responsible for parsing it.
 
 use std::time::Duration;
 
@@ -9,30 +9,30 @@ use model::Labels;
 use crate::encode::{Content, Relabel};
 use crate::negotiation::Encoding;
 
-/// Everything an endpoint needs beside a way to send.
+/// The settings of an endpoint, apart from its HTTP client.
 #[derive(Clone)]
 pub struct Config {
-    /// The endpoint's name: the label `remote_name` of its metrics, and in logs.
+    /// The endpoint's name, used in logs and as the `remote_name` label.
     pub name: Box<str>,
-    /// Where requests go, for metrics and logs only. User and password are cut off before it is shown.
+    /// The URL, used only in metrics and logs. Credentials are removed before it is exposed.
     pub url: Box<str>,
     /// The `User-Agent` header.
     pub user_agent: Box<str>,
     /// Added to series that don't have a label of that name.
     pub external_labels: Labels,
-    /// Write relabelling, after external labels were added; none if there are no rules.
+    /// Write relabelling, applied after the external labels. `None` if there are no rules.
     pub relabel: Option<Relabel>,
-    /// What is sent beside float samples.
+    /// The kinds of data to send in addition to float samples.
     pub content: Content,
-    /// The message and its compression, if the receiver understands them.
+    /// The preferred message and compression.
     pub dialect: Encoding,
-    /// Metadata beside remote write 1.0; none sends none.
+    /// Metadata settings for remote write 1.0. `None` disables metadata requests.
     pub metadata: Option<MetadataConfig>,
-    /// How long a request may take before it counts as failed and is sent again.
+    /// The request timeout. A request that times out is retried.
     pub remote_timeout: Duration,
-    /// Shards, sizes and waiting times.
+    /// Sharding, batching and retry settings.
     pub queue: QueueConfig,
-    /// Memory and disk.
+    /// Memory and disk limits.
     pub buffer: BufferConfig,
     /// Whether the caller orders samples across a cluster; see [`delivery::Opened::coordinate`].
     pub is_clustered: bool,
@@ -41,9 +41,9 @@ pub struct Config {
 /// The arguments of the block `metadata_config`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct MetadataConfig {
-    /// How often what is known is sent.
+    /// The interval at which all known metadata is sent.
     pub interval: Duration,
-    /// Most families in one request.
+    /// The maximum number of families per request.
     pub max_per_send: usize,
 }
 
@@ -55,10 +55,10 @@ impl Default for MetadataConfig {
 }
 
 impl Config {
-    /// Checks what can be checked without starting.
+    /// Validates the configuration without starting the endpoint.
     ///
     /// # Errors
-    /// [`ConfigError`] naming the argument.
+    /// Returns a [`ConfigError`] that names the invalid argument.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let metadata = self.metadata.as_ref();
         let zeros = [
@@ -72,7 +72,7 @@ impl Config {
         }
     }
 
-    /// What the queue needs of it.
+    /// Returns the queue's part of the configuration.
     pub(crate) fn of_queue(&self) -> delivery::Config {
         let (name, url) = (self.name.clone(), self.url.clone());
         let (queue, buffer) = (self.queue.clone(), self.buffer.clone());

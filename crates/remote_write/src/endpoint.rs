@@ -1,4 +1,4 @@
-//! An endpoint of remote write put together: the queue, the way into it, and who speaks to the receiver.
+//! Assembles a remote write endpoint from its queue, input and sender.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,11 +26,12 @@ use crate::sender::{Encoders, Sender};
 /// The queue of an endpoint.
 pub type EndpointQueue = Endpoint<Queued>;
 
-/// Sends batches to one endpoint: durably if it has a disk, in order per source, and again until the receiver
-/// has judged them. Dropping it without [`Delivery::shutdown`] loses what is only in memory.
+/// Delivers batches to one endpoint, in order per source and durably if a disk is configured. Requests are
+/// retried until the receiver accepts or rejects them. Dropping this value without [`Delivery::shutdown`]
+/// loses the data that is only in memory.
 pub struct Delivery {
     queue: delivery::Delivery<Queued>,
-    /// Sends metadata.
+    /// The task that sends metadata.
     _tasks: JoinSet<()>,
     entrance: Arc<Entrance>,
     external_labels: Labels,
@@ -38,7 +39,7 @@ pub struct Delivery {
     shown: Shown,
 }
 
-/// Takes the endpoint's values out of the metrics as it goes.
+/// Removes the endpoint's metrics on drop.
 pub(crate) struct Shown(pub EndpointMetrics);
 
 impl Drop for Shown {
@@ -48,11 +49,11 @@ impl Drop for Shown {
 }
 
 impl Delivery {
-    /// Starts an endpoint whose tasks run on `handle`. There may be one endpoint of a name, URL and directory
-    /// at a time: shut the old one down before its successor starts.
+    /// Starts an endpoint whose tasks run on `handle`. Only one endpoint may use a name, URL and directory at
+    /// a time, so shut down the old endpoint before starting its replacement.
     ///
     /// # Errors
-    /// [`StartError`] if the configuration can't work or the disk queue's directory can't be used.
+    /// Returns [`StartError`] if the configuration is invalid or the queue directory is unusable.
     pub fn start<P: Post>(
         config: Config,
         post: P,
@@ -77,7 +78,7 @@ impl Delivery {
             own = Some(metrics);
             counters
         })?;
-        let metrics = own.unwrap_or_else(|| metrics.endpoint(&config.name, "")); // it was called
+        let metrics = own.unwrap_or_else(|| metrics.endpoint(&config.name, "")); // always `Some`
         show_limits(&metrics, &config);
         if config.is_clustered {
             opened.coordinate();
@@ -104,7 +105,7 @@ impl Delivery {
         Ok(Self { queue, _tasks: tasks, entrance, external_labels, backlog_receiver, shown })
     }
 
-    /// Where batches go in. After the shutdown they are dropped and counted.
+    /// Returns the input for batches. After shutdown, it drops and counts them.
     #[must_use]
     pub fn consumer(&self) -> Arc<dyn Consume<Samples>> {
         self.entrance.clone()
@@ -116,31 +117,30 @@ impl Delivery {
         self.queue.endpoint().clone()
     }
 
-    /// Sends on what was taken so far without waiting for requests to fill. Returns at once.
+    /// Sends the queued data without waiting for requests to fill. Returns immediately.
     pub fn flush(&self) {
         self.queue.endpoint().flush();
     }
 
-    /// How the endpoint is doing.
+    /// Returns the status of the endpoint.
     #[must_use]
     pub fn status(&self) -> Status {
         self.queue.endpoint().status()
     }
 
-    /// Where the same endpoint of a node that leaves gives what it has not delivered.
+    /// Returns the receiver for the backlog of the same endpoint on a departing node.
     #[must_use]
     pub fn backlog_receiver(&self) -> BacklogReceiver {
         self.backlog_receiver.clone()
     }
 
-    /// Takes nothing more, sends everything without waiting for requests to fill, and ends, see
-    /// [`delivery::Delivery::shutdown`].
+    /// Stops accepting data, flushes the queue and stops. See [`delivery::Delivery::shutdown`].
     pub async fn shutdown(self, deadline: Duration) -> Drained {
         self.queue.shutdown(deadline).await
     }
 
-    /// The same for an endpoint whose backlog other nodes can take. What is held back is not sent: it goes
-    /// with the backlog.
+    /// Shuts down an endpoint whose backlog other nodes can take over. Held data is not sent, and becomes
+    /// part of the backlog.
     pub async fn shutdown_for_others(self, deadline: Duration) -> Backlog {
         let endpoint = self.queue.endpoint().clone();
         // Isolated samples stay on this node's disk.
@@ -173,10 +173,10 @@ fn sender(config: Config, post: Posting, reporter: Arc<Reporter>, families: Arc<
     }
 }
 
-/// The way into the queue.
+/// The input of the queue.
 pub(crate) struct Entrance {
     pub endpoint: Arc<Endpoint<Queued>>,
-    /// What is known about the families of series that came, if it is sent.
+    /// The metadata of incoming series, if metadata requests are enabled.
     pub families: Option<Arc<Families>>,
     content: Content,
     reporter: Arc<Reporter>,
@@ -184,7 +184,7 @@ pub(crate) struct Entrance {
 }
 
 impl Entrance {
-    /// Notes what the batch says about its families.
+    /// Records the metadata of the batch's families.
     pub fn note_families(&self, batch: &Batch) {
         if let Some(families) = &self.families {
             families.note(&batch.layout);

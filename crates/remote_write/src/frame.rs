@@ -1,11 +1,11 @@
-//! A frame: batches on their way from a node that leaves to one that stays, read without anything else. The
-//! records are those of the disk.
+//! Frames: self-contained groups of batches that a departing node sends to a successor. They use the record
+//! format of the disk queue.
 //!
 //! ```text
 //! version u8 │ shipment u64 │ number u32 │ ( length u32 │ content of a record )…
 //! ```
-//! A shipment is what one endpoint of one node gives to one other; its frames are numbered from zero, so that
-//! one that is sent again is known.
+//! A shipment is the data that one endpoint of one node sends to one other node. Its frames are numbered from
+//! zero, so that the receiver can detect duplicates.
 
 use std::sync::Arc;
 
@@ -17,13 +17,12 @@ use model::{Batch, Chunk};
 use crate::codec::input::Input;
 use crate::codec::{self, Budget, Content};
 
-/// The first byte; another form gets another one.
+/// The format version, which is the first byte of a frame.
 const VERSION: u8 = 1;
-/// What a frame's batches and series may take unpacked. Those who write frames stay far below, but for a
-/// batch that is larger alone.
+/// The maximum decompressed size of a frame. Writers stay far below it, unless a single batch is larger.
 pub(crate) const MAX_PLAIN: usize = 64 << 20;
 
-/// Which frame of which shipment.
+/// Identifies a frame within a shipment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Head {
     pub shipment: u64,
@@ -46,17 +45,17 @@ impl FrameWriter {
         Self { out, chunks: HashMap::new(), plain: 0 }
     }
 
-    /// Appends a batch and those of its chunks that the frame does not have.
+    /// Appends a batch, and those of its chunks that are not yet in the frame.
     pub fn add(&mut self, batch: &Batch) {
         let numbers: Vec<u32> = batch.layout.chunks().iter().map(|chunk| self.number(chunk)).collect();
-        let record = 0; // means nothing elsewhere
+        let record = 0; // unused on other nodes
         let columns = size_of::<f64>() * batch.len() * if batch.timestamps.is_some() { 2 } else { 1 };
         self.plain += columns + batch.details.as_ref().map_or(0, |details| details.heap_bytes());
         put(&mut self.out, |out| codec::put_batch(out, record, batch, &numbers));
     }
 
     fn number(&mut self, chunk: &Arc<Chunk>) -> u32 {
-        let next = self.chunks.len() as u32; // a frame has fewer bytes
+        let next = self.chunks.len() as u32; // a frame has fewer than 2³² chunks
         *self.chunks.entry(chunk.id()).or_insert_with(|| {
             self.plain += chunk.heap_bytes();
             put(&mut self.out, |out| codec::put_chunk(out, next, chunk));
@@ -64,12 +63,12 @@ impl FrameWriter {
         })
     }
 
-    /// How long it is, bytes.
+    /// Returns the size in bytes.
     pub fn len(&self) -> usize {
         self.out.len()
     }
 
-    /// About what it takes unpacked, bytes.
+    /// Returns the approximate decompressed size in bytes.
     pub fn plain(&self) -> usize {
         self.plain
     }
@@ -79,7 +78,7 @@ impl FrameWriter {
     }
 }
 
-/// Reads the beginning of a frame.
+/// Reads the header of a frame.
 pub(crate) fn head(frame: &[u8]) -> Result<Head, Malformed> {
     read_head(&mut Input(frame))
 }
@@ -114,8 +113,8 @@ fn read_head(input: &mut Input<'_>) -> Result<Head, Malformed> {
     Ok(Head { shipment: input.u64()?, number: input.u32()? })
 }
 
-/// Whether every series has its labels in name order, each once and with a value: what is built on relies on
-/// it.
+/// Returns whether every series has sorted, unique labels with non-empty values. Downstream code relies on
+/// this invariant.
 fn is_proper(chunk: &Chunk) -> bool {
     let proper = |labels: &[(&str, &str)]| {
         labels.is_sorted_by(|a, b| a.0 < b.0) && labels.iter().all(|(_, value)| !value.is_empty())
@@ -191,7 +190,7 @@ mod tests {
 
     #[test]
     fn what_unpacks_to_more_than_the_limit_is_refused() {
-        // Zeros pack to a twentieth: each batch says that it has 8 MiB.
+        // Zeros compress twentyfold. Each batch declares 8 MiB.
         let mut builder = LayoutBuilder::default();
         (0..512).for_each(|i| builder.push([("__name__", format!("m{i}").as_str())].into_iter()).unwrap());
         let chunk = builder.finish().chunks()[0].clone();

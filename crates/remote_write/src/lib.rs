@@ -1,7 +1,9 @@
-//! Remote write as a protocol of [`delivery`]: requests built from pre-compressed templates, what receivers
-//! answer, and giving what is not delivered to other nodes. Knows no configuration language and no HTTP
-//! client: a component gives [`Config`] and an implementation of [`Post`], and hands [`Delivery::consumer`]
-//! to whoever has batches.
+//! Remote write as a [`delivery`] protocol: requests built from precompressed templates, response
+//! classification, and backlog transfer to other nodes.
+//!
+//! The crate is independent of the configuration language and the HTTP client. A component provides a
+//! [`Config`] and an implementation of [`Post`], and passes [`Delivery::consumer`] to the producers of
+//! batches.
 
 mod answer;
 mod backlog;

@@ -1,5 +1,7 @@
-//! How an endpoint is spoken to: the message and compression that are configured, or less as long as its
-//! receiver does not understand them. Pure; `shards` asks before each request and tells what came of it.
+//! Negotiates the encoding of an endpoint. It starts with the configured message and compression, and falls
+//! back while the receiver does not support them.
+//!
+//! This module does no I/O. The sender queries it before each request and reports the outcome.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,8 +11,8 @@ use tokio::time::Instant;
 
 use crate::encode::Message;
 
-/// What was not understood is tried again so much later: receivers get updated, and a try costs up to three
-/// requests that are sent again.
+/// The delay before an unsupported encoding is tried again. Receivers get upgraded, and an attempt costs up
+/// to three retried requests.
 const RETRY_AFTER: Duration = Duration::from_secs(3600);
 
 /// An encoding that the receiver has accepted is abandoned only if it is not understood for this long. A
@@ -20,10 +22,10 @@ const DOUBT: Duration = Duration::from_secs(30);
 /// How requests are compressed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// Snappy's block format, which every receiver takes.
+    /// Snappy's block format, which every receiver supports.
     #[default]
     Snappy,
-    /// Zstandard, which some take: half the bytes for ten times the time.
+    /// Zstandard, which some receivers support. It halves the size and takes ten times as long.
     Zstd,
 }
 
@@ -49,10 +51,10 @@ impl fmt::Display for Encoding {
     }
 }
 
-/// What a receiver does not understand.
+/// The part of an encoding that a receiver does not support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Foreign {
-    /// It did not say.
+    /// The response does not indicate which part.
     Unknown,
     /// The message.
     Message,
@@ -60,7 +62,7 @@ pub(crate) enum Foreign {
     Compression,
 }
 
-/// See the module.
+/// The negotiation state of one endpoint.
 pub(crate) struct Negotiation {
     wanted: Encoding,
     state: Mutex<State>,
@@ -68,24 +70,24 @@ pub(crate) struct Negotiation {
 
 struct State {
     now: Encoding,
-    /// Whether a request in this dialect was taken.
+    /// Whether the receiver has accepted a request in this encoding.
     confirmed: bool,
     /// Since when the confirmed encoding has not been understood.
     doubted_since: Option<Instant>,
     /// Whether the receiver is known not to decompress zstd, whatever the message.
     no_zstd: bool,
-    /// When to try the wanted dialect again.
+    /// When to try the configured encoding again.
     retry_at: Option<Instant>,
-    /// What was settled on before, so that the same outcome is not news.
+    /// The previously negotiated encoding, so that the same result is not logged again.
     known: Option<Encoding>,
 }
 
 /// What to do after a request was not understood.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Send again, in the dialect that is current now.
+    /// Resend in the current encoding.
     SendAgain {
-        /// The dialect that was given up, if this request made the difference and it was not known before.
+        /// The abandoned encoding, if this request caused a fallback that has not been logged before.
         news: Option<Encoding>,
     },
     /// Retry in the same encoding: there is none to fall back to, or the receiver accepted it recently.
@@ -107,7 +109,7 @@ impl Negotiation {
         }
     }
 
-    /// The dialect to use now, and whether the receiver is known to understand it.
+    /// Returns the current encoding, and whether the receiver has accepted it before.
     pub fn current(&self, now: Instant) -> (Encoding, bool) {
         let mut state = self.state.lock();
         if state.retry_at.is_some_and(|at| at <= now) {
@@ -123,7 +125,8 @@ impl Negotiation {
         (state.now, state.confirmed)
     }
 
-    /// Notes that the receiver took a request in `dialect`; true if that is news.
+    /// Records that the receiver accepted a request in `dialect`. Returns true if that changes the negotiated
+    /// encoding.
     pub fn understood(&self, dialect: Encoding) -> bool {
         let mut state = self.state.lock();
         state.doubted_since = None;
@@ -137,7 +140,7 @@ impl Negotiation {
     pub fn not_understood(&self, dialect: Encoding, what: Foreign, now: Instant) -> Next {
         let mut state = self.state.lock();
         if state.now != dialect {
-            return Next::SendAgain { news: None }; // another request has been through this already
+            return Next::SendAgain { news: None }; // another request already fell back
         }
         if state.confirmed && now - *state.doubted_since.get_or_insert(now) < DOUBT {
             return Next::Retry;
@@ -149,8 +152,8 @@ impl Negotiation {
         Next::SendAgain { news: state.known.is_none_or(|known| known == dialect).then_some(dialect) }
     }
 
-    /// What to try after `dialect`: the message without compression of its own, then the older message in the
-    /// same order.
+    /// Returns the fallback for `dialect`: the same message with snappy, then the older message with the
+    /// compressions in the same order.
     fn less(&self, dialect: Encoding, what: Foreign, no_zstd: bool) -> Option<Encoding> {
         let may_be_compression = dialect.compression == Compression::Zstd && what != Foreign::Message;
         match (may_be_compression, dialect.message) {
@@ -177,7 +180,7 @@ mod tests {
         Next::SendAgain { news }
     }
 
-    /// What is tried if the receiver only says that it does not understand.
+    /// Returns the encodings that are tried if the receiver rejects each without details.
     fn tried(wanted: Encoding) -> Vec<Encoding> {
         let negotiation = Negotiation::new(wanted);
         let now = Instant::now();

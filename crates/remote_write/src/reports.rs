@@ -1,4 +1,4 @@
-//! What happens to an endpoint that only remote write knows: said in the log, not too often, and in counters.
+//! Rate-limited logs and counters for the events that are specific to remote write.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use crate::encode::Tally;
 use crate::metrics::EndpointMetrics;
 use crate::negotiation::Encoding;
 
-/// Failures that last are logged this often.
+/// The interval at which persistent failures are logged.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 /// Dropped histograms are logged this often. They usually reflect a setting, not an incident.
 const LOG_HISTOGRAMS_EVERY: Duration = Duration::from_secs(3600);
 
-/// Says it of one endpoint.
+/// Reports the events of one endpoint.
 pub(crate) struct Reporter {
     name: Box<str>,
     url: Box<str>,
@@ -37,7 +37,7 @@ impl Reporter {
         Self { name, url, metrics, parent: Span::current(), metadata_log, disabled_log, unsupported_log }
     }
 
-    /// The span of a request; Prometheus' name and attributes.
+    /// Creates the span of a request, with the name and attributes that Prometheus uses.
     pub fn span(&self, sent: Tally, bytes: usize, retries: u32) -> Span {
         tracing::info_span!(
             target: "trace",
@@ -95,7 +95,7 @@ impl Reporter {
         }
     }
 
-    /// Notes that metadata could not be sent, and is or is not sent again.
+    /// Logs a failed metadata request. `again` indicates whether it is retried.
     pub fn metadata_failed(&self, message: &str, again: bool) {
         if let Some(suppressed) = self.metadata_log.lock().check(Instant::now(), LOG_EVERY) {
             warn!(
@@ -109,7 +109,7 @@ impl Reporter {
         }
     }
 
-    /// Notes that the receiver understands what it did not before.
+    /// Logs that the receiver now supports a different encoding.
     pub fn understood(&self, dialect: Encoding) {
         info!(remote_name = &*self.name, url = &*self.url, "the receiver understands {dialect} now");
     }

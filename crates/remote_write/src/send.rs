@@ -1,5 +1,5 @@
-//! How requests leave: the trait that an HTTP client implements, and the headers of remote write.
-//! Authentication, TLS, proxies and redirects are the client's part.
+//! The HTTP client trait and the remote write headers. The client handles authentication, TLS, proxies and
+//! redirects.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use crate::encode::{Message, Tally};
 use crate::negotiation::{Compression, Encoding};
 
-/// Sends one request to the endpoint's URL. The client adds what is its own (authentication, configured
-/// headers); configured headers must not replace the ones given here.
+/// Sends a request to the endpoint's URL. The client adds authentication and configured headers, which must
+/// not replace the headers passed here.
 pub trait Post: Send + Sync + 'static {
-    /// Sends `body` by POST and waits for the answer. Dropping the future must abort the request.
+    /// Posts `body` and waits for the response. Dropping the future must abort the request.
     ///
     /// # Errors
-    /// [`PostError`] if no answer came: the request is sent again.
+    /// Returns [`PostError`] if there is no response. The request is then retried.
     fn post(
         &self,
         headers: HeaderMap,
@@ -25,8 +25,8 @@ pub trait Post: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Response, PostError>> + Send;
 }
 
-/// A [`Post`] whose type is not known, so that shards and encoders are compiled here, for speed, and not in
-/// the crate of the client.
+/// A type-erased [`Post`]. Shards and encoders are therefore compiled in this crate, which is optimised for
+/// speed, and not in the client's crate.
 pub(crate) type Posting =
     Box<dyn Fn(HeaderMap, Bytes) -> BoxFuture<'static, Result<Response, PostError>> + Send + Sync>;
 
@@ -38,28 +38,28 @@ pub(crate) fn posting(post: impl Post) -> Posting {
     })
 }
 
-/// The part of an answer that matters.
+/// The relevant parts of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Response {
     /// The status code.
     pub status: u16,
-    /// The header `Retry-After` as it came.
+    /// The raw `Retry-After` header.
     pub retry_after: Option<Box<str>>,
-    /// What the receiver says that it wrote ([`written`]).
+    /// The counts that the receiver reports as written; see [`written`].
     pub written: Written,
-    /// The beginning of the answer's text; [`EXCERPT`] bytes are enough.
+    /// The start of the response body. [`EXCERPT`] bytes are enough.
     pub body_excerpt: Box<str>,
 }
 
-/// No answer came: the connection failed, broke or timed out.
+/// A request got no response, because the connection failed, broke or timed out.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct PostError(
-    /// What happened, without secrets: it is logged and shown.
+    /// The error message. It is logged and displayed, so it must not contain secrets.
     pub Box<str>,
 );
 
-/// What a receiver of remote write 2.0 says that it wrote; none of what it does not speak of.
+/// The counts that a remote write 2.0 receiver reports as written. An unreported kind is `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Written {
     /// Float samples.
@@ -71,13 +71,13 @@ pub struct Written {
 }
 
 impl Written {
-    /// Whether it says anything.
+    /// Returns whether any count was reported.
     #[must_use]
     pub fn is_said(self) -> bool {
         self != Self::default()
     }
 
-    /// What was written, if of kinds that are not spoken of it was this.
+    /// Returns the written counts, using `unsaid` for the unreported kinds.
     pub(crate) fn or(self, unsaid: Tally) -> Tally {
         Tally {
             samples: self.samples.unwrap_or(unsaid.samples),
@@ -93,25 +93,25 @@ impl From<Tally> for Written {
     }
 }
 
-/// Bytes of an answer's text that are kept, as in Prometheus (`storage/remote/client.go`): Mimir names the
-/// series at the end of a long text.
+/// The bytes of a response body to keep, as in Prometheus (`storage/remote/client.go`). Mimir names the
+/// series at the end of a long message.
 pub const EXCERPT: usize = 1024;
 
 /// Version header of remote write.
 pub const VERSION: HeaderName = HeaderName::from_static("x-prometheus-remote-write-version");
-/// Version header of VictoriaMetrics, whose receivers take zstd-compressed requests of 1.0 under it.
+/// The version header of VictoriaMetrics, which enables zstd-compressed 1.0 requests.
 pub const VICTORIA_METRICS_VERSION: HeaderName =
     HeaderName::from_static("x-victoriametrics-remote-write-version");
-/// Tells the receiver how often the request was sent before.
+/// The header with the number of previous attempts.
 pub const RETRY_ATTEMPT: HeaderName = HeaderName::from_static("retry-attempt");
-/// What a receiver wrote of samples, histograms and exemplars; those of 2.0 must say.
+/// The headers with the written samples, histograms and exemplars. They are mandatory in 2.0.
 const WRITTEN: [&str; 3] = [
     "x-prometheus-remote-write-samples-written",
     "x-prometheus-remote-write-histograms-written",
     "x-prometheus-remote-write-exemplars-written",
 ];
 
-/// What the receiver says that it wrote. A header that is missing or no number says nothing.
+/// Parses the written counts. Missing and non-numeric headers yield `None`.
 #[must_use]
 pub fn written(headers: &HeaderMap) -> Written {
     let header = |name: &str| headers.get(name)?.to_str().ok()?.trim().parse().ok();
@@ -119,12 +119,12 @@ pub fn written(headers: &HeaderMap) -> Written {
     Written { samples, histograms, exemplars }
 }
 
-/// The headers of every request in `dialect`. A user agent that no header can hold is left out.
+/// Returns the request headers for `dialect`. A user agent that is not a valid header value is omitted.
 pub(crate) fn headers(user_agent: &str, dialect: Encoding) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(6);
     let (content_type, version) = match (dialect.message, dialect.compression) {
         (Message::V1, Compression::Snappy) => ("application/x-protobuf", (VERSION, "0.1.0")),
-        // As vmagent sends it: some receivers refuse zstd together with Prometheus' header.
+        // This matches vmagent. Some receivers reject zstd combined with Prometheus' version header.
         (Message::V1, Compression::Zstd) => ("application/x-protobuf", (VICTORIA_METRICS_VERSION, "1")),
         (Message::V2, _) => {
             ("application/x-protobuf;proto=io.prometheus.write.v2.Request", (VERSION, "2.0.0"))

@@ -22,7 +22,7 @@ use crate::negotiation::{Compression, Encoding, Negotiation, Next};
 use crate::reports::Reporter;
 use crate::send::{self, PostError, Posting, Response};
 
-/// What all shards of an endpoint share.
+/// The state that all shards of an endpoint share.
 pub(crate) struct Sender {
     pub config: Config,
     pub encoders: Encoders,
@@ -30,7 +30,7 @@ pub(crate) struct Sender {
     pub reporter: Arc<Reporter>,
     pub families: Arc<Families>,
     pub post: Posting,
-    /// What templates had come to at the last look.
+    /// The template statistics at the last tick.
     pub templates: Mutex<[TemplateUsage; 2]>,
 }
 
@@ -49,15 +49,15 @@ impl Encoders {
     }
 }
 
-/// What a shard keeps between requests.
+/// The state that a shard keeps between requests.
 #[derive(Default)]
 pub(crate) struct Own {
     scratch: Box<Scratch>,
-    /// Bytes of the last request: the next one will take about as many.
+    /// The size of the last request, used to preallocate the next one.
     last_bytes: usize,
 }
 
-/// A request as it goes out.
+/// An encoded request.
 pub(crate) struct Packed {
     body: Bytes,
     counted: Counted,
@@ -98,7 +98,8 @@ impl Protocol for Sender {
         let (counted, plain_len) = (request.counted, request.plain_len());
         let body = request.finish(&mut own.scratch);
         own.last_bytes = body.len();
-        // If zstd gets no memory, the request goes out as it is, and the receiver's refusal leads to snappy.
+        // If zstd cannot allocate, the snappy body is sent. The receiver rejects it, which triggers the
+        // fallback to snappy.
         let body = match dialect.compression {
             Compression::Snappy => body,
             Compression::Zstd => own.scratch.to_zstd(&body).unwrap_or(body),
@@ -143,7 +144,7 @@ impl Protocol for Sender {
         }
     }
 
-    /// Lets go templates that are not needed and shows what the others come to.
+    /// Evicts unused templates and updates the template metrics.
     fn tick(&self) {
         let (dialect, _) = self.negotiation.current(Instant::now());
         match dialect.message {

@@ -1,28 +1,29 @@
-//! What benches send: the series of one host's node_exporter, about 1 000, and values that move from tick to
-//! tick as they do on a host: half of them never change, counters grow by whole numbers, seconds have two
-//! digits, sizes are whole pages. Labels, habits and their shares are those of `loadtest`'s synthetic
-//! targets, so that bytes per sample can be compared with whole runs.
+//! Benchmark input: about 1,000 node_exporter series of one host, with realistic values. Half of the values
+//! are constant, counters grow by integers, seconds have two decimals and sizes are whole pages.
+//!
+//! The labels and value distributions match the synthetic targets of `loadtest`, so bytes per sample are
+//! comparable with full runs.
 
 use std::sync::Arc;
 
 use model::{Batch, Layout, LayoutBuilder, Metadata, MetricType};
 
-/// How a value moves from tick to tick.
+/// How a value changes between ticks.
 #[derive(Clone, Copy)]
 enum Habit {
-    /// Always the same.
+    /// A constant.
     Constant(f64),
     /// 1 for every fifth series, else 0.
     Active,
-    /// Whole numbers, growing by about this much a tick.
+    /// An integer that grows by about this amount per tick.
     Counter(u32),
-    /// Seconds with two digits, growing.
+    /// Increasing seconds with two decimals.
     Seconds,
-    /// Bytes in whole pages, going up and down.
+    /// A fluctuating size in whole pages.
     Bytes,
-    /// Whole numbers around this one.
+    /// An integer that fluctuates around this level.
     Level(u32),
-    /// Whole numbers below ten.
+    /// An integer below ten.
     Small,
     /// A fraction of a second with nine digits.
     Duration,
@@ -38,8 +39,9 @@ const UNIT: &str = "name=worker-*22.service state=activating|active|deactivating
 const COLLECTOR: &str =
     "collector=arp|bcache|bonding|conntrack|cpu|cpufreq|diskstats|entropy|filefd|loadavg|meminfo|netdev";
 
-/// Family, labels, habit. `name=a..b` counts (text around it stays), `name=p*n` appends hashes to a prefix,
-/// `@p` repeats the hash of the first such label behind `p`, `|` lists.
+/// The family, labels and value pattern. In labels, `name=a..b` is a numeric range that keeps the surrounding
+/// text, `name=p*n` appends hashes to a prefix, `@p` appends the hash of the first such label to `p`, and `|`
+/// separates alternatives.
 const FAMILIES: &[(&str, &str, Habit)] = &[
     ("node_boot_time_seconds", "", Constant(1_763_600_000.0)),
     ("node_context_switches_total", "", Counter(4200)),
@@ -99,25 +101,25 @@ const FAMILIES: &[(&str, &str, Habit)] = &[
 /// The time of the first tick, in milliseconds.
 pub const NOW: i64 = 1_763_637_480_123;
 
-/// A host: its series, and how its values move.
+/// A simulated host with its series and value patterns.
 pub struct Host {
     /// The series, with metadata.
     pub layout: Arc<Layout>,
     source: u64,
-    /// The values that hosts of one group share.
+    /// Seeds the values, which hosts of one group share.
     group: u64,
-    /// Habit, and index within the family, per series.
+    /// The value pattern and the index within the family, per series.
     habits: Vec<(Habit, u64)>,
 }
 
 impl Host {
-    /// The `number`th host; hosts of one `group` show the same values.
+    /// Creates host `number`. Hosts of one `group` expose the same values.
     pub fn new(number: u64, group: u64) -> Self {
         Self::with_pods(number, group, 0)
     }
 
-    /// The same with labels of so many pods spread over its series, about 200 bytes a series in all; 0 for
-    /// none.
+    /// Creates a host with the labels of `pods` pods spread over its series, for about 200 bytes per series.
+    /// Zero adds no pod labels.
     pub fn with_pods(number: u64, group: u64, pods: u64) -> Self {
         let mut builder = LayoutBuilder::default();
         let mut habits = Vec::new();
@@ -142,7 +144,7 @@ impl Host {
         Self { layout: Arc::new(builder.finish()), source: mix(number, 77), group, habits }
     }
 
-    /// What a scrape at `tick` gives.
+    /// Returns the scrape result at `tick`.
     pub fn batch(&self, tick: u64) -> Batch {
         let values: Vec<f64> =
             self.habits.iter().zip(0..).map(|(habit, row)| value(*habit, row, self.group, tick)).collect();
@@ -233,7 +235,7 @@ fn value((habit, index): (Habit, u64), row: u64, group: u64, tick: u64) -> f64 {
     }
 }
 
-/// A well-mixed number out of two (the finaliser of splitmix64).
+/// Hashes two numbers with the splitmix64 finaliser.
 pub fn mix(a: u64, b: u64) -> u64 {
     let mut z = a.wrapping_add(b.wrapping_mul(0x9e37_79b9_7f4a_7c15)).wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,15 +1,15 @@
-//! The external labels of the endpoint that leaves, on what it gives away: those of the next endpoint may
-//! differ, and the series are to be called as they were.
+//! Applies the external labels of a departing endpoint to its backlog. The successor may have different
+//! external labels, and the series must keep their identity.
 
 use std::sync::Arc;
 
 use hashbrown::HashMap;
 use model::{Batch, Chunk, Labels, Layout, LayoutBuilder};
 
-/// See the module.
+/// Adds external labels to batches and caches the result per chunk.
 pub(super) struct Labeller {
     external: Labels,
-    /// Labelled chunks by the number of what they were made of. A chunk that was nearly full becomes two.
+    /// Labelled chunks by the ID of the original chunk. A nearly full chunk may become two.
     known: HashMap<u64, Vec<Arc<Chunk>>>,
 }
 
@@ -18,7 +18,7 @@ impl Labeller {
         Self { external, known: HashMap::new() }
     }
 
-    /// The batch with the external labels on its series, as far as they don't have such labels.
+    /// Adds the external labels to each series. Existing labels take precedence.
     pub fn label(&mut self, batch: Batch) -> Batch {
         if self.external.is_empty() {
             return batch;
@@ -31,7 +31,7 @@ impl Labeller {
         Batch { layout: Arc::new(Layout::new(chunks)), ..batch }
     }
 
-    /// Lets go what was made.
+    /// Clears the cache.
     pub fn forget(&mut self) {
         self.known.clear();
     }
@@ -44,7 +44,7 @@ fn labelled(chunk: &Arc<Chunk>, external: &Labels) -> Vec<Arc<Chunk>> {
         let mut labels: Vec<(&str, &str)> = series.iter().chain(missing).collect();
         labels.sort_unstable_by_key(|(name, _)| *name);
         if builder.push_with(labels.into_iter(), series.metadata()).is_err() {
-            return vec![chunk.clone()]; // as many labels as no receiver takes
+            return vec![chunk.clone()]; // more labels than any receiver accepts
         }
     }
     builder.finish().chunks().to_vec()

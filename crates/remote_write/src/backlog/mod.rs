@@ -1,7 +1,7 @@
-//! What an endpoint leaves behind when its node goes for good: given to those nodes of a cluster that take
-//! over, so that it arrives though nobody starts here again. How nodes find and reach each other is the
-//! caller's ([`Successors`]); here is what goes in which order, and that it goes once: what a successor has
-//! taken counts as acknowledged in the log.
+//! Transfers the backlog of a permanently departing node to its successors in the cluster.
+//!
+//! The caller provides node selection and transport through [`Successors`]. This module orders the batches
+//! and prevents duplicates: records that a successor has accepted are acknowledged in the log.
 
 mod labels;
 mod order;
@@ -25,65 +25,65 @@ use crate::frame::{FrameWriter, Head, MAX_PLAIN};
 use labels::Labeller;
 use order::Passes;
 
-/// Bytes of columns that are read at once, and shipped before the next: large enough that a source's batches
-/// of some minutes go together, as each frame repeats their series.
+/// Bytes of columns that are read and shipped as one window. Each frame repeats the series labels, so a
+/// window should contain several minutes of a source's batches.
 const WINDOW_BYTES: usize = 16 << 20;
-/// A frame takes no more batches when it has so many bytes: large enough that the answers cost nothing, small
-/// enough that the successor needs little memory for it.
+/// The size at which a frame is full. It amortises the round trip while keeping the successor's memory use
+/// low.
 const FRAME_BYTES: usize = 4 << 20;
-/// The same for what it takes unpacked.
+/// The uncompressed size at which a frame is full.
 const FRAME_PLAIN: usize = MAX_PLAIN / 4;
-/// Longest frame, bytes. A batch that takes more alone is not shipped; its series come to half a million at
-/// least.
+/// The maximum frame size in bytes. A single batch above it, which has at least 500,000 series, is not
+/// shipped.
 pub const MAX_FRAME_BYTES: usize = 24 << 20;
-/// Batches that are looked at: 32 bytes each. More than can be shipped in the time that a node has.
+/// The maximum number of batches to index, at 32 bytes each. A node cannot ship more during its shutdown.
 const MAX_BATCHES: usize = 1 << 20;
-/// Pause before a frame that was not taken is tried again.
+/// The delay before a frame is retried.
 const PAUSE: Duration = Duration::from_millis(200);
-/// A successor that has not taken a frame for so long gets nothing more.
+/// A successor that does not accept a frame within this timeout receives no more frames.
 const FRAME_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The nodes that take over.
+/// The nodes that take over a backlog.
 pub trait Successors: Sync {
-    /// The node that gets what came from `source`, always the same as long as it is not one of the `failed`.
-    /// `None`: nobody is left.
+    /// Returns the node for the data of `source`, or `None` if no node is left. The result must be stable
+    /// until that node is in `failed`.
     fn of(&self, source: u64, failed: &BTreeSet<Arc<str>>) -> Option<Arc<str>>;
 
-    /// Gives a frame, at most [`MAX_FRAME_BYTES`] long, to the [`crate::BacklogReceiver`] of the same
-    /// endpoint on `node`; returns when that has all of it.
+    /// Sends a frame of at most [`MAX_FRAME_BYTES`] to the [`crate::BacklogReceiver`] of the same endpoint on
+    /// `node`. Returns when that receiver has accepted the whole frame.
     fn ship(&self, node: &str, frame: Bytes) -> impl Future<Output = Result<(), NotTaken>> + Send;
 }
 
-/// Why a node did not take a frame.
+/// The reason why a node did not accept a frame.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotTaken {
-    /// It may take it later, or has taken it and could not say so.
+    /// A retryable failure. The node may have accepted the frame without its response arriving.
     #[error("{0}")]
     Later(String),
-    /// It takes nothing from this node.
+    /// The node rejects all frames from this node.
     #[error("{0}")]
     Refused(String),
 }
 
-/// What became of a backlog.
+/// The result of shipping a backlog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shipped {
-    /// Samples that other nodes have now.
+    /// Samples that other nodes have accepted.
     pub samples: u64,
-    /// Samples that stay on disk and are sent after the next start with the same folder.
+    /// Samples that remain on disk and are sent after the next start with the same directory.
     pub left: u64,
 }
 
-/// What an endpoint had not delivered when it ended. Dropping it leaves it on disk.
+/// The undelivered data of a stopped endpoint. Dropping this value leaves the data on disk.
 pub struct Backlog {
-    /// Has ended.
+    /// The stopped endpoint.
     endpoint: Arc<Endpoint<Queued>>,
-    /// Its metrics are seen as long as the backlog is there.
+    /// Keeps the endpoint's metrics exposed while the backlog exists.
     shown: Shown,
     log: Option<Log<Queued>>,
     drained: Drained,
     labeller: Labeller,
-    /// The next frame to each node.
+    /// The header of the next frame for each node.
     heads: HashMap<Arc<str>, Head>,
 }
 
@@ -99,14 +99,14 @@ impl Backlog {
         Self { endpoint, shown, log, drained, labeller, heads: HashMap::new() }
     }
 
-    /// How the endpoint ended.
+    /// Returns the result of the endpoint's shutdown.
     #[must_use]
     pub fn drained(&self) -> Drained {
         self.drained
     }
 
-    /// Ships what is left to `successors`, at most `until`. A node that fails is left out from then on: what
-    /// was for it goes to others if there are any, and else stays on disk.
+    /// Ships the backlog to `successors` until the deadline `until`. After a node fails, its data goes to
+    /// other nodes, or remains on disk if there are none.
     pub async fn ship(mut self, successors: &impl Successors, until: Instant) -> Shipped {
         if self.drained == Drained::default() {
             return Shipped::default();
@@ -133,7 +133,7 @@ impl Backlog {
         shipped
     }
 
-    /// Goes through the whole log; returns how many samples were taken.
+    /// Ships the whole log once and returns the number of accepted samples.
     async fn ship_to_all(
         &mut self,
         successors: &impl Successors,
@@ -203,7 +203,7 @@ impl Backlog {
         samples
     }
 
-    /// Writes down that these records are done with.
+    /// Acknowledges these records and saves the acknowledgements.
     async fn note(&mut self, records: Vec<u64>) {
         let saved = self.lend(move |log| {
             log.acknowledge(&records);
@@ -223,19 +223,19 @@ impl Backlog {
     }
 }
 
-/// Batches for a node, with their records.
+/// The batches for one node, with their record numbers.
 struct Gift {
     node: Arc<str>,
     head: Head,
     batches: Vec<(u64, Batch)>,
 }
 
-/// What became of a gift.
+/// The result of sending batches to one node.
 struct Sent {
     node: Arc<str>,
-    /// The next frame.
+    /// The header of the next frame.
     head: Head,
-    /// What was taken.
+    /// The accepted records.
     records: Vec<u64>,
     samples: u64,
     failure: Option<String>,
@@ -282,7 +282,7 @@ impl Gift {
     }
 }
 
-/// Gives a frame to a node, as often as it takes, within bounds.
+/// Sends a frame to a node, and retries until the timeout or the deadline.
 async fn ship(successors: &impl Successors, node: &str, frame: Bytes, until: Instant) -> Result<(), String> {
     let patience = until.min(Instant::now() + FRAME_PATIENCE);
     loop {

@@ -1,21 +1,21 @@
-//! The order in which a backlog goes: each source's batches in the order of their times. On disk they may
-//! stand otherwise: what was held back was written before what another node gave later, and is newer.
+//! Orders a backlog so that the batches of each source are shipped in time order. The order on disk can
+//! differ: held batches may be written before older batches that arrive from another node.
 
 use hashbrown::HashMap;
 
 use delivery::Head;
 
-/// Passes over the log in which the batches of every source come in the order of their times.
+/// A plan of passes over the log that yields the batches of each source in time order.
 pub(super) struct Passes {
-    /// Those that don't go with the first pass.
+    /// The pass of each record that is not in the first pass.
     later: HashMap<u64, u32>,
-    /// Above the highest record that was looked at.
+    /// One more than the highest record number in the plan.
     end: u64,
     count: u32,
 }
 
 impl Passes {
-    /// The passes for these batches.
+    /// Plans the passes for these batches.
     pub fn of(mut left: Vec<Head>) -> Self {
         let end = left.iter().map(|one| one.record + 1).max().unwrap_or(0);
         left.sort_unstable_by_key(|one| (one.source, one.time, one.record));
@@ -36,12 +36,12 @@ impl Passes {
         Self { later, end, count }
     }
 
-    /// How many there are.
+    /// Returns the number of passes.
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// Whether a record goes with this pass.
+    /// Returns whether a record belongs to this pass.
     pub fn has(&self, pass: u32, record: u64) -> bool {
         record < self.end && self.later.get(&record).copied().unwrap_or(0) == pass
     }
@@ -53,7 +53,7 @@ mod tests {
 
     use super::*;
 
-    /// What goes, in the order in which it does: sources and times.
+    /// Returns the sources and times in shipping order.
     fn sent(log: &[(u64, i64)]) -> Vec<(u64, i64)> {
         let left = |(record, (source, timestamp))| Head { source, time: timestamp, record, rows: 1 };
         let passes = Passes::of((0..).zip(log.iter().copied()).map(left).collect());
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn what_is_in_order_goes_in_one_pass_and_what_was_given_later_goes_before_what_was_held() {
         assert_eq!(sent(&[(1, 1), (2, 1), (1, 2)]), [(1, 1), (2, 1), (1, 2)]);
-        // Old, held, given, new.
+        // An old batch, a held batch, adopted batches and a new batch.
         let log = [(1, 1), (1, 10), (2, 5), (1, 4), (1, 5), (1, 11)];
         assert_eq!(sent(&log), [(1, 1), (2, 5), (1, 4), (1, 5), (1, 10), (1, 11)]);
         assert_eq!(Passes::of(Vec::new()).count(), 0);

@@ -18,12 +18,12 @@ use crate::batch::Queued;
 /// spans both copies, and adds a few percent to the size of the samples.
 const REPEAT_INTERVAL: u32 = 128;
 
-/// See the module.
+/// The codec state of one file.
 #[derive(Default)]
 pub struct Columns {
     /// The number of each chunk that was written and how often it was used, by [`Chunk::id`].
     numbers: HashMap<u64, (u32, u32)>,
-    /// The same chunks by number, for those who read the file while they live.
+    /// The same chunks by number, so that readers can reuse those that are still in memory.
     live: Arc<Mutex<Vec<Weak<Chunk>>>>,
     /// Chunks that were read, by number.
     chunks: HashMap<u32, Arc<Chunk>>,
@@ -31,7 +31,7 @@ pub struct Columns {
 
 impl Columns {
     fn number(&mut self, chunk: &Arc<Chunk>, out: &mut Records) -> u32 {
-        let next = self.numbers.len() as u32; // a file has fewer bytes than 2³² chunks
+        let next = self.numbers.len() as u32; // a file has fewer than 2³² chunks
         let (number, uses) = self.numbers.entry(chunk.id()).or_insert_with(|| {
             self.live.lock().push(Arc::downgrade(chunk));
             (next, 0)

@@ -1,12 +1,11 @@
-//! Details of a batch in its record: lists behind their lengths, rows as steps from the one before.
+//! Encodes the details of a batch. Lists are length-prefixed, and rows are deltas from the previous row.
 //!
 //! ```text
 //! histograms ( step, kind u8, schema, zero threshold f64, sum f64, count, zero count, spans and counts of both sides, custom values )
 //! exemplars  ( step, value f64, timestamp or none, labels ( name, value ) )
 //! created    ( step, timestamp )
 //! ```
-//! Whole numbers are varints, those that can be negative with the sign in the lowest bit; counts of float
-//! histograms are f64.
+//! Integers are varints, and signed integers use zigzag encoding. The counts of float histograms are f64.
 
 use model::{Counts, Details, Exemplar, Histogram, ResetHint, Span};
 
@@ -14,7 +13,7 @@ use super::Malformed;
 use super::input::Input;
 use crate::encode::put_varint;
 
-/// In the kind of a histogram: its counts are floats.
+/// The flag in a histogram's kind byte that marks float counts.
 const FLOAT: u8 = 4;
 const HINTS: [ResetHint; 4] = [ResetHint::Unknown, ResetHint::Yes, ResetHint::No, ResetHint::Gauge];
 
@@ -33,7 +32,7 @@ pub(super) fn put(out: &mut Vec<u8>, details: &Details) {
     put_rows(out, &details.created, |out, at| put_signed(out, *at));
 }
 
-/// Reads all lists; rows are below `rows`.
+/// Reads all lists. Row numbers must be below `rows`.
 pub(super) fn read(input: &mut Input<'_>, rows: u32) -> Result<Details, Malformed> {
     Ok(Details {
         histograms: read_rows(input, rows, read_histogram)?,
@@ -151,7 +150,7 @@ fn put_signed(out: &mut Vec<u8>, number: i64) {
     put_varint(out, ((number << 1) ^ (number >> 63)) as u64);
 }
 
-/// Appends a text behind its length.
+/// Appends a length-prefixed string.
 pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
     put_varint(out, text.len() as u64);
     out.extend_from_slice(text.as_bytes());

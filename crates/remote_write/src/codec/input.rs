@@ -1,8 +1,8 @@
-//! Reads numbers and texts from the front of a record, and never beyond its end.
+//! Bounds-checked reading of numbers and strings from a record.
 
 use super::Malformed;
 
-/// Bytes that are read from the front.
+/// A cursor over the unread bytes.
 pub(crate) struct Input<'a>(pub &'a [u8]);
 
 impl<'a> Input<'a> {
@@ -50,19 +50,19 @@ impl<'a> Input<'a> {
         Err(Malformed)
     }
 
-    /// A number of either sign, small ones in few bytes.
+    /// Reads a zigzag-encoded varint.
     pub fn signed(&mut self) -> Result<i64, Malformed> {
         self.varint().map(|number| (number >> 1) as i64 ^ -((number & 1) as i64))
     }
 
-    /// A text behind its length.
+    /// Reads a length-prefixed string.
     pub fn text(&mut self) -> Result<&'a str, Malformed> {
         let len = usize::try_from(self.varint()?).map_err(|_| Malformed)?;
         std::str::from_utf8(self.take(len)?).map_err(|_| Malformed)
     }
 
-    /// As many of something as the number at the front says. Each takes a byte at least, so that nothing is
-    /// allocated for more than is there.
+    /// Reads a count-prefixed list. Each item takes at least one byte, so the input size bounds the
+    /// allocation.
     pub fn list<T>(
         &mut self,
         mut one: impl FnMut(&mut Self) -> Result<T, Malformed>,

@@ -1,4 +1,4 @@
-//! The log in a directory of its own: writing, reading, acknowledging, restarts, damage, limits.
+//! Tests of the log on a real directory: writes, reads, acknowledgements, restarts, corruption and limits.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,7 +24,7 @@ fn layout(name: &str, series: usize) -> Arc<Layout> {
     Arc::new(builder.finish())
 }
 
-/// Values that don't compress, so that sizes are known.
+/// Returns a batch of incompressible values, so that its size is predictable.
 fn batch(layout: &Arc<Layout>, timestamp: i64) -> Queued {
     let noise = |i: usize| {
         f64::from_bits((i as u64 + 1).wrapping_mul(timestamp as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15))
@@ -42,7 +42,7 @@ fn append(log: &mut Log<Queued>, batch: &Queued, in_memory: bool) -> u64 {
     log.append(&[(batch, in_memory)], &mut Losses::default()).unwrap()
 }
 
-/// Everything that is to be read: records and timestamps.
+/// Reads all unread records and returns their numbers and timestamps.
 fn read(log: &mut Log<Queued>) -> Vec<(u64, i64)> {
     let mut losses = Losses::default();
     let all = log
@@ -62,7 +62,7 @@ fn segments(directory: &TempDir) -> Vec<PathBuf> {
     segments
 }
 
-/// Changes a byte of the newest segment behind the first place where `text` stands.
+/// Corrupts the byte of the newest segment at the position that `at` returns.
 fn damage(directory: &TempDir, at: impl Fn(&[u8]) -> usize) {
     let path = segments(directory).pop().unwrap();
     let mut bytes = fs::read(&path).unwrap();
@@ -327,7 +327,7 @@ fn what_fails_to_be_written_can_be_written_later() {
     let layout = layout("a", 10);
     let mut log = open(directory.path(), LARGE);
     let obstacle = directory.path().join(format!("{:020}-{:020}.v1", 0, 0));
-    fs::create_dir(&obstacle).unwrap(); // where the first segment's file would be
+    fs::create_dir(&obstacle).unwrap(); // blocks the first segment's path
     let failed = log.append(&[(&batch(&layout, 1), false)], &mut Losses::default());
     assert!(failed.is_err());
     assert!(!log.is_behind());
@@ -347,7 +347,7 @@ fn a_write_that_fails_leaves_nothing_that_later_ones_rely_on() {
     assert!(log.append(&[(&batch(&second, 2), false)], &mut Losses::default()).is_err());
     assert_eq!(append(&mut log, &batch(&second, 2), false), 1);
     assert_eq!(read(&mut log), [(0, 1), (1, 2)]);
-    drop((log, first, second)); // no chunk lives on
+    drop((log, first, second)); // drops all chunks from memory
     assert_eq!(read(&mut open(directory.path(), LARGE)), [(0, 1), (1, 2)]);
 }
 
@@ -369,7 +369,7 @@ fn files_of_others_are_left_alone() {
     assert_eq!(fs::read(directory.path().join("notes.txt")).unwrap(), b"mine");
 }
 
-/// What a queue does to its log.
+/// An operation that a queue performs on its log.
 #[derive(Clone, Debug)]
 enum Step {
     Write { in_memory: bool },
@@ -391,8 +391,8 @@ fn step() -> impl Strategy<Value = Step> {
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
-    /// Whatever happens in whatever order: every batch is handed out, in order, until it is acknowledged, and
-    /// none that was saved as acknowledged comes again.
+    /// For any sequence of operations, each batch is returned in order until it is acknowledged, and never
+    /// after its acknowledgement was saved.
     #[test]
     fn nothing_is_lost_and_nothing_saved_comes_again(steps in prop::collection::vec(step(), 1..60)) {
         let directory = tempfile::tempdir().unwrap();

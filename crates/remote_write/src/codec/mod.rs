@@ -1,18 +1,22 @@
-//! What stands in records: chunks (the labels of series) and batches (columns over chunks). A segment is read
-//! without any other, so each repeats the chunks that its batches use, under numbers that count from zero in
-//! each segment. A chunk can occur several times under one number.
+//! The record format: chunks (series labels) and batches (columns over chunks).
+//!
+//! Segments are self-contained. Each repeats the chunks that its batches use and numbers them from zero. A
+//! chunk can occur several times under one number.
 //!
 //! ```text
-//! chunk  1 │ number u32 │ snappy( symbols u32, (length varint, text)…; series u16, (labels u16, (name u16,
-//! value u16)…)… ) batch  2 │ record u64 │ samples u32 │ source u64 │ timestamp i64 │ own timestamps u8 │
-//! chunks u32, number u32… │ snappy( columns ) chunk  3   as 1, with what is known of families behind the
-//! series:
-//!            families varint, (kind u8, name, help and unit, each with its length)…; one more than the
-//! family's index u16, per series batch  4   as 2, with details: … │ length of the columns u32 │ snappy(
-//! columns ) │ snappy( details ) ``` Numbers are little-endian. Who has no families or details writes what it
-//! always wrote, and that is always read. Columns are stored plane by plane (all first bytes, then all second
-//! bytes, …): neighbours have the same exponents and, being mostly whole numbers, the same zeros, which
-//! snappy finds only so.
+//! chunk  1 │ number u32 │ snappy( symbols u32, (length varint, text)…;
+//!                                 series u16, (labels u16, (name u16, value u16)…)… )
+//! batch  2 │ record u64 │ samples u32 │ source u64 │ timestamp i64 │ own timestamps u8 │
+//!            chunks u32, number u32… │ snappy( columns )
+//! chunk  3   as 1, with family metadata after the series:
+//!            families varint, (kind u8, length-prefixed name, help and unit)…;
+//!            per series, family index + 1 as u16
+//! batch  4   as 2, with details: … │ length of the columns u32 │ snappy( columns ) │ snappy( details )
+//! ```
+//!
+//! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
+//! readable. Columns are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent
+//! values tend to share exponents and trailing zeros, and snappy finds those repetitions only in this layout.
 
 mod columns;
 mod details;
@@ -37,7 +41,7 @@ const CHUNK: u8 = 1;
 const BATCH: u8 = 2;
 const CHUNK_WITH_FAMILIES: u8 = 3;
 const BATCH_WITH_DETAILS: u8 = 4;
-/// By number, as they are written.
+/// The metric types, indexed by their encoded number.
 const TYPES: [MetricType; 8] = [
     MetricType::Unknown,
     MetricType::Counter,
@@ -48,9 +52,9 @@ const TYPES: [MetricType; 8] = [
     MetricType::Info,
     MetricType::StateSet,
 ];
-/// Nothing on disk that is unpacked is larger; a chunk's symbols and a batch's columns are far below.
+/// The maximum decompressed size of a record on disk. Real chunks and batches are far smaller.
 const MAX_UNPACKED: usize = 1 << 30;
-/// Snappy's format has at most 64 bytes for 3.
+/// The maximum compression ratio of snappy, which encodes at most 64 bytes in 3.
 const MAX_RATIO: usize = 22;
 /// A chunk numbers its symbols with 16 bits.
 const MAX_SYMBOLS: usize = 1 << 16;
@@ -63,15 +67,15 @@ pub(crate) enum Content<'a> {
     Batch(PackedBatch<'a>),
 }
 
-/// A batch whose columns are not unpacked yet: whoever skips or counts it need not.
+/// A batch whose columns are still compressed, so that skipping or counting it is cheap.
 pub(crate) struct PackedBatch<'a> {
     /// The record's number, unique in a queue.
     pub record: u64,
-    /// How many samples it has.
+    /// The number of samples.
     pub samples: u32,
-    /// Where it came from.
+    /// The source ID.
     pub source: u64,
-    /// Its time, milliseconds since the epoch.
+    /// The batch time in milliseconds since the epoch.
     pub timestamp: i64,
     own_timestamps: bool,
     chunks: Vec<u32>,
@@ -79,24 +83,24 @@ pub(crate) struct PackedBatch<'a> {
     details: Option<&'a [u8]>,
 }
 
-/// Bytes that may still be unpacked: checked against what a record says of itself, before there is room for
-/// it.
+/// The remaining decompression budget in bytes. A record's declared size is checked against it before
+/// allocation.
 pub(crate) struct Budget(pub usize);
 
 impl Budget {
-    /// For a record that this program wrote to its own disk.
+    /// Returns the budget for a record from this process's own disk queue.
     pub fn of_disk() -> Self {
         Self(MAX_UNPACKED)
     }
 }
 
-/// The number of the chunk if the content is one: known before it is unpacked.
+/// Returns the chunk number without decompressing, or `None` if the content is not a chunk.
 pub(crate) fn chunk_number(content: &[u8]) -> Option<u32> {
     let mut input = Input(content);
     [CHUNK, CHUNK_WITH_FAMILIES].contains(&input.u8().ok()?).then(|| input.u32().ok())?
 }
 
-/// Reads a record's content; a chunk is unpacked.
+/// Reads a record's content. Chunks are decompressed immediately.
 pub(crate) fn read<'a>(content: &'a [u8], budget: &mut Budget) -> Result<Content<'a>, Malformed> {
     let mut input = Input(content);
     match input.u8()? {
@@ -168,7 +172,7 @@ pub(crate) fn put_batch(out: &mut Vec<u8>, record: u64, batch: &Batch, chunks: &
     let at = out.len();
     out.extend_from_slice(&[0; 4]);
     pack(out, &planes);
-    let len = (out.len() - at - 4) as u32; // columns of at most 2³² samples, which records can't hold more of
+    let len = (out.len() - at - 4) as u32; // records are smaller than 4 GiB
     out[at..at + 4].copy_from_slice(&len.to_le_bytes());
     let mut plain = Vec::new();
     details::put(&mut plain, details);
@@ -181,7 +185,7 @@ impl PackedBatch<'_> {
         &self.chunks
     }
 
-    /// Unpacks the batch over its chunks.
+    /// Decompresses the batch and attaches its chunks.
     pub fn unpack(&self, chunks: Vec<Arc<Chunk>>, budget: &mut Budget) -> Result<Batch, Malformed> {
         let layout = Layout::new(chunks);
         let planes = unpack(self.columns, budget)?;
@@ -208,7 +212,7 @@ fn read_batch(mut input: Input<'_>, with_details: bool) -> Result<PackedBatch<'_
     let (record, samples, source) = (input.u64()?, input.u32()?, input.u64()?);
     let (timestamp, own_timestamps) = (input.u64()? as i64, input.u8()? != 0);
     let count = input.u32()? as usize;
-    let numbers = input.take(count.checked_mul(4).ok_or(Malformed)?)?; // bounded by what is there
+    let numbers = input.take(count.checked_mul(4).ok_or(Malformed)?)?; // bounded by the input size
     let chunks = numbers.as_chunks().0.iter().map(|bytes| u32::from_le_bytes(*bytes)).collect();
     let len = if with_details { input.u32()? as usize } else { input.0.len() };
     let columns = input.take(len)?;
@@ -222,7 +226,7 @@ fn read_chunk(plain: &[u8], with_families: bool) -> Result<Chunk, Malformed> {
     if count > MAX_SYMBOLS {
         return Err(Malformed);
     }
-    let mut symbols = Vec::with_capacity(count.min(plain.len())); // every symbol takes a byte at least
+    let mut symbols = Vec::with_capacity(count.min(plain.len())); // each symbol takes at least a byte
     for _ in 0..count {
         symbols.push(input.text()?);
     }
@@ -248,7 +252,7 @@ fn read_chunk(plain: &[u8], with_families: bool) -> Result<Chunk, Malformed> {
     Ok(builder.finish())
 }
 
-/// What is known of the family of each of `series` series.
+/// Reads the family metadata of `series` series.
 fn read_families(input: &mut Input<'_>, series: usize) -> Result<Vec<Option<Arc<Metadata>>>, Malformed> {
     let families = input.list(|input| {
         let kind = *TYPES.get(usize::from(input.u8()?)).ok_or(Malformed)?;
@@ -269,7 +273,7 @@ fn put_planes(out: &mut Vec<u8>, rows: usize, word: impl Fn(usize) -> u64) {
     }
 }
 
-/// The words of a column of `rows` rows; `planes` has eight bytes for each.
+/// Reassembles a column of `rows` words from `planes`, which has eight bytes per row.
 fn planes_to_words(planes: &[u8], rows: usize) -> impl Iterator<Item = u64> {
     (0..rows).map(move |row| {
         (0..size_of::<u64>())
@@ -280,8 +284,8 @@ fn planes_to_words(planes: &[u8], rows: usize) -> impl Iterator<Item = u64> {
 fn pack(out: &mut Vec<u8>, plain: &[u8]) {
     let start = out.len();
     out.resize(start + snap::raw::max_compress_len(plain.len()), 0);
-    // It fails only for buffers that are too small or texts beyond 4 GiB; an empty rest is malformed and
-    // skipped when it is read.
+    // Compression fails only if the buffer is too small or the input exceeds 4 GiB. The resulting empty body
+    // is malformed, so readers skip it.
     let len = snap::raw::Encoder::new().compress(plain, &mut out[start..]).unwrap_or(0);
     out.truncate(start + len);
 }

@@ -1,4 +1,4 @@
-//! Records come back as they were written; what is no record is refused.
+//! Tests that records round-trip and that malformed records are rejected.
 
 use model::{Counts, Details, Exemplar, Histogram, LayoutBuilder, ResetHint, Span};
 use proptest::prelude::*;
@@ -13,7 +13,7 @@ fn layout(series: &[Vec<(String, String)>]) -> Arc<Layout> {
     Arc::new(builder.finish())
 }
 
-/// A layout with these families, one after the other over the series; 0 is none.
+/// Builds a layout whose series cycle through `families`. Zero means no metadata.
 fn layout_with(series: &[Vec<(String, String)>], families: &[usize]) -> Arc<Layout> {
     let mut builder = LayoutBuilder::default();
     for (labels, family) in series.iter().zip(families.iter().cycle()) {
@@ -221,7 +221,7 @@ fn nothing_is_unpacked_beyond_the_budget_or_what_the_format_can_hold() {
     let mut budget = Budget(plain);
     assert!(read(&out, &mut budget).is_ok() && budget.0 == 0);
     assert!(read(&out, &mut Budget(plain - 1)).is_err());
-    // A length of a gigabyte in front of a few bytes.
+    // A few bytes that declare a length of one gigabyte.
     let lie = [&[CHUNK, 0, 0, 0, 0][..], &[0x80, 0x80, 0x80, 0x80, 0x04], &[0; 20]].concat();
     assert!(read(&lie, &mut Budget::of_disk()).is_err());
 }

@@ -1,10 +1,11 @@
-//! The templates of one endpoint, by chunk. A chunk gets one when it is seen for the second time: series that
-//! are pushed once would pay for a template and never use it, and two sends tell which values change. A
-//! template goes when nobody holds its chunk any more.
+//! The template cache of one endpoint, keyed by chunk.
 //!
-//! A template is made anew where most of its values turned out to change (a target was restarted), and looked
-//! through from time to time: rows that stopped changing get back into its text. Both happen so seldom that
-//! their cost does not show, whatever values do.
+//! A template is built the second time a chunk is seen. Series that are pushed only once would never reuse
+//! it, and two sends reveal which values change. The template is evicted after its chunk is dropped.
+//!
+//! A template is rebuilt when many of its constant values change, for example after a target restart. It is
+//! also reviewed periodically, so that rows that stopped changing become constants again. Both are
+//! rate-limited, so their cost is negligible for any input.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
@@ -15,40 +16,40 @@ use parking_lot::Mutex;
 
 use super::template::{Stamps, Template};
 
-/// Templates stop being made at this size (of an endpoint): 16 million series of ordinary width. What comes
-/// then is encoded the ordinary way.
+/// The template memory limit per endpoint, enough for 16 million typical series. Further chunks are encoded
+/// without templates.
 const MAX_BYTES: usize = 512 << 20;
-/// The table is not swept for less than this many chunks.
+/// The minimum number of entries before the table is swept.
 const MIN_SWEEP: usize = 1024;
-/// A template is first looked through after this many sends (and up to as many more, so that chunks don't
-/// come in step), …
+/// The number of sends before a template's first review. A per-chunk offset of up to the same amount spreads
+/// the reviews out.
 const FIRST_REVIEW: u32 = 32;
-/// … and then after this many: less often while rows that got back into the text soon change again, more
-/// often while they don't.
+/// The range of sends between later reviews. The interval grows if the template is widened often, and shrinks
+/// otherwise.
 const REVIEW_EVERY: RangeInclusive<u32> = 256..=8192;
-/// A row has stopped changing if its value is what it was so many sends ago.
+/// A row counts as constant if it has the same value as this many sends earlier.
 const REVIEW_SPAN: u32 = 8;
-/// If one of so many sends has to widen the template, that is too often …
+/// The review interval doubles if there are fewer sends than this per widening.
 const WIDENED_OFTEN: u32 = 16;
-/// … and this is seldom.
+/// The review interval halves if there are at least this many sends per widening.
 const WIDENED_SELDOM: u32 = 128;
-/// A template is not given up before it was used so often.
+/// The minimum number of sends before a template may be discarded.
 pub(super) const MIN_SENDS: u32 = 16;
 
-/// What to do with a chunk.
+/// How to encode a chunk.
 pub(super) enum Lookup {
-    /// Fill in this template, which was used so often.
+    /// Use this template. The number is its send count.
     Ready(Arc<Template>, u32),
-    /// Make a template and put it back; these were the values before.
+    /// Build a template from these previous values, and store it.
     Build(Box<[f64]>),
-    /// As `Ready`, but see whether a new template would be better than this one, and put it back if so; these
-    /// were the values before.
+    /// Like `Ready`, but replace the template if one built with these previous values would be better.
     Review(Arc<Template>, Box<[f64]>, u32),
-    /// Encode without one.
+    /// Encode without a template.
     Ordinary,
 }
 
-/// Templates by chunk number. Shared by the shards of an endpoint: a chunk costs one look-up per 512 samples.
+/// Templates by chunk ID. The shards of an endpoint share the cache, at one lookup per chunk of up to 512
+/// samples.
 #[derive(Default)]
 pub(super) struct TemplateCache {
     table: Mutex<Table>,
@@ -69,39 +70,39 @@ struct Entry {
 }
 
 enum State {
-    /// With the values that it had.
+    /// The chunk was seen once, with these values.
     Seen(Box<[f64]>),
     Ready(Ready),
-    /// No template can be made.
+    /// The chunk cannot have a template.
     Unfit,
 }
 
 struct Ready {
     template: Arc<Template>,
-    /// How often it was used.
+    /// The number of sends that used the template.
     sends: u32,
-    /// Sends from the last review to the next, or those before the first.
+    /// The number of sends between the last review, or the build, and the next review.
     interval: u32,
     reviewed_at: u32,
-    /// How often it was widened since the last review.
+    /// The number of widenings since the last review.
     widened: u32,
-    /// The values some sends before the next review.
+    /// A snapshot of the values, taken shortly before the next review.
     before: Option<Box<[f64]>>,
 }
 
-/// What the templates of an endpoint come to.
+/// Template statistics of an endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TemplateUsage {
-    /// Bytes that they take now.
+    /// The current memory use in bytes.
     pub bytes: usize,
-    /// How many were ever made.
+    /// The total number of templates built.
     pub built: u64,
-    /// How often one got holes for values that had been constant.
+    /// The number of times a template gained holes for previously constant values.
     pub widened: u64,
 }
 
 impl TemplateCache {
-    /// What to do with `chunk`, which is noted as seen with these values.
+    /// Returns how to encode `chunk`, and records that it was seen with these values.
     pub fn look_up(&self, chunk: &Arc<Chunk>, stamps: Stamps, values: &[f64]) -> Lookup {
         let mut table = self.table.lock();
         let full = table.bytes >= MAX_BYTES;
@@ -120,7 +121,7 @@ impl TemplateCache {
         Lookup::Ordinary
     }
 
-    /// Keeps a new template of `chunk`, or the knowledge that there can be none.
+    /// Stores a new template for `chunk`. `None` marks the chunk as unsuitable.
     pub fn put(&self, chunk: &Arc<Chunk>, stamps: Stamps, template: Option<Arc<Template>>) {
         let mut table = self.table.lock();
         table.built += u64::from(template.is_some());
@@ -132,7 +133,7 @@ impl TemplateCache {
         );
     }
 
-    /// Keeps `template` instead of the one that it was widened from, or the knowledge that there can be none.
+    /// Replaces a template with its widened version. `None` marks the chunk as unsuitable.
     pub fn widened(&self, chunk: &Arc<Chunk>, stamps: Stamps, template: Option<Arc<Template>>) {
         self.replace(chunk, stamps, template, |table, ready| {
             *table += 1;
@@ -140,7 +141,7 @@ impl TemplateCache {
         });
     }
 
-    /// Keeps `template` instead of the one that was reviewed.
+    /// Replaces a template after a review.
     pub fn renewed(&self, chunk: &Arc<Chunk>, stamps: Stamps, template: Option<Arc<Template>>) {
         let built = u64::from(template.is_some());
         self.replace(chunk, stamps, template, |_, _| {});
@@ -164,23 +165,23 @@ impl TemplateCache {
         }
     }
 
-    /// Lets go the template of `chunk`, which is noted as seen with these values.
+    /// Discards the template of `chunk`, and records that it was seen with these values.
     pub fn forget(&self, chunk: &Arc<Chunk>, stamps: Stamps, values: &[f64]) {
         self.table.lock().put(chunk, stamps, State::Seen(values.into()));
     }
 
-    /// Lets go what belongs to chunks that are gone.
+    /// Evicts the entries of dropped chunks.
     pub fn sweep(&self) {
         self.table.lock().sweep();
     }
 
-    /// Lets go everything.
+    /// Evicts all entries.
     pub fn clear(&self) {
         let mut table = self.table.lock();
         (table.entries, table.bytes) = (HashMap::new(), 0);
     }
 
-    /// What all templates come to.
+    /// Returns the template statistics.
     pub fn usage(&self) -> TemplateUsage {
         let table = self.table.lock();
         TemplateUsage { bytes: table.bytes, built: table.built, widened: table.widened }
@@ -337,8 +338,8 @@ mod tests {
         assert!(matches!(cache.look_up(&chunk, Stamps::Shared, &VALUE), Lookup::Ordinary));
     }
 
-    /// Sends a value that is the number of the send, and says at which sends the template was reviewed.
-    /// `widen` says which ones widen it.
+    /// Sends the send number as the value, and returns the sends at which the template was reviewed. `widen`
+    /// selects the sends that widen it.
     fn reviews(sends: u32, widen: impl Fn(u32) -> bool) -> Vec<u32> {
         let cache = TemplateCache::default();
         let chunk = chunk();

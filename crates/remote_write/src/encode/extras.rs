@@ -1,14 +1,14 @@
-//! The details of a run of rows: which rows have native histograms, exemplars and start times, counted from
-//! the run's first.
+//! The native histograms, exemplars and start times of a range of rows. Row numbers are relative to the start
+//! of the range.
 
 use std::ops::Range;
 
 use model::{Details, Exemplar, Histogram};
 
-/// See the module.
+/// A view of a batch's details for a range of rows.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Extras<'a> {
-    /// The run's first row in the batch.
+    /// The index in the batch of the range's first row.
     first: usize,
     histograms: &'a [(u32, Histogram)],
     exemplars: &'a [(u32, Exemplar)],
@@ -27,7 +27,7 @@ impl<'a> Extras<'a> {
         }
     }
 
-    /// The details of some of the run's rows.
+    /// Returns the details of a subrange.
     pub fn within(self, rows: &Range<usize>) -> Self {
         let rows = self.first + rows.start..self.first + rows.end;
         Self {
@@ -54,7 +54,7 @@ impl<'a> Extras<'a> {
         within(self.exemplars, &(self.first + row..self.first + row + 1))
     }
 
-    /// When the counting of a row began.
+    /// Returns the start time of a row.
     pub fn created(self, row: usize) -> Option<i64> {
         let at = self.created.binary_search_by_key(&(self.first + row), |(row, _)| *row as usize).ok()?;
         Some(self.created[at].1)
@@ -75,13 +75,13 @@ impl<'a> Extras<'a> {
         self.exemplars.iter().any(|(row, _)| self.histogram(*row as usize - self.first).is_none())
     }
 
-    /// Whether there is anything to be sent beside values.
+    /// Returns whether the range has neither histograms nor exemplars.
     pub fn is_empty(self) -> bool {
         self.histograms.is_empty() && self.exemplars.is_empty()
     }
 }
 
-/// Those of `list`, which is in row order, that belong to `rows`.
+/// Returns the entries of `list` that belong to `rows`. `list` must be sorted by row.
 fn within<'a, T>(list: &'a [(u32, T)], rows: &Range<usize>) -> &'a [(u32, T)] {
     if list.is_empty() {
         return list;

@@ -1,6 +1,6 @@
-//! The innermost loop of the whole collector: values, and timestamps where rows have their own, written into
-//! the holes of a copied block. Whether each value still has the bytes that the block takes for granted is
-//! checked on the way; it costs less than the writing.
+//! The collector's hottest loop. It writes values and per-row timestamps into the holes of a copied block.
+//! The same pass checks that each value still matches the block's fixed bytes, which costs less than the
+//! write.
 
 use super::value::Hole;
 use super::wire::{self, STAMP};
@@ -8,38 +8,38 @@ use super::wire::{self, STAMP};
 /// A hole in a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Place {
-    /// Bytes from the begin of the hole before to this one's, the first from the start of the block.
+    /// The offset in bytes from the start of the previous hole, or of the block for the first hole.
     gap: u16,
-    /// The row that fills it, counted from the fragment's first.
+    /// The row that fills the hole, relative to the fragment.
     pub row: u16,
-    /// The value's highest byte, if it is not open, else zero.
+    /// The value's highest byte if that byte is fixed, otherwise zero.
     top: u8,
     /// The [`Shape`], or [`STAMP_KIND`].
     kind: u8,
 }
 
-/// Rows that follow each other and always have this value.
+/// Consecutive rows that share a constant value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Constant {
-    /// The first row, counted from the fragment's first.
+    /// The first row, relative to the fragment.
     pub row: u16,
-    /// How many rows.
+    /// The number of rows.
     pub count: u16,
     bits: [u8; 8],
 }
 
-/// More kinds of places than there are holes, and a power of two.
+/// The size of the kind table: a power of two above the number of hole shapes.
 const KINDS: usize = 32;
-/// A hole that takes the row's timestamp.
+/// The kind of a hole for the row's timestamp.
 const STAMP_KIND: u8 = KINDS as u8 - 1;
-/// No hole: leads on to a place that is too far away for one gap.
+/// The kind of a filler entry that spans a distance too large for one gap.
 const BRIDGE_KIND: u8 = KINDS as u8 - 2;
-/// Bytes that are written at once, whatever the hole's size: so many must stand behind the last hole.
+/// The size of each write, regardless of the hole's size. This many bytes must follow the last hole.
 pub(super) const SLACK: usize = 8;
-/// Where the top byte stands in a value.
+/// The bit offset of a value's top byte.
 const TOP_SHIFT: u32 = 56;
 
-/// What is to be done for one kind of [`Hole`].
+/// The shift and masks for one kind of [`Hole`].
 #[derive(Clone, Copy)]
 struct Shape {
     shift: u32,
@@ -49,7 +49,7 @@ struct Shape {
     fixed: u64,
 }
 
-/// By kind of place; those that are no holes in values change nothing.
+/// The shapes by kind. Kinds other than value holes write nothing.
 const SHAPES: [Shape; KINDS] = {
     let mut shapes = [Shape { shift: 0, open: 0, fixed: 0 }; KINDS];
     let mut kind = 0;
@@ -64,42 +64,42 @@ const SHAPES: [Shape; KINDS] = {
 };
 
 impl Place {
-    /// A place for the bytes in `hole` of values that are otherwise as `bits`.
+    /// Creates an entry for the open bytes of `hole`. `bits` supplies the fixed bytes.
     pub fn of_value(gap: u16, row: u16, hole: Hole, bits: u64) -> Self {
         Self { gap, row, top: ((bits & hole.fixed()) >> TOP_SHIFT) as u8, kind: hole.number() }
     }
 
-    /// A place for a timestamp.
+    /// Creates an entry for a timestamp.
     pub fn of_stamp(gap: u16, row: u16) -> Self {
         Self { gap, row, top: 0, kind: STAMP_KIND }
     }
 
-    /// Brings the next place nearer by `gap`, but takes nothing.
+    /// Creates an entry that advances by `gap` and writes nothing.
     pub fn bridge(gap: u16) -> Self {
         Self { gap, row: 0, top: 0, kind: BRIDGE_KIND }
     }
 
-    /// Bytes to the begin of the hole.
+    /// Returns the offset from the previous hole.
     pub fn gap(self) -> usize {
         usize::from(self.gap)
     }
 
-    /// Bytes of the hole.
+    /// Returns the size of the hole in bytes.
     pub fn len(self) -> usize {
         if self.kind == STAMP_KIND { STAMP } else { self.hole().map_or(0, Hole::len) }
     }
 
-    /// Which bytes of a value are open; none if it takes no value.
+    /// Returns the open bytes of the value, or `None` if the entry is not for a value.
     pub fn hole(self) -> Option<Hole> {
         (usize::from(self.kind) < Hole::NUMBERS).then(|| Hole::numbered(usize::from(self.kind)))
     }
 
-    /// What is fixed of the value.
+    /// Returns the fixed bits of the value.
     pub fn fixed_bits(self) -> u64 {
         u64::from(self.top) << TOP_SHIFT
     }
 
-    /// Whether the block says something else of `value` than it is.
+    /// Returns whether `value` differs from the block's fixed bytes.
     pub fn contradicts(self, value: f64) -> bool {
         self.hole().is_some_and(|hole| value.to_bits() & hole.fixed() != self.fixed_bits())
     }
@@ -110,7 +110,7 @@ impl Constant {
         Self { row, count: 1, bits: bits.to_le_bytes() }
     }
 
-    /// Takes in the next row, if it is one that follows and has the same value.
+    /// Adds `row` if it is adjacent and has the same value. Returns whether it was added.
     pub fn extend(&mut self, row: u16, bits: u64) -> bool {
         let next = self.row + self.count == row && self.bits() == bits;
         self.count += u16::from(next);
@@ -126,7 +126,7 @@ impl Constant {
     }
 }
 
-/// Whether every row of `constants` has its value.
+/// Returns whether every row in `constants` still has its constant value.
 pub(super) fn are_constant(constants: &[Constant], values: &[f64]) -> bool {
     let differs = constants.iter().fold(0, |differs, constant| {
         let bits = constant.bits();
@@ -135,9 +135,9 @@ pub(super) fn are_constant(constants: &[Constant], values: &[f64]) -> bool {
     differs == 0
 }
 
-/// Writes the open bytes of `values` (by row) into `block`, and `timestamps` (by row, within the range of
-/// templates) where places take them. False if a value has other fixed bytes than the block; what was written
-/// is of no use then.
+/// Writes the open bytes of `values`, and any `timestamps`, into `block`. Both are indexed by row, and
+/// timestamps must be within the template range. Returns false if a value differs from the block's fixed
+/// bytes, in which case the block is invalid.
 pub(super) fn fill(block: &mut [u8], places: &[Place], values: &[f64], timestamps: Option<&[i64]>) -> bool {
     let (mut at, mut differs) = (0, 0);
     for place in places {
@@ -161,7 +161,7 @@ pub(super) fn fill(block: &mut [u8], places: &[Place], values: &[f64], timestamp
 mod tests {
     use super::*;
 
-    /// The holes of values that changed in ever more bytes.
+    /// Returns the holes for every contiguous range of changed bytes.
     fn holes() -> impl Iterator<Item = (u64, Hole)> {
         let bits = 0x4132_d687_0000_0000_u64;
         let changes = (0..8).flat_map(|from| {

@@ -1,7 +1,9 @@
-//! From batches to the bytes of requests: `snappy(WriteRequest)` of remote write 1.0, `snappy(Request)` of
-//! 2.0. Series that come again and again are filled into templates (`template`); what comes once, or with
-//! timestamps that templates can't hold, is encoded and compressed the ordinary way. Both give snappy
-//! fragments that are put end to end under one length. Sending them is left to `shards`.
+//! Encodes batches into request bodies: `snappy(WriteRequest)` for remote write 1.0 and `snappy(Request)` for
+//! 2.0.
+//!
+//! Recurring series are filled into templates (see `template`). Series that occur once, or whose timestamps
+//! templates cannot represent, are encoded and compressed row by row. Both paths produce snappy fragments,
+//! which are concatenated under one length prefix. `shards` sends the requests.
 
 mod cache;
 mod extras;
@@ -37,15 +39,15 @@ pub use tally::Tally;
 use template::{Filling, Known, Stamps, Style, Template};
 pub(crate) use wire::put_varint;
 
-/// A request is cut at this many bytes before compression, however few samples it has: Prometheus refuses
-/// more than 32 MiB.
+/// The maximum uncompressed request size, regardless of the sample count. Prometheus rejects more than 32
+/// MiB.
 const MAX_PLAIN: usize = 16 << 20;
-/// If more than this part of a template's rows changed that had been constant, it is made anew.
+/// A template is rebuilt if more than one in this many rows differ from its fixed bytes.
 const REBUILD_PART: usize = 8;
-/// A new template takes the place of one that works if it has at most this many eighths of its open bytes.
+/// A review replaces a template if the new one has at most this many eighths of its open bytes.
 const BETTER_EIGHTHS: usize = 7;
 
-/// The message that requests are made of.
+/// The protobuf message of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Message {
     /// `prometheus.WriteRequest`, of remote write 1.0.
@@ -55,12 +57,12 @@ pub enum Message {
     V2,
 }
 
-/// What is sent beside float samples.
+/// The kinds of data to send in addition to float samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Content {
-    /// Whether exemplars are.
+    /// Whether exemplars are sent.
     pub exemplars: bool,
-    /// Whether native histograms are.
+    /// Whether native histograms are sent.
     pub native_histograms: bool,
 }
 
@@ -72,7 +74,7 @@ impl Default for Content {
 }
 
 impl Content {
-    /// What of `tally` is sent.
+    /// Returns `tally` without the disabled kinds.
     pub(crate) fn of(self, tally: Tally) -> Tally {
         let if_sent = |sent: bool, count| if sent { count } else { 0 };
         Tally {
@@ -90,7 +92,7 @@ pub struct Encoder {
     message: Message,
     templates: TemplateCache,
     max_samples: usize,
-    /// [`MAX_PLAIN`], but for tests.
+    /// Equal to [`MAX_PLAIN`], except in tests.
     max_plain: usize,
 }
 
@@ -106,7 +108,7 @@ struct Part<'a> {
     exemplars_only: bool,
 }
 
-/// The template that a part is sent by.
+/// The template selected for a part.
 struct Chosen {
     template: Arc<Template>,
     stamps: Stamps,
@@ -114,7 +116,8 @@ struct Chosen {
 }
 
 impl Encoder {
-    /// An encoder whose requests have at most `max_samples` (at least 1) samples, histograms and exemplars.
+    /// Creates an encoder whose requests have at most `max_samples` samples, histograms and exemplars. The
+    /// limit is at least 1.
     #[must_use]
     pub fn new(
         external: Labels,
@@ -134,7 +137,7 @@ impl Encoder {
         }
     }
 
-    /// An empty request with room for `capacity` compressed bytes.
+    /// Creates an empty request with `capacity` compressed bytes preallocated.
     #[must_use]
     pub fn request(&self, capacity: usize, scratch: &mut Scratch) -> Request {
         let mut request = Request::new(self.message, capacity, scratch);
@@ -142,9 +145,9 @@ impl Encoder {
         request
     }
 
-    /// Adds the rows of `batch` from `from` on, as far as the request has room, without samples before
-    /// `oldest` (milliseconds). Returns the row to go on from with the next request, which is the batch's
-    /// length if all went in. `from` must be 0 or such a row.
+    /// Adds the rows of `batch` starting at `from` until the request is full, and skips samples before
+    /// `oldest` (in milliseconds). Returns the row at which the next request continues, or the batch's length
+    /// if all rows fit. `from` must be 0 or a previously returned row.
     pub fn add(
         &self,
         request: &mut Request,
@@ -180,23 +183,23 @@ impl Encoder {
         batch.len()
     }
 
-    /// Lets go the templates of chunks that are gone.
+    /// Evicts the templates of dropped chunks.
     pub fn sweep(&self) {
         self.templates.sweep();
     }
 
-    /// Lets go all templates: the endpoint is spoken to in another way.
+    /// Evicts all templates, for use after the endpoint switches to another message.
     pub fn clear(&self) {
         self.templates.clear();
     }
 
-    /// What all templates come to.
+    /// Returns the template statistics.
     #[must_use]
     pub fn template_usage(&self) -> TemplateUsage {
         self.templates.usage()
     }
 
-    /// Adds the rows of a part from `from` on; says up to which row there was room.
+    /// Adds the rows of a part starting at `from`. Returns the first row that did not fit.
     fn add_part(&self, request: &mut Request, part: &Part<'_>, from: usize, scratch: &mut Scratch) -> usize {
         let step = self.step();
         let mut chosen = self.choose(part);
@@ -215,12 +218,12 @@ impl Encoder {
         from
     }
 
-    /// Rows of a piece: what goes into a request, or does not, as a whole.
+    /// Returns the number of rows in a piece, the unit in which rows are added to a request.
     fn step(&self) -> usize {
         self.max_samples.min(MAX_CHUNK_SERIES)
     }
 
-    /// The template to use, if the part fits one.
+    /// Selects a template for the part, if one is suitable.
     fn choose(&self, part: &Part<'_>) -> Option<Chosen> {
         let stamps = part.stamps().filter(|_| !part.exemplars_only)?;
         let build = |before: &[f64]| {
@@ -264,8 +267,8 @@ impl Encoder {
         }
     }
 
-    /// Adds a piece by template and says up to which row there was room; none if the template can't be used
-    /// this time.
+    /// Adds a piece using its template. Returns the first row that did not fit, or `None` if the template
+    /// cannot be used for this send.
     fn add_by_template(
         &self,
         request: &mut Request,
@@ -278,7 +281,7 @@ impl Encoder {
         let mut fragment = chosen.template.fragment(nth)?.clone();
         let extras = part.extras.within(piece);
         if self.message == Message::V2 && self.content.exemplars && extras.has_exemplars_beside_histograms() {
-            return None; // an exemplar goes with its sample
+            return None; // an exemplar must accompany its sample
         }
         let (places, string_bytes) = fragment.strings();
         let mark = request.symbols.as_ref().map(symbols::Symbols::mark);
@@ -296,7 +299,7 @@ impl Encoder {
             );
             if done < piece.end {
                 request.rewind(mark);
-                return None; // too much for one request
+                return None; // too large for one request
             }
         }
         counted.sent.samples = fragment.samples();
@@ -333,8 +336,8 @@ impl Encoder {
         Some(piece.end)
     }
 
-    /// Values changed that had been constant: widens the template for them, or gives it up; none if it can't
-    /// be used this time.
+    /// Widens or discards the template after constant values changed. Returns `None` if the template cannot
+    /// be used for this send.
     fn amend(
         &self,
         part: &Part<'_>,
@@ -345,7 +348,7 @@ impl Encoder {
         let fragment = chosen.template.fragment(nth)?;
         let contradicting: Vec<usize> = fragment.contradicting(values).collect();
         if contradicting.iter().any(|&row| stale::is_stale(values[row])) {
-            return None; // the series ended, or its target is away for a while: nothing to learn
+            return None; // staleness markers are transient, so keep the template
         }
         if contradicting.len() * REBUILD_PART > fragment.samples() && chosen.sends >= MIN_SENDS {
             self.templates.forget(part.chunk, chosen.stamps, part.values);
@@ -357,7 +360,7 @@ impl Encoder {
         chosen.template.fragment(nth).cloned()
     }
 
-    /// Adds a piece, encoded row by row. If it is too large for any request, as much of it as fits into one.
+    /// Adds a piece, encoded row by row. A piece that is too large for any request is added in part.
     fn add_ordinary(
         &self,
         request: &mut Request,
@@ -384,7 +387,7 @@ impl Encoder {
         done
     }
 
-    /// Whether as much fits into the request; anything fits into an empty one.
+    /// Returns whether the data fits into the request. An empty request accepts any amount.
     fn has_room(&self, request: &Request, more: Tally, plain_len: usize) -> bool {
         let sent = request.counted.sent.total() + more.total();
         request.is_empty() || sent <= self.max_samples && request.plain_len() + plain_len <= request.max_plain
@@ -392,7 +395,7 @@ impl Encoder {
 }
 
 impl Part<'_> {
-    /// Which kind of template holds the part's timestamps, if any does.
+    /// Returns the kind of template that can represent the part's timestamps, if any.
     fn stamps(&self) -> Option<Stamps> {
         let fits = |timestamp: &i64| *timestamp >= self.oldest && wire::STAMP_RANGE.contains(timestamp);
         match self.timestamps {

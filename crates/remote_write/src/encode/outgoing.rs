@@ -1,13 +1,13 @@
-//! What a series is called on its way out: external labels, then the endpoint's write relabelling. Done once
-//! per chunk and template, or per request for batches that have no template.
+//! Computes the labels of outgoing series: external labels first, then write relabelling. This runs once per
+//! template, or once per request for batches without a template.
 
 use std::sync::Arc;
 
 use model::labels::Merged;
 use model::{Labels, LabelsBuilder, SeriesRef};
 
-/// The write relabelling of an endpoint: edits the labels of a series, external labels included, and says
-/// whether to keep it. It must give the same answer for the same labels every time, as answers are cached.
+/// The write relabelling of an endpoint. It edits the labels of a series, including external labels, and
+/// returns whether to keep the series. It must be deterministic, because results are cached.
 pub type Relabel = Arc<dyn Fn(&mut LabelsBuilder) -> bool + Send + Sync>;
 
 /// Labels of outgoing series.
@@ -21,8 +21,8 @@ impl Outgoing {
         Self { external, relabel }
     }
 
-    /// Calls `take` with the labels of a series as they are sent, in name order. False, without a call, if
-    /// the series is not sent.
+    /// Calls `take` for each outgoing label of a series, in name order. Returns false without calling it if
+    /// the series is dropped.
     pub fn labels(&self, series: SeriesRef<'_>, mut take: impl FnMut(&str, &str)) -> bool {
         match &self.relabel {
             None if self.external.is_empty() => all(series.iter(), take),

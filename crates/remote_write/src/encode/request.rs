@@ -1,4 +1,4 @@
-//! A request in the making, and the memory that making it takes again and again.
+//! A request under construction, and the reusable buffers for building it.
 
 use std::ops::AddAssign;
 use std::sync::Arc;
@@ -11,31 +11,31 @@ use super::tally::Tally;
 use super::wire::{self, put_varint};
 use super::{MAX_PLAIN, Message};
 
-/// Room at the start of a request for the length of the decoded block; lengths are far below 2³².
+/// The bytes reserved at the start of a request for the uncompressed length, which is far below 2³².
 const PREFIX: usize = 5;
 
-/// A request in the making.
+/// A request under construction.
 pub struct Request {
     /// [`PREFIX`] free bytes, then snappy elements of series.
     pub(super) bytes: Vec<u8>,
-    /// Bytes that the series decode to.
+    /// The uncompressed size of the series.
     series_len: usize,
-    /// The strings that series name by their places; none in version 1.
+    /// The symbol table, or `None` in version 1.
     pub(super) symbols: Option<Symbols>,
-    /// It is full when it decodes to so many bytes; a single row may take more.
+    /// The uncompressed size at which the request is full. A single row may exceed it.
     pub(super) max_plain: usize,
-    /// What is in it, and what was left out on the way.
+    /// The counts of included and omitted data.
     pub counted: Counted,
 }
 
-/// What became of rows.
+/// The counts of rows by outcome.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted {
-    /// What is sent.
+    /// Included in the request.
     pub sent: Tally,
     /// Left out because write relabelling dropped the series.
     pub dropped: Tally,
-    /// Left out because it is older than the endpoint takes.
+    /// Left out because it exceeds the endpoint's age limit.
     pub too_old: Tally,
     /// Histograms that the version of remote write can't carry.
     pub unsupported: usize,
@@ -65,7 +65,7 @@ impl AddAssign for Counted {
     }
 }
 
-/// Memory that ordinary encoding uses again and again; one per shard.
+/// Reusable encoding buffers. Each shard has one set.
 pub struct Scratch {
     /// Labels of a series, encoded.
     pub(super) labels: Vec<u8>,
@@ -73,18 +73,18 @@ pub struct Scratch {
     pub(super) exemplar: Vec<u8>,
     pub(super) plain: Vec<u8>,
     packed: Vec<u8>,
-    /// The table of the last request of version 2.
+    /// The symbol table of the last version 2 request, kept for reuse.
     symbols: Option<Symbols>,
     snappy: snap::raw::Encoder,
-    /// Made when it is first wanted: it takes a megabyte.
+    /// Created on first use, because it allocates a megabyte.
     zstd: Option<zstd::bulk::Compressor<'static>>,
 }
 
-/// Higher levels gain less than 2 % on such requests, for half as much time again.
+/// Higher levels save less than 2% on these requests and take 50% longer.
 const ZSTD_LEVEL: i32 = 1;
 
 impl Request {
-    /// An empty request with room for `capacity` compressed bytes.
+    /// Creates an empty request with `capacity` compressed bytes preallocated.
     #[must_use]
     pub fn new(message: Message, capacity: usize, scratch: &mut Scratch) -> Self {
         let mut bytes = Vec::with_capacity(PREFIX + capacity);
@@ -93,34 +93,34 @@ impl Request {
         Self { bytes, series_len: 0, symbols, max_plain: MAX_PLAIN, counted: Counted::default() }
     }
 
-    /// Makes the request full when it decodes to so many bytes, if that is less than otherwise.
+    /// Lowers the uncompressed size limit to `max_plain`. A higher value has no effect.
     pub(crate) fn limit(&mut self, max_plain: usize) {
         self.max_plain = self.max_plain.min(max_plain);
     }
 
-    /// Bytes that the request decodes to as it is.
+    /// Returns the current uncompressed size.
     pub(crate) fn plain_len(&self) -> usize {
         self.series_len + self.symbols.as_ref().map_or(0, |symbols| symbols.fields().len())
     }
 
-    /// Whether nothing is sent with it yet.
+    /// Returns whether the request contains no data yet.
     pub(super) fn is_empty(&self) -> bool {
         self.counted.sent.total() == 0
     }
 
-    /// Forgets the strings that came since a mark: what they were for is not in the request.
+    /// Removes the symbols added since `mark`, for rows that were not included.
     pub(super) fn rewind(&mut self, mark: Option<Mark>) {
         if let (Some(symbols), Some(mark)) = (&mut self.symbols, mark) {
             symbols.rewind(mark);
         }
     }
 
-    /// Notes that elements were appended that decode to so many bytes.
+    /// Records that elements with this uncompressed size were appended.
     pub(super) fn appended(&mut self, plain_len: usize) {
         self.series_len += plain_len;
     }
 
-    /// The body to send. Symbols come before the series that name them, for receivers that read but once.
+    /// Returns the request body. Symbols precede the series that reference them, for single-pass receivers.
     #[must_use]
     pub fn finish(mut self, scratch: &mut Scratch) -> Bytes {
         let mut prefix = Vec::with_capacity(PREFIX);
@@ -148,7 +148,7 @@ impl Request {
     }
 }
 
-/// A request of 1.0 that says what `families` are.
+/// Encodes a 1.0 request with the metadata of `families`.
 pub(crate) fn metadata_request(families: &[Arc<Metadata>], scratch: &mut Scratch) -> Bytes {
     scratch.plain.clear();
     families.iter().for_each(|family| wire::put_metadata(&mut scratch.plain, family));
@@ -165,13 +165,14 @@ impl Default for Scratch {
 }
 
 impl Scratch {
-    /// Compresses `plain`, without the length that snappy puts before it.
+    /// Compresses `plain` and omits snappy's length prefix.
     fn pack(&mut self, plain: &[u8]) -> &[u8] {
         if plain.is_empty() {
             return &[];
         }
         self.packed.resize(self.packed.len().max(snap::raw::max_compress_len(plain.len())), 0);
-        // It fails only for buffers that are too small or texts beyond 4 GiB; neither can be here.
+        // Compression fails only if the buffer is too small or the input exceeds 4 GiB. Neither is possible
+        // here.
         let Ok(len) = self.snappy.compress(plain, &mut self.packed) else {
             debug_assert!(false, "the buffer has the size that the compressor asks for");
             return &[];
@@ -179,10 +180,10 @@ impl Scratch {
         &self.packed[wire::varint_len(plain.len() as u64)..len]
     }
 
-    /// The same request, compressed by zstd. Unpacking what templates packed costs a third of compressing it.
+    /// Recompresses a snappy body with zstd. Decompressing it first costs a third as much as the compression.
     ///
     /// # Errors
-    /// If there is no memory for it.
+    /// Fails if zstd cannot allocate memory.
     pub fn to_zstd(&mut self, body: &[u8]) -> std::io::Result<Bytes> {
         let len = snap::raw::decompress_len(body).map_err(std::io::Error::other)?;
         self.plain.resize(len, 0);
@@ -196,7 +197,7 @@ impl Scratch {
         Ok(Bytes::from(packed))
     }
 
-    /// Gives back what an unusually large piece took.
+    /// Frees buffers that grew for an unusually large piece.
     pub(super) fn shrink(&mut self) {
         const KEEP: usize = 1 << 20;
         for buffer in [&mut self.plain, &mut self.packed] {

@@ -1,5 +1,4 @@
-//! Rows encoded one by one: what comes once, what no template holds, and the details that templates leave
-//! out.
+//! Row-by-row encoding, for series without a template and for the details that templates omit.
 
 use std::ops::Range;
 
@@ -10,16 +9,16 @@ use super::symbols::Symbols;
 use super::wire::{self, v2};
 use super::{Encoder, Message, Part};
 
-/// What of the rows is wanted.
+/// The parts of the rows to encode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
     /// Everything.
     All,
-    /// Histograms and exemplars: the samples are sent by template.
+    /// Only histograms and exemplars, because a template encodes the samples.
     Details,
 }
 
-/// A row with what is known of it.
+/// A row with its details.
 struct Row<'a> {
     series: SeriesRef<'a>,
     value: f64,
@@ -31,15 +30,15 @@ struct Row<'a> {
     exemplars_only: bool,
 }
 
-/// What a row has to be sent.
+/// The data point of a row.
 enum Point<'a> {
     Sample,
     Histogram(&'a Histogram),
 }
 
 impl Encoder {
-    /// Appends the fields of `rows` to `scratch.plain`, which is emptied before. Stops when it has
-    /// `max_bytes`; says up to which row it got.
+    /// Replaces the contents of `scratch.plain` with the encoded `rows`, stopping at `max_bytes`. Returns the
+    /// first row that was not encoded, and the counts.
     pub(super) fn encode_rows(
         &self,
         part: &Part<'_>,
@@ -91,7 +90,7 @@ impl Encoder {
                 }
                 let point = self.point(row, wanted, counted);
                 if point.is_none() && row.histogram.is_some() && row.timestamp >= row.oldest {
-                    // Receivers refuse exemplars of a series that they don't get.
+                    // Receivers reject exemplars of a series that they have not received.
                     counted.dropped.exemplars += row.exemplars.len();
                     return;
                 }
@@ -121,7 +120,7 @@ impl Encoder {
         counted.dropped.exemplars += row.exemplars.len();
     }
 
-    /// What the row has to be sent, if anything; counts it.
+    /// Returns the row's point if it is to be sent, and updates the counts.
     fn point<'a>(&self, row: &Row<'a>, wanted: Wanted, counted: &mut Counted) -> Option<Point<'a>> {
         let is_old = row.timestamp < row.oldest;
         let point = match row.histogram {
@@ -131,8 +130,8 @@ impl Encoder {
                 return None;
             }
             Some(_) if !self.content.native_histograms => return None,
-            // Receivers of 1.0 don't know them, and refuse all that comes with them: as Prometheus does, they
-            // are not sent.
+            // Receivers of 1.0 reject whole requests that contain custom buckets, so these histograms are
+            // omitted, as in Prometheus.
             Some(histogram) if histogram.schema == CUSTOM_BUCKETS_SCHEMA && self.message == Message::V1 => {
                 counted.unsupported += 1;
                 return None;
@@ -175,8 +174,8 @@ impl<'a> Part<'a> {
 }
 
 impl Row<'_> {
-    /// Appends what is in `scratch.labels` with `point`; exemplars get a series of their own, as Prometheus
-    /// sends them: the one with the sample may come out of a template.
+    /// Appends the series in `scratch.labels` with `point`. As in Prometheus, exemplars go into a separate
+    /// series entry, which allows the sample to come from a template.
     fn put_v1(&self, point: Option<Point<'_>>, scratch: &mut Scratch, counted: &mut Counted) {
         let Scratch { plain, labels, .. } = scratch;
         match point {
@@ -228,13 +227,13 @@ impl Row<'_> {
         });
     }
 
-    /// Exemplars that are sent.
+    /// Returns the exemplars within the age limit.
     fn young(&self) -> impl Iterator<Item = &Exemplar> {
         let is_young = |exemplar: &&Exemplar| exemplar.timestamp.unwrap_or(self.timestamp) >= self.oldest;
         self.exemplars.iter().map(|(_, exemplar)| exemplar).filter(is_young)
     }
 
-    /// Counts the exemplars; gives how many are sent.
+    /// Updates the exemplar counts and returns the number that is sent.
     fn count_exemplars(&self, counted: &mut Counted) -> usize {
         let young = self.young().count();
         counted.sent.exemplars += young;
@@ -243,7 +242,7 @@ impl Row<'_> {
     }
 }
 
-/// Appends the places of texts.
+/// Appends the symbol indices of `texts`.
 fn put_refs(out: &mut Vec<u8>, symbols: &mut Symbols, texts: [&str; 2]) {
     texts.into_iter().for_each(|text| wire::put_varint(out, u64::from(symbols.place(text))));
 }

@@ -1,5 +1,5 @@
-//! The strings of a request of remote write 2.0, each once, in the order in which they were asked for. Series
-//! name them by their places.
+//! The symbol table of a remote write 2.0 request: distinct strings in order of first use. Series reference
+//! them by index.
 
 use std::hash::BuildHasher;
 
@@ -7,13 +7,13 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::wire;
 
-/// Places below this fit into the two bytes that templates have for them.
+/// Indices below this limit fit into the two bytes that templates reserve for them.
 pub(super) const MAX_TEMPLATE_PLACES: usize = 1 << 14;
 
-/// An emptied table keeps the memory of texts of this size.
+/// The maximum buffer capacity that a cleared table retains.
 const KEEP: usize = 1 << 18;
 
-/// See the module.
+/// A table of interned strings.
 pub(super) struct Symbols {
     /// `Request.symbols` fields.
     fields: Vec<u8>,
@@ -23,13 +23,13 @@ pub(super) struct Symbols {
 
 struct Entry {
     hash: u64,
-    /// Where the text is in the fields.
+    /// The offset of the string in `fields`.
     start: u32,
     len: u32,
     place: u32,
 }
 
-/// A state to go back to.
+/// A checkpoint to rewind to.
 #[derive(Clone, Copy)]
 pub(super) struct Mark {
     fields: usize,
@@ -37,7 +37,7 @@ pub(super) struct Mark {
 }
 
 impl Default for Symbols {
-    /// A table with the empty string in the first place, as the protocol wants it.
+    /// Creates a table with the empty string at index 0, as the protocol requires.
     fn default() -> Self {
         let mut symbols =
             Self { fields: Vec::new(), table: HashTable::new(), hasher: DefaultHashBuilder::default() };
@@ -47,7 +47,7 @@ impl Default for Symbols {
 }
 
 impl Symbols {
-    /// The place of `text`, which gets one if it has none. The texts together must stay below 4 GiB.
+    /// Interns `text` and returns its index. The total size of the strings must stay below 4 GiB.
     pub fn place(&mut self, text: &str) -> u32 {
         let Self { fields, table, hasher } = self;
         let hash = hasher.hash_one(text.as_bytes());
@@ -63,7 +63,7 @@ impl Symbols {
         place
     }
 
-    /// An empty table that keeps this one's memory, unless that is unusually large.
+    /// Clears the table and keeps its allocation, unless that is unusually large.
     pub fn emptied(mut self) -> Self {
         if self.fields.capacity() > KEEP {
             return Self::default();
@@ -74,22 +74,22 @@ impl Symbols {
         self
     }
 
-    /// The strings as they are sent.
+    /// Returns the encoded strings.
     pub fn fields(&self) -> &[u8] {
         &self.fields
     }
 
-    /// How many there are.
+    /// Returns the number of strings.
     pub fn len(&self) -> usize {
         self.table.len()
     }
 
-    /// The state as it is now.
+    /// Returns a checkpoint of the current state.
     pub fn mark(&self) -> Mark {
         Mark { fields: self.fields.len(), places: self.table.len() }
     }
 
-    /// Forgets what came since the mark.
+    /// Removes the strings added since `mark`.
     pub fn rewind(&mut self, mark: Mark) {
         if self.table.len() > mark.places {
             self.table.retain(|entry| (entry.place as usize) < mark.places);

@@ -1,11 +1,11 @@
-//! How many of each kind of data something holds: what requests, queues and metrics count.
+//! Counts of samples, histograms and exemplars, used by requests, queues and metrics.
 
 use std::fmt;
 use std::ops::{AddAssign, SubAssign};
 
 use model::Batch;
 
-/// How many of each kind.
+/// A count per kind of data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
     /// Float samples.
@@ -17,7 +17,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// What a batch holds.
+    /// Counts the contents of a batch.
     #[must_use]
     pub fn of(batch: &Batch) -> Self {
         let (histograms, exemplars) = batch
@@ -28,13 +28,13 @@ impl Tally {
         Self { samples, histograms, exemplars }
     }
 
-    /// All kinds together.
+    /// Returns the sum over all kinds.
     #[must_use]
     pub fn total(self) -> usize {
         self.samples + self.histograms + self.exemplars
     }
 
-    /// What is missing of this in `other`.
+    /// Subtracts `other`, saturating at zero.
     #[must_use]
     pub fn without(self, other: Self) -> Self {
         Self {

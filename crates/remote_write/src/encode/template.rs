@@ -1,15 +1,15 @@
-//! A template: the compressed bytes of a chunk's series with holes for what changes, made once per chunk and
-//! endpoint. Sending a scrape is then a copy of those bytes and a few bytes written per series (1 ns instead
-//! of the 30 to 45 ns of encoding and compressing).
+//! Templates: the compressed series of a chunk, with holes for the bytes that change.
 //!
-//! What did not change between the two scrapes that a template is made from is part of its text (`value`). If
-//! it changes after all, the template is widened: that row gets its hole, which costs a fraction of a new
-//! template. Rows get into the text again only when a template is made anew (`cache` says when).
+//! A template is built once per chunk and endpoint. Encoding a scrape then takes a copy and a few byte writes
+//! per series: 1 ns, compared with 30 to 45 ns for encoding and compressing.
 //!
-//! The timestamp of a scrape is the same in all its series, so only its first occurrence is filled in; later
-//! ones are copies of it, made by the receiver's decompression. Where series have timestamps of their own,
-//! each is a hole behind its value. The places of strings, by which 2.0 names series, are filled in in the
-//! same way: the first time that a string is named, and where the compressor found no copy.
+//! Bytes that were equal in the two scrapes used to build the template are part of its text (see `value`). If
+//! they change later, the template is widened with a hole for that row, at a fraction of the cost of a
+//! rebuild. Only a rebuild makes rows constant again (see `cache`).
+//!
+//! All series of a scrape share a timestamp, so only its first occurrence is filled in, and later ones are
+//! snappy copies. Per-series timestamps are holes after each value. The symbol indices of 2.0 are filled in
+//! like the shared timestamp: at their first occurrence, and wherever the compressor found no copy.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,14 +29,14 @@ use super::wire;
 /// Where the timestamps of a template come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stamps {
-    /// All samples have the same.
+    /// All samples share one timestamp.
     Shared,
-    /// Each sample has its own.
+    /// Each sample has its own timestamp.
     Own,
 }
 
-/// The values of a chunk's rows at two sends: what a template takes for constant is what did not change
-/// between them. A row without a value before counts as changed.
+/// The values of a chunk's rows at two sends. A template treats the unchanged bytes as constant. A row
+/// without a previous value counts as changed.
 #[derive(Clone, Copy)]
 pub(super) struct Known<'a> {
     pub before: &'a [f64],
@@ -53,12 +53,12 @@ impl Known<'_> {
     }
 }
 
-/// What templates of an endpoint have in common.
+/// The settings that all templates of an endpoint share.
 #[derive(Clone, Copy)]
 pub(super) struct Style<'a> {
     pub outgoing: &'a Outgoing,
     pub message: Message,
-    /// Rows of a fragment at most.
+    /// The maximum number of rows per fragment.
     pub step: usize,
 }
 
@@ -67,33 +67,34 @@ pub(super) struct Template {
     fragments: Box<[Arc<Fragment>]>,
     /// Rows that have histograms instead of samples.
     histograms: Box<[u16]>,
-    /// Rows with start times, and the times, where the version has them.
+    /// The rows with start times, and those times. Empty in version 1.
     created: Box<[(u16, i64)]>,
 }
 
-/// The template of consecutive rows of a chunk. Decodes on its own, whatever stands before it.
+/// The template of consecutive rows of a chunk. It decodes independently of the preceding bytes.
 pub(super) struct Fragment {
     /// Snappy elements of the `timeseries` fields.
     block: Box<[u8]>,
-    /// Bytes that they decode to.
+    /// The uncompressed size.
     plain_len: usize,
-    /// Per row that is sent: bytes of text from the value before to its own, the first from the start.
+    /// For each sent row, the offset in the text from the previous value, or from the start for the first
+    /// row.
     strides: Box<[u16]>,
-    /// The rows that are sent, counted from the fragment's first; none if all are.
+    /// The sent rows, relative to the fragment. `None` if all rows are sent.
     rows: Option<Box<[u16]>>,
-    /// What is filled in, in order of place and row.
+    /// The holes, ordered by position and row.
     places: Box<[Place]>,
     /// Rows whose values are in the text.
     constants: Box<[Constant]>,
     /// Where bytes of a shared timestamp are: (position, index).
     stamps: Box<[(u32, u8)]>,
-    /// Where places of strings are: (bytes from the one before, which string).
+    /// The positions of symbol indices: (offset from the previous one, string number).
     numbers: Box<[(u16, u16)]>,
-    /// The strings.
+    /// The strings that the fragment references.
     strings: Arc<Strings>,
 }
 
-/// What is filled into a fragment.
+/// The data to fill into a fragment.
 #[derive(Clone, Copy)]
 pub(super) struct Filling<'a> {
     /// One per row, sent or not.
@@ -112,12 +113,12 @@ impl Filling<'_> {
     }
 }
 
-/// A row that is sent, while a fragment is put together.
+/// A sent row during the assembly of a fragment.
 #[derive(Clone, Copy)]
 struct Row {
-    /// Counted from the fragment's first.
+    /// The row number, relative to the fragment.
     number: u16,
-    /// Where its value begins in the text.
+    /// The offset of the value in the text.
     at: usize,
     hole: Hole,
     /// The value; only the bytes that are not open matter.
@@ -125,7 +126,7 @@ struct Row {
 }
 
 impl Row {
-    /// Gives the row a larger hole; what is new of it is appended to `opened`.
+    /// Enlarges the row's hole, and appends the newly opened ranges to `opened`.
     fn open(&mut self, hole: Hole, opened: &mut Vec<Opened>) {
         let before = std::mem::replace(&mut self.hole, hole);
         let newly = |index: &usize| hole.is_open(*index) && !before.is_open(*index);
@@ -141,8 +142,8 @@ impl Row {
 }
 
 impl Template {
-    /// Makes the template of `chunk`; none if its series are too long (64 KiB of labels, or 1 MiB together)
-    /// or have too many strings.
+    /// Builds the template of `chunk`. Returns `None` if the series are too long (64 KiB of labels each, or 1
+    /// MiB in total) or have too many strings.
     pub fn build(chunk: &Chunk, style: Style<'_>, stamps: Stamps, known: Known<'_>) -> Option<Self> {
         let starts = (0..chunk.len()).step_by(style.step);
         let fragments = starts.map(|start| {
@@ -156,8 +157,8 @@ impl Template {
         Some(Self { fragments: fragments.collect::<Option<_>>()?, histograms, created })
     }
 
-    /// Whether it leaves out the rows that have histograms, and only these, and has the start times of the
-    /// others.
+    /// Returns whether the template omits exactly the histogram rows of `extras` and has the same start
+    /// times.
     pub fn is_for(&self, extras: Extras<'_>, message: Message) -> bool {
         let (rows, created) = (extras.histograms(), extras.all_created());
         let histograms = rows.len() == self.histograms.len()
@@ -174,14 +175,14 @@ impl Template {
         self.fragments.get(index)
     }
 
-    /// The template with another fragment at the `index`th step.
+    /// Returns a copy of the template with the fragment at `index` replaced.
     pub fn with(&self, index: usize, fragment: Fragment) -> Self {
         let mut fragments = self.fragments.clone();
         fragments[index] = Arc::new(fragment);
         Self { fragments, histograms: self.histograms.clone(), created: self.created.clone() }
     }
 
-    /// The open bytes that a template would have instead of this one if it was made from these values.
+    /// Returns the number of open bytes in a template that is rebuilt from these values.
     pub fn open_bytes_with(&self, known: Known<'_>, step: usize) -> usize {
         let rows = self
             .fragments
@@ -191,7 +192,7 @@ impl Template {
         rows.map(|row| known.of(row).hole.len()).sum()
     }
 
-    /// Bytes of values that are filled in with every send.
+    /// Returns the number of value bytes that each send fills in.
     pub fn open_bytes(&self) -> usize {
         self.fragments
             .iter()
@@ -209,8 +210,8 @@ impl Template {
     }
 }
 
-/// A copy without room to grow, which a vector's own memory keeps: an allocator need not give back less than
-/// its half.
+/// Copies the items into an exact-size allocation. Shrinking a vector is not enough, because an allocator may
+/// keep the block unless it shrinks by half.
 fn boxed<T: Copy>(items: &[T]) -> Box<[T]> {
     items.into()
 }
@@ -240,7 +241,7 @@ impl Fragment {
         Self::assemble(&snappy::compress(&text), text.len(), &sent, all, Arc::new(strings.shrink()))
     }
 
-    /// Puts together what belongs to a compressed text of `sent` rows out of `all`.
+    /// Builds a fragment from a compressed text that contains the `sent` rows, out of `all` rows.
     fn assemble(
         block: &Block,
         plain_len: usize,
@@ -295,23 +296,23 @@ impl Fragment {
         })
     }
 
-    /// How many samples are sent.
+    /// Returns the number of samples that are sent.
     pub fn samples(&self) -> usize {
         self.strides.len()
     }
 
-    /// Bytes that the fragment decodes to.
+    /// The uncompressed size.
     pub fn plain_len(&self) -> usize {
         self.plain_len
     }
 
-    /// How many strings it needs in a request's table, and their bytes there, at most.
+    /// Returns upper bounds for the number and size of the strings that the fragment adds to a symbol table.
     pub fn strings(&self) -> (usize, usize) {
         (self.strings.len(), self.strings.bytes)
     }
 
-    /// Appends the elements with what `filling` has. False, with nothing appended, if values differ in what
-    /// the template takes for constant.
+    /// Appends the elements, filled in from `filling`. Returns false and appends nothing if a value differs
+    /// from the template's fixed bytes.
     pub fn put(
         &self,
         out: &mut Vec<u8>,
@@ -337,7 +338,7 @@ impl Fragment {
         fits
     }
 
-    /// Writes the places of strings, each in two bytes: a varint may be longer than it must.
+    /// Writes each symbol index as a two-byte varint. Protobuf allows overlong varints.
     fn fill_numbers(&self, block: &mut [u8], chunk: &Chunk, symbols: &mut Symbols) {
         let places: Vec<[u8; NUMBER_BYTES]> = self
             .strings
@@ -354,8 +355,7 @@ impl Fragment {
         }
     }
 
-    /// The rows (counted from the fragment's first) whose values differ in what the template takes for
-    /// constant.
+    /// Returns the rows, relative to the fragment, whose values differ from the template's fixed bytes.
     pub fn contradicting<'a>(&'a self, values: &'a [f64]) -> impl Iterator<Item = usize> + 'a {
         let constants = self.constants.iter().flat_map(move |constant| {
             let bits = constant.bits();
@@ -365,7 +365,8 @@ impl Fragment {
         constants.chain(places.filter(|(row, place)| place.contradicts(values[*row])).map(|(row, _)| row))
     }
 
-    /// The fragment with holes for what `values` have otherwise. `all` is how many rows it has, sent or not.
+    /// Returns the fragment with holes for the bytes in which `values` differ. `values` covers all rows, sent
+    /// or not.
     pub fn widened(&self, values: &[f64]) -> Option<Self> {
         let mut rows = self.sent();
         let mut opened = Vec::new();
@@ -387,12 +388,12 @@ impl Fragment {
         )
     }
 
-    /// The rows that are sent, counted from the fragment's first.
+    /// Returns the sent rows, relative to the fragment.
     fn row_numbers(&self) -> impl Iterator<Item = usize> {
         (0..self.samples()).map(|nth| self.rows.as_ref().map_or(nth, |rows| usize::from(rows[nth])))
     }
 
-    /// The rows that are sent, as far as the fragment knows their values.
+    /// Reconstructs the sent rows with the fixed bytes of their values.
     fn sent(&self) -> Vec<Row> {
         let mut constants =
             self.constants.iter().flat_map(|constant| constant.rows().map(|_| constant.bits()));

@@ -1,5 +1,5 @@
-//! The text of a template: the series of a chunk as a request has them, with symbols instead of what is
-//! filled in later. Versions differ in how they name a series; a sample looks the same in both.
+//! The text of a template: the encoded series of a chunk, with placeholders for the bytes that are filled in
+//! later. The versions encode labels differently, but encode samples identically.
 
 use hashbrown::HashMap;
 use model::{Chunk, SeriesRef};
@@ -12,11 +12,11 @@ use super::template::Stamps;
 use super::value::Hole;
 use super::wire::{self, STAMP, v2};
 
-/// Longer texts get no template: compressing one takes sixteen times its size. 2 KiB for each of 512 series;
-/// labels of such length don't come by the thousand, and a template would hardly be smaller than they are.
+/// The maximum text size for a template, which allows 2 KiB for each of 512 series. Compression needs sixteen
+/// times the text's size. Longer labels are rare, and a template would barely shrink them.
 const MAX_TEXT: usize = 1 << 20;
 
-/// The value of a row: which bytes are open, and the others.
+/// The value of a row, with its open and fixed bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RowValue {
     pub hole: Hole,
@@ -29,7 +29,7 @@ pub(super) struct RowValue {
 #[derive(Debug)]
 pub(super) struct Unfit;
 
-/// See the module.
+/// The text of a template under construction.
 pub(super) struct Text<'a> {
     outgoing: &'a Outgoing,
     stamps: Stamps,
@@ -43,22 +43,22 @@ enum Names<'a> {
     Places(Places<'a>),
 }
 
-/// The strings of a text of version 2, numbered as they come.
+/// The strings of a version 2 text, numbered in order of first use.
 struct Places<'a> {
     chunk: &'a Chunk,
     in_chunk: HashMap<&'a str, u16>,
     numbers: HashMap<Box<str>, u16>,
     strings: Strings,
-    /// Those of one series.
+    /// The string numbers of the current series.
     refs: Vec<u16>,
 }
 
-/// Where the strings of a template are: with the chunk if it has them, else here.
+/// The strings of a template. They reference the chunk where possible, and are owned otherwise.
 #[derive(Clone, Default)]
 pub(super) struct Strings {
     sources: Vec<Source>,
     own: Vec<Box<str>>,
-    /// Bytes that they take in a request's table at most.
+    /// An upper bound of their size in a request's symbol table.
     pub bytes: usize,
 }
 
@@ -79,7 +79,7 @@ impl<'a> Text<'a> {
         Self { outgoing, stamps, symbols: Vec::new(), names }
     }
 
-    /// Appends a series; gives the place of its value, none if the series is not sent.
+    /// Appends a series. Returns the offset of its value, or `None` if the series is dropped.
     pub fn push(&mut self, series: SeriesRef<'a>, value: RowValue) -> Result<Option<usize>, Unfit> {
         let start = v2::start(value.created.filter(|_| matches!(self.names, Names::Places(_))));
         let sample = wire::SAMPLE_FIXED + STAMP + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
@@ -141,7 +141,7 @@ impl<'a> Places<'a> {
         if self.numbers.len() < MAX_TEMPLATE_PLACES { Ok(sent) } else { Err(Unfit) }
     }
 
-    /// What is known of the series' family, encoded.
+    /// Encodes the metadata of the series' family.
     fn metadata(&mut self, series: SeriesRef<'_>) -> Result<Vec<Symbol>, Unfit> {
         let Some(metadata) = series.metadata() else { return Ok(Vec::new()) };
         let family = self
@@ -167,12 +167,12 @@ impl<'a> Places<'a> {
         Ok(field)
     }
 
-    /// The number of a string, which is at `source` or has to be kept.
+    /// Returns the number of a string. A new string references `source`, or is copied if there is none.
     fn number(&mut self, text: &str, source: Option<Source>) -> u16 {
         if let Some(&number) = self.numbers.get(text) {
             return number;
         }
-        // More than there can be are noticed after each series, whose strings fit into sixteen bits.
+        // The limit is checked after each series, and the strings of one series fit into sixteen bits.
         let number = self.numbers.len() as u16;
         self.numbers.insert(text.into(), number);
         self.strings.push(text, source);
@@ -190,7 +190,7 @@ impl Strings {
         self.bytes += 1 + wire::varint_len(text.len() as u64) + text.len();
     }
 
-    /// All texts in the order of their numbers. `chunk` is the one that they were read from.
+    /// Returns the strings in number order. `chunk` must be the chunk that they came from.
     pub fn texts<'a>(&'a self, chunk: &'a Chunk) -> impl ExactSizeIterator<Item = &'a str> {
         self.sources.iter().map(|source| match *source {
             Source::Symbol(symbol) => chunk.symbol(symbol),
@@ -200,26 +200,26 @@ impl Strings {
         })
     }
 
-    /// How many there are.
+    /// Returns the number of strings.
     pub fn len(&self) -> usize {
         self.sources.len()
     }
 
-    /// Gives back room that was kept for more.
+    /// Releases spare capacity.
     pub fn shrink(mut self) -> Self {
         self.sources.shrink_to_fit();
         self.own.shrink_to_fit();
         self
     }
 
-    /// Bytes of heap.
+    /// Returns the heap size in bytes.
     pub fn heap_bytes(&self) -> usize {
         let own: usize = self.own.iter().map(|text| size_of::<Box<str>>() + text.len()).sum();
         size_of_val(&*self.sources) + own
     }
 }
 
-/// Appends a sample with holes for what changes; gives the place of its value.
+/// Appends a sample with holes for the changing bytes, and returns the offset of its value.
 fn put_sample(
     text: &mut Vec<Symbol>,
     len: usize,

@@ -1,9 +1,9 @@
-//! What is known of a row's values: which of their eight bytes change from send to send. Those are left open
-//! in a template (a hole); the others are part of its text and compressed with it. Half of what hosts expose
-//! never changes, and whole numbers end in zero bytes.
+//! Tracks which of a value's eight bytes change between sends. Those bytes form a hole in the template, and
+//! the others are compressed with its text. Half of a host's values never change, and integers end in zero
+//! bytes.
 
-/// The bytes of a value (little-endian, so 0 is the lowest) that may change: from `first` up to `end`, or
-/// none. Below, all bytes are zero; above, at most the [`TOP`] is fixed: more would seldom last.
+/// The little-endian byte range `first..end` of a value that may change. It can be empty. All lower bytes are
+/// zero. Above the range, at most the [`TOP`] byte is fixed, because other bytes rarely stay constant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Hole {
     first: u8,
@@ -11,24 +11,24 @@ pub(super) struct Hole {
 }
 
 const BYTES: u8 = size_of::<f64>() as u8;
-/// Sign and most of the exponent: what stays the same while a value grows. The byte below has the first bits
-/// of the fraction, which a counter changes once in some thousand scrapes: too often among hundreds of
-/// counters.
+/// The number of high bytes that may be fixed. The top byte holds the sign and most of the exponent, which
+/// are stable while a value grows. The next byte holds the first fraction bits, which a counter changes every
+/// few thousand scrapes. That is too often in a chunk with hundreds of counters.
 const TOP: u8 = 1;
 
-/// A value that ends in at least so many zero bits more than was seen is rare enough.
+/// The margin in bits below the lowest observed set bit. Values rarely exceed it.
 const LOW_BITS: u32 = 3;
 
 impl Hole {
     /// The whole value.
     #[cfg(test)]
     pub const FULL: Self = Self { first: 0, end: BYTES };
-    /// Nothing: the value is constant.
+    /// An empty hole, for a constant value.
     pub const NONE: Self = Self { first: BYTES, end: BYTES };
 
-    /// The hole for a value that is `bits` now and differed by `difference` (the exclusive or) before. It is
-    /// larger than what changed by up to a byte at both ends: counters carry, and the last digits of a whole
-    /// number are zero now and then.
+    /// Returns the hole for a value `bits` whose XOR with the previous value is `difference`. The hole has a
+    /// margin of up to a byte at each end, because counters carry and the low bits of an integer are
+    /// sometimes zero.
     pub fn covering(bits: u64, difference: u64) -> Self {
         if difference == 0 {
             return Self::NONE;
@@ -38,7 +38,7 @@ impl Hole {
         Self { first: (lowest.saturating_sub(LOW_BITS) / 8) as u8, end: (end + 1).clamp(BYTES - TOP, BYTES) }
     }
 
-    /// The smallest hole that holds both, for a value that is `bits` now.
+    /// Returns the smallest hole that covers both.
     pub fn with(self, other: Self) -> Self {
         match (self.is_none(), other.is_none()) {
             (true, _) => other,
@@ -47,10 +47,10 @@ impl Hole {
         }
     }
 
-    /// Numbers of holes are below this.
+    /// The exclusive upper bound of hole numbers.
     pub const NUMBERS: usize = 16;
 
-    /// A number for what is open; not for [`Hole::NONE`].
+    /// Encodes the hole as a number. Not valid for [`Hole::NONE`].
     pub fn number(self) -> u8 {
         self.first * (TOP + 1) + self.end - (BYTES - TOP)
     }
@@ -62,12 +62,12 @@ impl Hole {
         if first < end { Self { first, end } } else { Self::NONE }
     }
 
-    /// Whether nothing is open.
+    /// Returns whether the hole is empty.
     pub fn is_none(self) -> bool {
         self.first == BYTES
     }
 
-    /// How many bytes are open.
+    /// Returns the number of open bytes.
     pub fn len(self) -> usize {
         usize::from(self.end - self.first)
     }

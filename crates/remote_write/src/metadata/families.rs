@@ -1,5 +1,5 @@
-//! The families that an endpoint's series belong to, as chunks bring them: those of scraped targets for as
-//! long as their chunks live, those of pushed series until they were sent.
+//! Tracks the metric families of an endpoint's series. Families of scraped targets are kept while their
+//! chunks exist, and families of pushed series until they have been sent.
 
 use std::sync::{Arc, Weak};
 
@@ -7,15 +7,15 @@ use hashbrown::{HashMap, HashSet};
 use model::{Chunk, Layout, Metadata};
 use parking_lot::Mutex;
 
-/// Families that are sent at most, and bytes of their texts: far more than a cluster has whose targets are
-/// alike. What is beyond is counted.
+/// The maximum number of families to send, far above the needs of a cluster with similar targets. Further
+/// families are counted as dropped.
 const MAX_FAMILIES: usize = 100_000;
-/// See [`MAX_FAMILIES`].
+/// The maximum total size of their strings. See [`MAX_FAMILIES`].
 const MAX_BYTES: usize = 32 << 20;
-/// The table of chunks is not swept for less than this.
+/// The minimum number of chunks before the table is swept.
 const MIN_SWEEP: usize = 1024;
 
-/// See the module.
+/// The known families of an endpoint.
 #[derive(Default)]
 pub(crate) struct Families {
     table: Mutex<Table>,
@@ -25,11 +25,11 @@ pub(crate) struct Families {
 struct Table {
     chunks: HashMap<u64, Weak<Chunk>>,
     sweep_at: usize,
-    /// What came since the last look, whether or not its chunk still lives.
+    /// The families seen since the last collection, even if their chunks were dropped.
     recent: Collected,
 }
 
-/// Families without a double, up to the limits.
+/// A set of distinct families, bounded by the limits.
 #[derive(Default)]
 struct Collected {
     families: HashSet<Arc<Metadata>>,
@@ -38,7 +38,7 @@ struct Collected {
 }
 
 impl Families {
-    /// Notes the families of a layout. Chunks that are known already cost a look-up each.
+    /// Records the families of a layout. A known chunk costs one lookup.
     pub fn note(&self, layout: &Layout) {
         let mut table = self.table.lock();
         for chunk in layout.chunks().iter().filter(|chunk| !chunk.families().is_empty()) {
@@ -46,7 +46,7 @@ impl Families {
         }
     }
 
-    /// All families that are known, and how many more there were than the limits allow.
+    /// Returns all known families, and the number dropped because of the limits.
     pub fn collect(&self) -> (Vec<Arc<Metadata>>, usize) {
         let mut table = self.table.lock();
         table.sweep();

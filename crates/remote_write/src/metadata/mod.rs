@@ -1,7 +1,8 @@
-//! What targets say about metric families, sent from time to time beside remote write 1.0, whose series can't
-//! carry it. As in Prometheus: every interval all that is known, in requests of bounded size, one after the
-//! other, sent again until the receiver has judged them. With 2.0 metadata goes with each series, and this
-//! sends nothing.
+//! Sends metric metadata periodically for remote write 1.0, whose series cannot carry it.
+//!
+//! As in Prometheus, all known metadata is sent every interval in sequential requests of bounded size. Each
+//! is retried until the receiver accepts or rejects it. In 2.0 each series carries its metadata, so this
+//! module sends nothing.
 
 mod families;
 
@@ -21,7 +22,7 @@ use crate::negotiation::Compression;
 use crate::send;
 use crate::sender::Sender;
 
-/// Sends what is known every interval; never ends.
+/// Sends all known metadata every interval. Never returns.
 pub(crate) async fn run(sender: Arc<Sender>, config: MetadataConfig) {
     let mut ticks = interval_at(Instant::now() + config.interval, config.interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -29,7 +30,7 @@ pub(crate) async fn run(sender: Arc<Sender>, config: MetadataConfig) {
         ticks.tick().await;
         let (families, dropped) = sender.families.collect();
         sender.reporter.metrics.metadata_dropped.inc_by(dropped as u64);
-        // In order; what is too large is halved.
+        // Parts are sent in order, and a part that is too large is halved.
         let mut parts: Vec<&[Arc<Metadata>]> = families.chunks(config.max_per_send).rev().collect();
         while let Some(part) = parts.pop() {
             if !send(&sender, part).await {
@@ -40,7 +41,7 @@ pub(crate) async fn run(sender: Arc<Sender>, config: MetadataConfig) {
     }
 }
 
-/// Sends one request until the receiver has judged it. False if it is too large and can be divided.
+/// Sends one request, with retries. Returns false if it is too large and can be split.
 async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
     let Sender { config, reporter, negotiation, .. } = sender;
     let metrics = &reporter.metrics;
@@ -49,7 +50,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
     loop {
         let (dialect, _) = negotiation.current(Instant::now());
         if dialect.message != Message::V1 {
-            return true; // it goes with the series now
+            return true; // the series carry the metadata now
         }
         let body = body(families, dialect.compression);
         let mut headers = send::headers(&config.user_agent, dialect);
@@ -77,7 +78,7 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>]) -> bool {
     }
 }
 
-/// Gives a request up.
+/// Counts and logs a dropped request.
 fn failed(sender: &Sender, families: &[Arc<Metadata>], message: &str) -> bool {
     sender.reporter.metrics.metadata_failed.inc_by(families.len() as u64);
     sender.reporter.metadata_failed(message, false);
@@ -94,7 +95,7 @@ async fn attempt(
 }
 
 fn body(families: &[Arc<Metadata>], compression: Compression) -> Bytes {
-    let mut scratch = Scratch::default(); // once a minute: nothing to keep
+    let mut scratch = Scratch::default(); // used too rarely to keep
     let body = metadata_request(families, &mut scratch);
     match compression {
         Compression::Snappy => body,

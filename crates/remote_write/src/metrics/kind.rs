@@ -1,18 +1,17 @@
-//! The metrics that samples, histograms and exemplars each have, under names that differ in the kind alone.
+//! The metrics that exist for each of samples, histograms and exemplars. Their names differ only in the kind.
 
 use prometheus::core::Collector;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts};
 
 use super::LABELS;
 
-/// Why something is dropped before it is sent (label `reason` of `…_dropped_total`). The first three are
-/// Prometheus'.
+/// The values of the `reason` label of `…_dropped_total`. The first three are from Prometheus.
 const REASONS: [&str; 5] = ["dropped_series", "too_old", UNSUPPORTED, DISK_FULL, CORRUPT];
 /// A histogram with custom buckets, which 1.0 can't carry.
 pub(super) const UNSUPPORTED: &str = "nhcb_in_rw1_not_supported";
-/// It was the oldest on a disk that was full.
+/// The oldest data, dropped from a full disk.
 pub(super) const DISK_FULL: &str = "disk_full";
-/// It could not be read back from the disk.
+/// Data that could not be read from disk.
 pub(super) const CORRUPT: &str = "corrupt";
 
 /// The families of one kind.
@@ -29,13 +28,13 @@ pub(super) struct KindFamilies {
 /// An endpoint's values of one kind.
 #[derive(Clone)]
 pub(crate) struct KindMetrics {
-    /// What came in; all endpoints together.
+    /// The received items, summed over all endpoints.
     pub came: IntCounter,
-    /// What was sent, each time that it was.
+    /// The sent items, counted for each attempt.
     pub total: IntCounter,
-    /// What the receiver will never take.
+    /// The permanently failed items.
     pub failed: IntCounter,
-    /// What was to be sent again.
+    /// The retried items.
     pub retried: IntCounter,
     pub dropped_series: IntCounter,
     pub too_old: IntCounter,
@@ -43,7 +42,7 @@ pub(crate) struct KindMetrics {
 }
 
 impl KindFamilies {
-    /// Families for `kind` (the plural that names have).
+    /// Creates the families for `kind`, the plural noun in the metric names.
     pub fn new(kind: &str) -> prometheus::Result<Self> {
         let opts = |what: &str, help: &str| {
             Opts::new(format!("prometheus_remote_storage_{kind}_{what}"), help.replace("{}", kind))
@@ -87,14 +86,14 @@ impl KindFamilies {
         }
     }
 
-    /// What an endpoint drops for one reason.
+    /// Returns an endpoint's drop counter for one reason.
     pub fn dropped(&self, [name, url]: [&str; 2], reason: &str) -> IntCounter {
         self.dropped.with_label_values(&[name, url, reason])
     }
 
-    /// Takes an endpoint's values out.
+    /// Removes an endpoint's series.
     pub fn remove(&self, [name, url]: [&str; 2]) {
-        // An error says that there was no such child, which is what is wanted.
+        // An error means that the series does not exist, which is the goal.
         [&self.total, &self.failed, &self.retried]
             .into_iter()
             .for_each(|family| drop(family.remove_label_values(&[name, url])));

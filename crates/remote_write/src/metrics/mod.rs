@@ -1,6 +1,8 @@
-//! What an endpoint counts, under Prometheus' names where it has one (`storage/remote/queue_manager.go`),
-//! else as `collector_remote_write_*`. Families are registered once per registry; an endpoint's values live
-//! as long as it does, and one of the same name and URL goes on from them.
+//! The metrics of an endpoint. They use Prometheus' names where those exist
+//! (`storage/remote/queue_manager.go`), and `collector_remote_write_*` otherwise.
+//!
+//! Families are registered once per registry. An endpoint's series exist while it runs, and a replacement
+//! with the same name and URL continues from their values.
 
 mod kind;
 
@@ -25,8 +27,8 @@ const LABELS: [&str; 2] = ["remote_name", "url"];
 const BUCKETS: [f64; 15] =
     [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 60.0, 120.0, 300.0];
 
-/// For so long the values of an endpoint that has ended are kept. A successor starts within a few seconds;
-/// old values that came back later would look like an increase.
+/// How long the values of a stopped endpoint are kept. A replacement starts within seconds, and restoring
+/// values later would look like an increase.
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
 /// The metric families, registered.
@@ -40,11 +42,12 @@ pub struct Metrics {
     highest: Gauge,
     gauges: [IntGaugeVec; GAUGES.len()],
     counters: [IntCounterVec; COUNTERS.len()],
-    /// With the time of each end.
+    /// The values of stopped endpoints, with the time at which each stopped.
     ended: Arc<Mutex<Vec<(Instant, Lasting)>>>,
 }
 
-/// What an endpoint leaves to its successor. A new secret starts it anew, while Prometheus' counters go on.
+/// The values that an endpoint passes to its replacement. A changed secret restarts the endpoint, but the
+/// counters must continue, as in Prometheus.
 struct Lasting {
     labels: [Box<str>; 2],
     counters: Vec<IntCounter>,
@@ -161,7 +164,7 @@ const COUNTERS: [(&str, &str); 22] = [
 /// The values of one endpoint. Dropping the last clone does not unregister them; [`EndpointMetrics::remove`]
 /// does.
 #[derive(Clone)]
-#[allow(missing_docs)] // the families say it
+#[allow(missing_docs)] // see the help texts of the families
 pub(crate) struct EndpointMetrics {
     families: Metrics,
     labels: [Box<str>; 2],
@@ -256,7 +259,7 @@ impl Metrics {
         [&self.samples, &self.histograms, &self.exemplars]
     }
 
-    /// The values of an endpoint, all at zero at first so that they are seen before anything happens.
+    /// Creates the series of an endpoint, so that they are exposed as zero from the start.
     pub(crate) fn endpoint(&self, name: &str, url: &str) -> EndpointMetrics {
         let with = [name, url];
         let [
@@ -338,7 +341,7 @@ impl Metrics {
 }
 
 impl EndpointMetrics {
-    /// What the queue counts, of what `content` is sent of.
+    /// Returns the handles for the queue. Pending counts include only the kinds enabled in `content`.
     pub fn counters(&self, content: Content) -> Counters<Tally> {
         let all = self.clone();
         Counters {
@@ -379,7 +382,7 @@ impl EndpointMetrics {
         Lasting { labels: self.labels.clone(), counters, times }
     }
 
-    /// Goes on from the values of the endpoint that had this name and URL just now, if there was one.
+    /// Continues from the values of a recently stopped endpoint with the same name and URL, if any.
     pub fn resume(&self) {
         let mut ended = self.families.ended.lock();
         ended.retain(|(when, _)| when.elapsed() < KEPT_FOR);
@@ -390,13 +393,13 @@ impl EndpointMetrics {
         own.times.iter().zip(&before.times).for_each(|(own, before)| own.set(before.get()));
     }
 
-    /// Takes the endpoint's values out of the families, so that nothing of an endpoint that is gone is shown.
+    /// Removes the endpoint's series, so that a stopped endpoint is no longer exposed.
     pub fn remove(&self) {
         let with = [&*self.labels[0], &*self.labels[1]];
         let families = &self.families;
         let lasting = self.lasting();
         families.ended.lock().push((Instant::now(), lasting));
-        // An error says that there was no such child, which is what is wanted.
+        // An error means that the series does not exist, which is the goal.
         families.counters.iter().for_each(|family| drop(family.remove_label_values(&with)));
         families.gauges.iter().for_each(|family| drop(family.remove_label_values(&with)));
         families.times.iter().for_each(|family| drop(family.remove_label_values(&with)));
@@ -408,7 +411,7 @@ impl EndpointMetrics {
     pub fn raise(gauge: &Gauge, milliseconds: i64) {
         let seconds = (milliseconds / 1000) as f64;
         if milliseconds > 0 && seconds > gauge.get() {
-            gauge.set(seconds); // two writers may race by one value; the next sample mends it
+            gauge.set(seconds); // writers may race; the next sample corrects it
         }
     }
 
@@ -419,14 +422,14 @@ impl EndpointMetrics {
         counter(&self.exemplars).inc_by(tally.exemplars as u64);
     }
 
-    /// Shows what waits.
+    /// Sets the pending gauges.
     pub fn pending(&self, tally: Tally) {
         self.samples.pending.set(tally.samples as i64);
         self.histograms.pending.set(tally.histograms as i64);
         self.exemplars.pending.set(tally.exemplars as i64);
     }
 
-    /// Counts what was left out of a request that is done with.
+    /// Counts the data that was omitted from a completed request.
     pub fn left_out(&self, counted: &Counted) {
         self.count(counted.dropped, |kind| &kind.dropped_series);
         self.count(counted.too_old, |kind| &kind.too_old);

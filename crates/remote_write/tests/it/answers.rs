@@ -1,5 +1,5 @@
-//! What becomes of samples after each kind of answer: they leave the queue only if the receiver has judged
-//! them.
+//! Tests the handling of each kind of response. Samples leave the queue only if the receiver accepted or
+//! rejected them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,9 +32,9 @@ async fn answers_that_do_not_judge_the_samples_keep_them_until_one_does() {
         let told = delivery.status().retrying.unwrap().message;
         assert!(told.starts_with(&format!("status {status}: ")), "{told}");
         assert_eq!(metric(&registry, FAILED, ""), 0.0, "{status}");
-        let before = receiver.samples().len(); // what a page of status 200 was given is not counted
+        let before = receiver.samples().len(); // ignore samples sent to the web page
         receiver.otherwise(Answer::Status(200));
-        // It is tried again by then. One that is known to be down is not waited for at the end.
+        // Wait for the retry, because shutdown does not wait for a receiver that is known to be down.
         sleep(60 * SECOND).await;
         assert_eq!(delivery.shutdown(60 * SECOND).await, Drained::default());
         let mut arrived = receiver.samples().split_off(before);
@@ -47,7 +47,7 @@ async fn answers_that_do_not_judge_the_samples_keep_them_until_one_does() {
     }
 }
 
-/// Series whose labels can't be compressed, each with so many bytes of them.
+/// Builds series with incompressible labels of the given sizes.
 fn layout(bytes: &[usize]) -> Arc<Layout> {
     let mut builder = LayoutBuilder::default();
     for (i, bytes) in bytes.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! An endpoint that ends for good while its receiver takes nothing: other endpoints deliver what it had, once
-//! and in order.
+//! Tests that other endpoints deliver the backlog of an endpoint that stops during an outage, once and in
+//! order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -26,7 +26,7 @@ fn down() -> Receiver {
     receiver
 }
 
-/// An endpoint that took these scrapes of `targets` and could send none.
+/// Returns the backlog of an endpoint that accepted these scrapes of `targets` and sent none.
 async fn left_behind(directory: &Path, targets: &[&Target], scrapes: std::ops::Range<i64>) -> Backlog {
     let (delivery, _) = start(with_disk(directory, |_| {}), &down());
     take(&delivery, targets, scrapes).await;
@@ -40,7 +40,7 @@ async fn take(delivery: &Delivery, targets: &[&Target], scrapes: std::ops::Range
     }
 }
 
-/// Every series of `receiver` got these scrapes, in order.
+/// Asserts that `receiver` got these scrapes of every series, in order.
 fn assert_scrapes(receiver: &Receiver, series: usize, scrapes: impl IntoIterator<Item = i64>) {
     let expected: Vec<i64> = scrapes.into_iter().map(|scrape| NOW + scrape).collect();
     let by_series = receiver.by_series();
@@ -48,13 +48,13 @@ fn assert_scrapes(receiver: &Receiver, series: usize, scrapes: impl IntoIterator
     by_series.iter().for_each(|(series, timestamps)| assert_eq!(timestamps, &expected, "{series}"));
 }
 
-/// Nodes by name; a source goes to the one that its number counts to among those that are left.
+/// A mock cluster that assigns each source to one of the remaining nodes by its ID.
 #[derive(Default)]
 struct FakeCluster {
     nodes: BTreeMap<Arc<str>, Node>,
-    /// Frames that came, by node.
+    /// The received frames, by node.
     frames: Mutex<Vec<(Arc<str>, Bytes)>>,
-    /// So many answers get lost.
+    /// The number of responses to drop.
     lost_answers: Mutex<usize>,
 }
 
@@ -204,8 +204,8 @@ async fn a_successor_without_room_is_waited_for() {
 async fn what_was_held_back_goes_along_and_before_what_the_next_one_holds_back() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let target = Target::new(1, 50);
-    // The first has the scrapes 0 to 2, hands over and leaves; the second has scraped 3 to 5 by then, and
-    // leaves as well.
+    // The first node has scrapes 0 to 2, hands over and leaves. The second has scraped 3 to 5 by then, and
+    // also leaves.
     let (a, _) = start(with_disk(first.path(), |_| {}), &down());
     take(&a, &[&target], 0..3).await;
     let (b, _) = start(with_disk(second.path(), |_| {}), &down());

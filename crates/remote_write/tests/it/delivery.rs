@@ -1,4 +1,4 @@
-//! An endpoint in memory against a receiver that answers by script, in tokio's simulated time.
+//! Tests an in-memory endpoint against a scripted receiver, in tokio's simulated time.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -156,8 +156,8 @@ async fn a_rejected_request_is_dropped_alone() {
     }
     let expected: Vec<_> = [0, 2].into_iter().flat_map(|scrape| target.samples(scrape)).collect();
     assert_eq!(receiver.requests(3).await.len(), 3);
-    // The first request has 1 536 samples, for it is made of whole chunks of 512: compare what was rejected
-    // instead.
+    // The first request has 1,536 samples, because it consists of whole chunks of 512. Compare with the
+    // rejected request instead.
     let rejected = decode(&receiver.got()[1].body);
     let mut taken = receiver.taken(6000 - rejected.len()).await;
     taken.extend(rejected.iter().cloned());
@@ -232,7 +232,7 @@ async fn shards_grow_when_the_receiver_is_slow_and_order_is_kept() {
     receiver.otherwise(Answer::Slow(Duration::from_millis(500)));
     let (delivery, registry) = start(config(|config| config.queue.max_samples_per_send = 100), &receiver);
     let targets: Vec<Target> = (0..30).map(|source| Target::new(source * 7919, 50)).collect();
-    // 1 500 samples a second come; a shard sends 200 a second.
+    // The input is 1,500 samples per second, and a shard sends 200 per second.
     for scrape in 0..60 {
         for target in &targets {
             delivery.consumer().consume(target.batch(scrape));
@@ -260,7 +260,7 @@ async fn a_full_queue_drops_and_counts_and_recovers() {
     let (delivery, registry) = start(small, &receiver);
     let target = Target::new(1, 1000);
     let consumer = delivery.consumer();
-    // 8 KB each. Who can wait is asked to from four fifths on, who can't is dropped at the limit.
+    // Each batch has 8 KB. Backpressure starts at 80% of the limit, and batches are dropped at the limit.
     (0..10).for_each(|scrape| consumer.consume(target.batch(scrape)));
     assert_eq!(consumer.room(()), Room::Full);
     (10..14).for_each(|scrape| consumer.consume(target.batch(scrape)));

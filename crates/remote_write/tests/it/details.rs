@@ -1,5 +1,4 @@
-//! Histograms and exemplars on their way through an endpoint: counted by kind, kept on disk, sent again as
-//! they were.
+//! Tests that histograms and exemplars are counted by kind, stored on disk and retried unchanged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +33,7 @@ fn batch(target: &Target, scrape: i64) -> Batch {
     })
 }
 
-/// What a receiver took: samples, histograms, exemplars.
+/// Returns the numbers of samples, histograms and exemplars that a receiver accepted.
 fn taken(receiver: &Receiver) -> [usize; 3] {
     let got = receiver.got();
     let series = got.iter().filter(|got| got.status == 200).flat_map(|got| message(&got.body).timeseries);
@@ -77,7 +76,7 @@ async fn what_is_not_to_be_sent_is_neither_sent_nor_counted() {
     assert_eq!(by_kind(&registry, "in_total"), [8.0, 0.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [8.0, 0.0, 3.0]);
     assert_eq!(delivery.shutdown(SECOND).await, Drained::default());
-    // The exemplar of a histogram stays with it: receivers refuse those of series that they don't have.
+    // A histogram's exemplar is dropped with it, because receivers reject exemplars of unknown series.
     assert_eq!(taken(&receiver), [8, 0, 2]);
 }
 

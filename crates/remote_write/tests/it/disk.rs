@@ -1,5 +1,5 @@
-//! An endpoint with a disk: what a slow, absent or returning receiver, restarts, damage and a full disk do to
-//! samples.
+//! Tests the disk queue with slow, unavailable and recovering receivers, restarts, corruption and a full
+//! disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,8 +18,7 @@ const SPILLED: &str = "collector_remote_write_spilled_samples_total";
 const REPLAYED: &str = "collector_remote_write_replayed_samples_total";
 const PENDING: &str = "prometheus_remote_storage_samples_pending";
 
-/// Memory for about eight batches of 1 000 samples on their way, and as much again seven times for a disk
-/// that fails.
+/// Limits memory to about eight outgoing batches of 1,000 samples, plus seven times that for disk failures.
 fn little_memory(config: &mut Config) {
     (config.queue.capacity, config.queue.max_shards) = (1000, 1);
     config.buffer.memory_bytes = 8 * 8 * 8400;
@@ -39,7 +38,7 @@ fn down() -> Receiver {
     receiver
 }
 
-/// Every series of `receiver` got these scrapes, in order.
+/// Asserts that `receiver` got these scrapes of every series, in order.
 fn assert_scrapes(receiver: &Receiver, series: usize, scrapes: impl IntoIterator<Item = i64>) {
     let expected: Vec<i64> = scrapes.into_iter().map(|scrape| NOW + scrape).collect();
     let by_series = receiver.by_series();
@@ -126,7 +125,7 @@ async fn a_crash_costs_at_most_what_came_in_the_last_half_second() {
         sleep(Duration::from_millis(240)).await;
     }
     drop(delivery);
-    tokio::task::yield_now().await; // lets the task that wrote to disk go
+    tokio::task::yield_now().await; // lets the spool task exit
     let receiver = Receiver::default();
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     assert_eq!(delivery.shutdown(10 * SECOND).await.lost, 0);
@@ -151,7 +150,7 @@ async fn what_was_acknowledged_before_a_restart_is_not_sent_again() {
     let (delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
     assert_eq!(delivery.shutdown(10 * SECOND).await, Drained::default());
     let mut timestamps: Vec<Vec<i64>> = receiver.by_series().into_values().collect();
-    timestamps.iter_mut().for_each(Vec::dedup); // a batch that was sent in part is sent again as a whole
+    timestamps.iter_mut().for_each(Vec::dedup); // partly sent batches repeat in full
     assert!(timestamps.iter().all(|all| all == &(0..6).map(|scrape| NOW + scrape).collect::<Vec<_>>()));
     let samples = receiver.samples().len();
     assert!((6000..=7000).contains(&samples), "{samples}");
@@ -219,7 +218,7 @@ fn small_disk(directory: &Path) -> Config {
     })
 }
 
-/// A scrape that takes eight bytes a sample.
+/// Returns an incompressible scrape, at eight bytes per sample.
 fn hard_to_pack(target: &Target, scrape: i64) -> Batch {
     let mut batch = target.batch(scrape);
     let bits = |i: u64| (i + 1).wrapping_mul(scrape as u64 + 7).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 2;
@@ -285,7 +284,7 @@ async fn a_disk_that_fails_is_an_alarm_and_memory_serves_until_it_heals() {
     let target = Target::new(1, 1000);
     let (delivery, registry) = start(with_disk(directory.path(), little_memory), &receiver);
     let obstacle = directory.path().join("endpoint").join(format!("{:020}-{:020}.v1", 0, 0));
-    fs::create_dir(&obstacle).unwrap(); // where the first segment's file would be
+    fs::create_dir(&obstacle).unwrap(); // blocks the first segment's path
     for scrape in 0..20 {
         consume(&delivery, target.batch(scrape)).await;
         sleep(SECOND).await;

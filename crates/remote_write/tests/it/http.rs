@@ -54,7 +54,7 @@ impl Post for Http {
 
 type Arrived = Arc<Mutex<Vec<(StatusCode, HeaderMap, Bytes)>>>;
 
-/// Answers one connection's requests: every third with 503, every fifth with 400.
+/// Responds to every third request with 503, and to every fifth with 400.
 async fn answer(
     request: Request<Incoming>,
     arrived: Arrived,
@@ -73,7 +73,7 @@ async fn answer(
     Ok(response)
 }
 
-/// A receiver on a port that the system gives.
+/// Starts a receiver on an ephemeral port.
 async fn serve(arrived: Arrived) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();

@@ -1,4 +1,4 @@
-//! Metadata beside remote write 1.0.
+//! Tests metadata requests in remote write 1.0.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,7 @@ fn batch(layout: &Arc<Layout>, scrape: i64) -> Batch {
     Batch::new(1, layout.clone(), NOW + scrape, vec![1.0; layout.len()])
 }
 
-/// Requests with metadata: when they came, and for which families.
+/// Returns the arrival time and the families of each metadata request.
 fn metadata(receiver: &Receiver) -> Vec<(Instant, Vec<String>)> {
     let got = receiver.got();
     let all = got.iter().filter(|got| !got.is_v2()).map(|got| (got.at, got.message().metadata));

@@ -21,7 +21,7 @@ fn v2() -> Config {
     config(speaking(Message::V2, Compression::Snappy))
 }
 
-/// What each request was made of.
+/// Returns the encoding of each request.
 fn dialects(got: &[Got]) -> Vec<&'static str> {
     let dialect = |got: &Got| match (got.is_v2(), got.header("content-encoding")) {
         (true, "snappy") => "2.0",
@@ -113,7 +113,7 @@ async fn what_headers_of_2_0_say_with_1_0_means_nothing() {
 async fn success_that_does_not_say_what_was_written_leads_to_1_0() {
     let receiver = Receiver::default();
     let target = Target::new(1, 100);
-    receiver.otherwise(Answer::Status(204)); // as a receiver that reads 2.0 as an empty request of 1.0
+    receiver.otherwise(Answer::Status(204)); // as if 2.0 were decoded as empty 1.0
     let (delivery, _) = start(v2(), &receiver);
     delivery.consumer().consume(target.batch(0));
     delivery.flush();
@@ -255,7 +255,7 @@ async fn of_2_0_with_zstd_only_what_is_not_understood_is_given_up() {
     for (answer, expected) in [
         (Answer::Taken, &["2.0 zstd", "2.0 zstd"][..]),
         (Answer::OnlySnappy, &["2.0 zstd", "2.0", "2.0"]),
-        (Answer::Status(200), &["2.0 zstd", "1.0 zstd", "1.0 zstd"]), // knows zstd, takes 2.0 for an empty request
+        (Answer::Status(200), &["2.0 zstd", "1.0 zstd", "1.0 zstd"]), // 2.0 decodes as empty
         (Answer::OnlyV1, &["2.0 zstd", "2.0", "1.0 zstd", "1.0 zstd"]),
     ] {
         let receiver = Receiver::default();

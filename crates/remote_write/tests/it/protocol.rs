@@ -1,5 +1,4 @@
-//! What the specifications of remote write ask of every sender, for both versions, and the metrics that
-//! Prometheus' users look at.
+//! Tests the sender requirements of both remote write specifications, and the Prometheus-compatible metrics.
 
 use std::sync::Arc;
 use std::time::Duration;

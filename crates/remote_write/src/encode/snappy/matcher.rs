@@ -1,22 +1,22 @@
-//! Finds what a text repeats: earlier places with the same symbols, by hash chains over four of them.
+//! Finds repetitions in a text, using hash chains over four symbols.
 
 use super::{MIN_MATCH, Match, NUMBER_BYTES, Symbol, WINDOW};
 
-/// How many earlier places with the same four bytes are compared. Series repeat each other in runs, so the
-/// best one is near; more steps gain less than 1 % on node_exporter's output.
+/// The maximum number of candidates to compare. Similar series are adjacent, so the best match is close. More
+/// steps save less than 1% on node_exporter's output.
 const MAX_STEPS: usize = 12;
-/// A match that long is taken without looking further.
+/// A match of this length ends the search.
 const GOOD_MATCH: usize = 48;
-/// A copy must save this much, for it cuts a literal in two, which costs a byte.
+/// The minimum saving of a copy. A copy splits a literal, which costs a byte.
 const MIN_GAIN: isize = 2;
 const HASH_BITS: u32 = 14;
 
-/// See the module.
+/// The hash chains over one text.
 pub(super) struct Matcher<'a> {
     text: &'a [Symbol],
-    /// Last place of each hash plus one; zero is none.
+    /// The last position of each hash plus one, or zero if there is none.
     heads: Vec<u32>,
-    /// The place before with the same hash plus one, per place.
+    /// For each position, the previous position with the same hash plus one.
     chain: Vec<u32>,
 }
 
@@ -25,8 +25,8 @@ impl<'a> Matcher<'a> {
         Self { text, heads: vec![0; 1 << HASH_BITS], chain: vec![0; text.len()] }
     }
 
-    /// The slot of the four symbols at `at`; none at the end, where a hole is among them, and within a
-    /// number.
+    /// Returns the hash slot of the four symbols at `at`. Returns `None` at the end of the text, if they
+    /// include a hole, or if `at` is inside a number.
     fn slot(&self, at: usize) -> Option<usize> {
         let four: &[Symbol; MIN_MATCH] = self.text.get(at..)?.first_chunk()?;
         if four.contains(&Symbol::HOLE) || four[0].number_byte().is_some_and(|(_, byte)| byte > 0) {
@@ -38,7 +38,7 @@ impl<'a> Matcher<'a> {
         Some((key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - HASH_BITS)) as usize) // Fibonacci hashing
     }
 
-    /// Notes the place, so that it is found later.
+    /// Adds a position to the hash chains.
     pub fn insert(&mut self, at: usize) {
         if let Some(slot) = self.slot(at) {
             self.chain[at] = self.heads[slot];
@@ -46,7 +46,7 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// The earlier place that saves most, if any saves enough.
+    /// Returns the match with the largest saving, if that saving is sufficient.
     pub fn find(&self, at: usize) -> Option<Match> {
         let mut next = self.heads[self.slot(at)?];
         let mut best = Match { offset: WINDOW, len: 0 };
@@ -66,8 +66,8 @@ impl<'a> Matcher<'a> {
         (best.len >= MIN_MATCH && best.gain() >= MIN_GAIN).then_some(best)
     }
 
-    /// How many symbols are the same at both places, up to the first hole and not cutting a number; zero if
-    /// not more than `beat`.
+    /// Returns the length of the common prefix at both positions. It stops at the first hole and never splits
+    /// a number. Returns zero early if the length cannot exceed `beat`.
     fn common(&self, earlier: usize, later: usize, beat: usize) -> usize {
         if self.text.get(later + beat) != self.text.get(earlier + beat) {
             return 0;

@@ -1,10 +1,13 @@
-//! A compressor to snappy's block format for texts with holes: places whose bytes are filled in later, each
-//! time anew. It is run once per chunk of series, so it may search longer than a general compressor
-//! (`matcher`), and it keeps two rules that a general one can't: holes always end up in literals at known
-//! offsets, and nothing is ever copied from or across a hole. A text in which a byte turns out to change
-//! after all is not compressed again: `splice` opens the hole in what is there. Format:
-//! <https://github.com/google/snappy/blob/main/format_description.txt>. Only elements are written; the
-//! leading length is the caller's, so that blocks can be put end to end (copies are relative).
+//! A snappy block compressor for texts with holes, which are bytes that are filled in for each send.
+//!
+//! It runs once per chunk, so it can search longer than a general compressor (see `matcher`). It guarantees
+//! that holes are in literals at known offsets, and that no copy reads from or across a hole. If a fixed byte
+//! changes later, `splice` opens a hole without recompressing the text.
+//!
+//! The output consists of elements only. The caller writes the length prefix, so blocks can be concatenated,
+//! because copy offsets are relative.
+//!
+//! Format: <https://github.com/google/snappy/blob/main/format_description.txt>.
 
 mod matcher;
 mod splice;
@@ -14,26 +17,26 @@ mod tests;
 use matcher::Matcher;
 pub(super) use splice::{Opened, open};
 
-/// Copies with two bytes of offset reach this far back; longer ones cost five bytes and gain nothing here.
+/// The maximum offset of a copy with a two-byte offset. Larger offsets cost five bytes and gain nothing here.
 const WINDOW: usize = 65_535;
-/// Shortest text that is looked up; snappy's shortest copy that saves anything.
+/// The minimum match length. Shorter snappy copies save nothing.
 const MIN_MATCH: usize = 4;
-/// A copy takes at most this many bytes.
+/// The maximum length of a copy.
 const MAX_COPY: usize = 64;
-/// The short form of a copy: two bytes, for 4 to 11 bytes not further back than this.
+/// The length range and offset limit of the two-byte copy element.
 const SHORT_COPY: (std::ops::RangeInclusive<usize>, usize) = (4..=11, 2048);
 
-/// A byte of the text, or a place that is filled in later.
+/// A byte of the text, or a placeholder that is filled in later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Symbol(u32);
 
-/// What a [`Symbol`] is beside its number, in the bits above it.
+/// The mask of the high bits that hold the kind of a [`Symbol`].
 const KIND: u32 = 0xff00_0000;
 const STAMP: u32 = 0x0100_0000;
 const NUMBER: u32 = 0x0200_0000;
 
 impl Symbol {
-    /// A byte that differs each time and everywhere: never copied.
+    /// A byte that varies by send and by position. It is never copied.
     pub const HOLE: Self = Self(0x0300_0000);
 
     /// A byte of the text.
@@ -41,13 +44,14 @@ impl Symbol {
         Self(u32::from(byte))
     }
 
-    /// Byte `index` (below 256) of a stamp: differs each time, but is the same at every place of a text, so
-    /// it may be copied from another place with the same index.
+    /// Returns byte `index` (below 256) of the shared timestamp. It varies by send but not by position, so it
+    /// may be copied from another position with the same index.
     pub fn stamp(index: u8) -> Self {
         Self(STAMP | u32::from(index))
     }
 
-    /// The two bytes of a number that is known when the text is sent: the same wherever `of` is the same.
+    /// Returns the two bytes of a number that is filled in at send time. Equal values of `of` denote the same
+    /// number.
     pub fn number(of: u16) -> [Self; NUMBER_BYTES] {
         [0, 1].map(|byte| Self(NUMBER | u32::from(of) << 1 | byte))
     }
@@ -56,7 +60,7 @@ impl Symbol {
         self.0 & KIND
     }
 
-    /// Which byte of which number it is.
+    /// Returns the number's ID and the byte index, if this symbol is part of a number.
     fn number_byte(self) -> Option<(u16, u8)> {
         (self.kind() == NUMBER).then_some(((self.0 >> 1) as u16, (self.0 & 1) as u8))
     }
@@ -68,7 +72,7 @@ pub(super) const NUMBER_BYTES: usize = 2;
 /// A compressed text.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub(super) struct Block {
-    /// Snappy elements, zero where something is to be filled in.
+    /// Snappy elements, with zeros for the placeholders.
     pub elements: Vec<u8>,
     /// Position and length of each run of [`Symbol::HOLE`], in order.
     pub holes: Vec<(usize, usize)>,
@@ -99,7 +103,7 @@ pub(super) fn compress(text: &[Symbol]) -> Block {
     block
 }
 
-/// `len` symbols that also stand `offset` symbols before.
+/// A match of `len` symbols that also occur `offset` symbols earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Match {
     offset: usize,
@@ -107,7 +111,7 @@ struct Match {
 }
 
 impl Match {
-    /// Bytes that it saves over a literal.
+    /// Returns the bytes saved compared with a literal.
     fn gain(self) -> isize {
         self.len as isize - copy_cost(self.offset, self.len) as isize
     }

@@ -1,21 +1,22 @@
-//! Opens holes in a compressed text without compressing it again, which would cost fifty times as much. The
-//! elements are gone through, copies are cut where they give or take a byte that is open now, and all others
-//! are taken over as they are.
+//! Opens holes in a compressed text. Recompressing the text would cost fifty times as much.
+//!
+//! Copies that read or write a newly opened byte are split. All other elements are kept unchanged.
 
 use std::ops::Range;
 
 use super::{Block, Match, NUMBER_BYTES, Symbol};
 
-/// Bytes of the text that become a hole, and what they were.
+/// Bytes of the text that become a hole.
 #[derive(Clone, Debug)]
 pub(in crate::encode) struct Opened {
-    /// Where they are in the text.
+    /// The position of the bytes in the text.
     pub range: Range<usize>,
-    /// What they were, from the range's start on.
+    /// The previous contents, from the start of the range.
     pub bytes: [u8; 8],
 }
 
-/// `block` with `opened` (in order, apart from each other, none of them a stamp or a number) open.
+/// Returns `block` with holes at `opened`. The ranges must be sorted and disjoint, and must not cover stamps
+/// or numbers.
 pub(in crate::encode) fn open(block: &Block, opened: &[Opened]) -> Block {
     let mut splicer = Splicer::new(block, opened);
     let (mut from, mut at) = (0, 0);
@@ -27,14 +28,14 @@ pub(in crate::encode) fn open(block: &Block, opened: &[Opened]) -> Block {
     splicer.finish()
 }
 
-/// What is opened, so that most places are seen to be far from any of it at a glance.
+/// The opened ranges, with a coarse index that quickly rules out most positions.
 struct Openings<'a> {
     opened: &'a [Opened],
-    /// Whether anything is opened in these [`CELL`] bytes.
+    /// For each cell of [`CELL`] bytes, whether it overlaps an opened range.
     cells: Vec<bool>,
 }
 
-/// A copy, which is at most 64 bytes, touches two cells at most.
+/// The cell size. A copy has at most 64 bytes, so it overlaps at most two cells.
 const CELL: usize = 64;
 
 impl<'a> Openings<'a> {
@@ -44,7 +45,7 @@ impl<'a> Openings<'a> {
         Self { opened, cells }
     }
 
-    /// Those that have a byte in `range`, which is not empty.
+    /// Returns the opened ranges that overlap `range`, which must not be empty.
     #[inline]
     fn near(&self, range: Range<usize>) -> &'a [Opened] {
         let is_near = |cell: usize| self.cells.get(cell).is_some_and(|near| *near);
@@ -66,20 +67,20 @@ impl<'a> Openings<'a> {
 
 /// An element of a block.
 struct Element {
-    /// Where it is in the block.
+    /// The position of the element in the block.
     bytes: Range<usize>,
     kind: Kind,
 }
 
 enum Kind {
-    /// With its bytes behind the tag.
+    /// A literal, with the range of its content after the tag.
     Literal(Range<usize>),
     Copy(Match),
 }
 
 impl Element {
-    /// The element that begins at `from`; none at the end. Blocks are our own, so what can't be in one ends
-    /// it.
+    /// Reads the element at `from`, or returns `None` at the end. Blocks come from this module's compressor,
+    /// so they are not validated.
     fn read(elements: &[u8], from: usize) -> Option<Self> {
         let (&tag, rest) = elements.get(from..)?.split_first()?;
         let extra = |count: usize| {
@@ -102,7 +103,7 @@ impl Element {
         Some(Self { bytes: from..end, kind: Kind::Literal(from + header..end) })
     }
 
-    /// Bytes of text that it stands for.
+    /// Returns the uncompressed length.
     fn len(&self) -> usize {
         match &self.kind {
             Kind::Literal(content) => content.len(),
@@ -111,21 +112,21 @@ impl Element {
     }
 }
 
-/// Puts the new block together: runs of elements as they are, and between them edits. An edit takes in the
-/// literals before and after it, so that no hole is in two literals.
+/// Assembles the new block from runs of unchanged elements and edits. An edit absorbs the adjacent literals,
+/// so that no hole spans two literals.
 struct Splicer<'a> {
     old: &'a Block,
     opened: Openings<'a>,
     new: Block,
-    /// Elements that stay as they are, not taken over yet; empty during an edit.
+    /// Unchanged elements that have not been copied yet. Empty during an edit.
     kept: Range<usize>,
-    /// Where the last of them begins and what it holds, if it is a literal.
+    /// The start and content of the last kept element, if it is a literal.
     last_literal: Option<(usize, Range<usize>)>,
     editing: bool,
-    /// What the edit comes to so far: symbols, then part of a copy.
+    /// The pending output of the edit: literal symbols, followed by a partial copy.
     literal: Vec<Symbol>,
     copy: Option<Match>,
-    /// How many of the old block's holes, stamps and numbers were taken over.
+    /// The numbers of holes, stamps and numbers consumed from the old block.
     marks: (usize, usize, usize),
 }
 
@@ -147,7 +148,7 @@ impl<'a> Splicer<'a> {
         }
     }
 
-    /// Takes an element that stands for this range of the text.
+    /// Processes an element that decodes to this range of the text.
     fn take(&mut self, element: Element, text: Range<usize>) {
         let here = self.opened.near(text.clone());
         match element.kind {
@@ -184,7 +185,7 @@ impl<'a> Splicer<'a> {
         }
     }
 
-    /// Takes one byte of a copy.
+    /// Processes one byte of a copy.
     fn take_copied(&mut self, place: usize, offset: usize) {
         let is_open = |place: usize| self.opened.near(place..place + 1).first();
         let symbol = match (is_open(place), is_open(place - offset)) {
@@ -206,7 +207,7 @@ impl<'a> Splicer<'a> {
         }
     }
 
-    /// Writes the symbols and the copy behind them, if there is one; without it, more symbols may follow.
+    /// Writes the pending literal and copy. Without a pending copy, the literal stays open for more symbols.
     fn end_copy(&mut self) {
         if let Some(copy) = self.copy.take() {
             self.new.put_literal(&self.literal);
@@ -235,7 +236,7 @@ impl<'a> Splicer<'a> {
         self.editing = false;
     }
 
-    /// Takes over the elements that stay as they are.
+    /// Copies the unchanged elements to the new block.
     fn keep(&mut self) {
         let (Range { start, end }, Block { elements, holes, stamps, numbers }) =
             (self.kept.clone(), self.old);
@@ -249,7 +250,7 @@ impl<'a> Splicer<'a> {
         self.kept = end..end;
     }
 
-    /// Appends what a literal of the old block holds to the edit.
+    /// Appends the content of an old literal to the edit.
     fn lift(&mut self, content: Range<usize>) {
         let from = self.literal.len();
         let place = |at: usize| at - content.start + from;
@@ -263,7 +264,7 @@ impl<'a> Splicer<'a> {
         });
     }
 
-    /// The holes, stamps and numbers that were not taken over and lie before `end`: they are now.
+    /// Consumes the remaining holes, stamps and numbers before `end`, and returns their index ranges.
     fn marks_before(&mut self, end: usize) -> (Range<usize>, Range<usize>, Range<usize>) {
         let (holes, stamps, numbers) = self.marks;
         let count = |places: &mut dyn Iterator<Item = usize>| places.take_while(|&at| at < end).count();

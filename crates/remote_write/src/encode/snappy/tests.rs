@@ -1,10 +1,10 @@
-//! Blocks are decoded by `snap` after everything that is left open was filled in.
+//! Tests that `snap` decodes blocks correctly after their placeholders are filled in.
 
 use proptest::prelude::*;
 
 use super::*;
 
-/// What stands in byte `at` of the text when holes, stamps and numbers are filled in by these rules.
+/// Returns byte `at` of the text after the test's values for holes, stamps and numbers are filled in.
 fn filled(text: &[Symbol], at: usize) -> u8 {
     let symbol = text[at];
     match (symbol.kind(), symbol.number_byte()) {
@@ -39,7 +39,7 @@ fn hole_runs(text: &[Symbol]) -> Vec<(usize, usize)> {
     runs
 }
 
-/// Fills `block` and compares what a decoder makes of it with `text`. Gives the block's size.
+/// Fills and decodes `block`, and compares the result with `text`. Returns the block's size.
 fn check_block(text: &[Symbol], mut block: Block) -> usize {
     let runs = hole_runs(text);
     let lens = |runs: &[(usize, usize)]| runs.iter().map(|(_, len)| *len).collect::<Vec<_>>();
@@ -114,7 +114,7 @@ fn numbers_are_copied_whole_and_only_where_they_are_the_same() {
     assert!(block.numbers.iter().filter(|(_, of)| *of == 7).count() < 10, "{:?}", block.numbers);
 }
 
-/// Texts as templates have them: runs of all kinds of symbols.
+/// Generates template-like texts with runs of every kind of symbol.
 fn any_text() -> impl Strategy<Value = Vec<Symbol>> {
     prop::collection::vec((0_u16..7, 1_usize..40), 0..200).prop_map(|parts| {
         let run = |(kind, len): (u16, usize)| {
@@ -133,7 +133,7 @@ fn any_text() -> impl Strategy<Value = Vec<Symbol>> {
     })
 }
 
-/// What `open` is told of places of `text` (apart from each other), and the text with them open.
+/// Returns the argument for `open` that opens disjoint `places` of `text`, and the expected text.
 fn opened(text: &[Symbol], places: &[(usize, usize)]) -> (Vec<Opened>, Vec<Symbol>) {
     let mut all = Vec::new();
     let mut after = text.to_vec();

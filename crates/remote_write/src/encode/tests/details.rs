@@ -1,4 +1,4 @@
-//! What batches have beside values: histograms and exemplars, through templates and without.
+//! Tests of histogram and exemplar encoding, with and without templates.
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Counts, Details, Exemplar, Histogram};
 use proto::prometheus as message;
@@ -8,8 +8,8 @@ use super::*;
 
 const ALL: Content = Content { exemplars: true, native_histograms: true };
 
-/// Everything in a request, each series with its name: samples, sums of histograms with their timestamps,
-/// exemplar values with theirs.
+/// The decoded contents of requests by series name: samples, and the timestamps and values of histogram sums
+/// and exemplars.
 #[derive(Debug, Default, PartialEq)]
 struct All {
     samples: Vec<Seen>,
@@ -40,7 +40,8 @@ fn name_of(series: &message::TimeSeries) -> String {
     series.labels.iter().map(|label| format!("{}={}", label.name, label.value)).collect::<Vec<_>>().join(",")
 }
 
-/// What should arrive of a batch when all kinds are sent. Version 2 sends no exemplar without its sample.
+/// Returns the expected contents for a batch with all kinds enabled. Version 2 sends no exemplar without its
+/// sample.
 fn all_of(message: Message, batch: &Batch, oldest: i64) -> All {
     let details = batch.details.as_deref().cloned().unwrap_or_default();
     let name = |row: usize| {

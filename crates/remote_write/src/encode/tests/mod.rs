@@ -1,4 +1,5 @@
-//! Requests are decoded by `snap` and `prost` and compared with what a plain reading of the rules gives.
+//! Tests that decode requests with `snap` and `prost` and compare them with a simple reference
+//! implementation.
 
 use model::{LabelsBuilder, Layout, LayoutBuilder, stale};
 use proptest::prelude::*;
@@ -26,7 +27,7 @@ fn samples_of(request: WriteRequest) -> Vec<Seen> {
     series.collect()
 }
 
-/// The request in a body; one of version 2 as the request of version 1 that says the same.
+/// Decodes the request, and converts version 2 to the equivalent version 1 request.
 fn read(message: Message, body: &[u8]) -> WriteRequest {
     let plain = snap::raw::Decoder::new().decompress_vec(body).expect("a snappy block");
     match message {
@@ -44,7 +45,7 @@ fn any_message() -> impl Strategy<Value = Message> {
     prop_oneof![Just(Message::V1), Just(Message::V2)]
 }
 
-/// What should arrive of a batch.
+/// Returns the samples expected for a batch.
 fn expected(batch: &Batch, external: &Labels, relabel: Option<&Relabel>, oldest: i64) -> Vec<Seen> {
     let mut all = Vec::new();
     for (series, timestamp, value) in batch.iter() {
@@ -90,7 +91,7 @@ fn layout(series: &[Vec<(String, String)>]) -> Arc<Layout> {
     Arc::new(builder.finish())
 }
 
-/// Series as node_exporter gives them: few names, values that count up.
+/// Builds series similar to node_exporter's, with few names and sequential label values.
 fn node_like(count: usize) -> Arc<Layout> {
     let names =
         ["node_cpu_seconds_total", "node_disk_read_bytes_total", "node_network_receive_packets_total"];
@@ -203,7 +204,7 @@ fn dropped_series_and_old_samples_are_counted_apart() {
     }
 }
 
-/// Sends `columns` one after the other, checks what arrives, and says what the templates come to after each.
+/// Sends each of `columns`, checks the decoded samples, and returns the template statistics after each send.
 fn send(
     encoder: &Encoder,
     layout: &Arc<Layout>,
@@ -398,7 +399,7 @@ fn any_timestamp() -> impl Strategy<Value = i64> {
     prop_oneof![6 => NOW - 100_000..NOW, 1 => any::<i64>(), 1 => -300_i64..300]
 }
 
-/// Drops, renames, adds and removes, depending on what is there.
+/// A relabelling function that drops, renames, adds and removes, depending on the labels.
 fn edit(labels: &mut LabelsBuilder) -> bool {
     if let Some(value) = labels.get("a").map(str::to_owned) {
         labels.set("renamed", &value).remove("a");
@@ -409,7 +410,7 @@ fn edit(labels: &mut LabelsBuilder) -> bool {
     labels.get("c").is_none_or(|value| value.len() % 2 == 0)
 }
 
-/// What a series' value becomes from one scrape to the next.
+/// Returns the value of a series in the next scrape.
 fn next_value(before: f64, habit: u8) -> f64 {
     match habit % 16 {
         0 => before + 1.0,

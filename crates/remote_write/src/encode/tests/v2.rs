@@ -1,4 +1,4 @@
-//! Remote write 2.0: requests keep the rules of the message, and metadata and start times arrive.
+//! Tests that remote write 2.0 requests follow the specification and carry metadata and start times.
 
 use std::collections::HashSet;
 
@@ -8,7 +8,7 @@ use proto::write_v2 as message;
 
 use super::*;
 
-/// The request of version 1 that says the same as this one, which must keep the rules of version 2.
+/// Validates a version 2 request and converts it to the equivalent version 1 request.
 pub(super) fn read(plain: &[u8]) -> WriteRequest {
     let request = decode_v2(plain);
     let symbols = &request.symbols;
@@ -38,7 +38,7 @@ pub(super) fn read(plain: &[u8]) -> WriteRequest {
     WriteRequest { timeseries: series.collect(), metadata: Vec::new() }
 }
 
-/// Decodes and checks what the specification says of every request.
+/// Decodes a request and checks the invariants of the specification.
 fn decode_v2(plain: &[u8]) -> message::Request {
     let request = message::Request::decode(plain).expect("a request");
     let symbols = &request.symbols;
@@ -77,14 +77,14 @@ fn v2(max_samples: usize) -> Encoder {
     Encoder::new(Labels::empty(), None, content, Message::V2, max_samples)
 }
 
-/// Sends a batch and gives what arrives of it, request by request.
+/// Encodes a batch and returns the decoded requests.
 fn send_v2(encoder: &Encoder, batch: &Batch) -> Vec<message::Request> {
     let requests = encode(encoder, std::slice::from_ref(batch), i64::MIN);
     let decode = |body: &bytes::Bytes| decode_v2(&snap::raw::Decoder::new().decompress_vec(body).unwrap());
     finish(requests).iter().map(decode).collect()
 }
 
-/// Two families of twenty series each, one of them with a unit, and twenty series of which nothing is known.
+/// Builds two families of twenty series, one with a unit, and twenty series without metadata.
 fn with_metadata() -> Arc<Layout> {
     let family = |name: &str, kind, help: &str, unit: &str| {
         Metadata { family: name.into(), kind, help: help.into(), unit: unit.into() }.shared()
@@ -184,7 +184,7 @@ fn exemplars_go_with_their_samples_and_custom_buckets_are_sent() {
         let exemplar =
             |value| Exemplar { labels: [("trace_id", "abc")].into_iter().collect(), value, timestamp: None };
         let exemplars: &[(u32, Exemplar)] = match scrape {
-            3 => &[(5, exemplar(0.5))], // with the histogram alone: the others go by template
+            3 => &[(5, exemplar(0.5))], // only the histogram has one, so the template applies
             _ => &[(3, exemplar(0.25)), (5, exemplar(0.5)), (5, exemplar(0.75))],
         };
         let details = Details {
@@ -237,7 +237,7 @@ fn chunks_and_targets_share_the_strings_of_a_request() {
 
 #[test]
 fn more_strings_than_templates_can_name_go_into_several_requests_or_without_template() {
-    // 512 series with 40 strings of their own each: 20 480 in a chunk.
+    // 512 series with 40 unique strings each make 20,480 strings per chunk.
     let wide = |target: usize, labels: usize| {
         let series: Vec<Vec<(String, String)>> = (0..512)
             .map(|row| {

@@ -1,4 +1,4 @@
-//! Native histograms, which both versions of remote write send the same way, and exemplars of 1.0.
+//! Encoding of native histograms, which is the same in both versions, and of 1.0 exemplars.
 
 use model::{Counts, Exemplar, Histogram, ResetHint, Span};
 

@@ -1,6 +1,6 @@
-//! The few protobuf pieces that remote write requests are made of, written by hand: building message structs
-//! for every sample costs forty times as much as writing the bytes (measured: 2 000 series in 21 µs against 1
-//! 683 µs). Field numbers: `proto/prometheus`.
+//! Protobuf encoding for remote write requests, written without generated code. Building message structs per
+//! sample is far slower: 1,683 µs compared with 21 µs for 2,000 series. The field numbers are from
+//! `proto/prometheus`.
 
 mod details;
 pub(super) mod v2;
@@ -29,12 +29,12 @@ pub(super) const VALUE: u8 = 0x09;
 /// Key of `Sample.timestamp` (field 2, varint).
 pub(super) const TIMESTAMP: u8 = 0x10;
 
-/// Bytes of a sample's body beside its timestamp: two keys and the value.
+/// The size of a sample's body without its timestamp: two keys and the value.
 pub(super) const SAMPLE_FIXED: usize = 2 + size_of::<f64>();
 
-/// Bytes of the timestamps that templates are made for.
+/// The size of a timestamp in a template.
 pub(super) const STAMP: usize = 6;
-/// Those take six bytes as a varint: 1971 to 2109. Others are encoded without a template.
+/// The timestamps that encode as six-byte varints: 1971 to 2109. Others are encoded without a template.
 pub(super) const STAMP_RANGE: std::ops::Range<i64> = (1 << 35)..(1 << 42);
 
 /// The varint of a timestamp within [`STAMP_RANGE`].

@@ -1,5 +1,5 @@
-//! Pieces of remote write 2.0 requests, which name strings by their places. Field numbers:
-//! `proto/prometheus/write_v2.proto`.
+//! Protobuf encoding for remote write 2.0 requests, which reference strings by index. The field numbers are
+//! from `proto/prometheus/write_v2.proto`.
 
 use model::{Exemplar, Histogram, MetricType};
 
@@ -29,7 +29,7 @@ pub(in crate::encode) const HELP: u8 = 0x18;
 /// See [`TYPE`].
 pub(in crate::encode) const UNIT: u8 = 0x20;
 
-/// What is said of a series' family: its type, and the places of help and unit, zero if there is none.
+/// The metadata of a family: its type, and the symbol indices of help and unit, which are zero if absent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::encode) struct MetadataRefs {
     pub kind: MetricType,
@@ -42,8 +42,8 @@ pub(in crate::encode) fn put_symbol(out: &mut Vec<u8>, text: &str) {
     put_text(out, SYMBOL, text);
 }
 
-/// Appends a whole `Request.timeseries` field: `refs` are encoded places of the labels, and `put` appends
-/// what happened to the series.
+/// Appends a `Request.timeseries` field. `refs` are the encoded symbol indices of the labels, and `put`
+/// appends the data points.
 pub(in crate::encode) fn put_series(
     out: &mut Vec<u8>,
     refs: &[u8],
@@ -89,7 +89,8 @@ pub(in crate::encode) fn put_histogram_field(
     put_message(out, HISTOGRAM, |out| put_histogram(out, histogram, timestamp, start(created)));
 }
 
-/// Appends an exemplar; `refs` are encoded places of its labels, `timestamp` is for one without.
+/// Appends an exemplar. `refs` are the encoded symbol indices of its labels, and `timestamp` applies if it
+/// has none.
 pub(in crate::encode) fn put_exemplar_field(
     out: &mut Vec<u8>,
     refs: &[u8],
@@ -113,8 +114,7 @@ fn put_metadata(out: &mut Vec<u8>, metadata: MetadataRefs) {
     });
 }
 
-/// A start time as it is sent: zero means that it is not known, so that the epoch itself is a millisecond
-/// later.
+/// Converts a start time for the wire. Zero means unknown, so the epoch itself is sent as one millisecond.
 pub(in crate::encode) fn start(created: Option<i64>) -> Option<i64> {
     created.map(|created| if created == 0 { 1 } else { created })
 }

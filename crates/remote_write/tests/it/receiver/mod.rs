@@ -1,4 +1,4 @@
-//! A receiver that answers by script and remembers what it got, and what tests need around it.
+//! A scripted mock receiver that records its requests, and test helpers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -23,19 +23,19 @@ use tokio::time::{Instant, sleep};
 
 pub const NOW: i64 = 1_763_637_480_123;
 
-/// How to answer a request.
+/// A scripted response.
 #[derive(Clone, Debug)]
 pub enum Answer {
     Status(u16),
     RetryAfter(u16, &'static str),
     Text(u16, &'static str),
-    /// 200 after a while.
+    /// 200 after a delay.
     Slow(Duration),
-    /// 503, when so much time has passed on the wall clock.
+    /// 503 after this much wall-clock time.
     Later(Duration),
-    /// 200, and the headers say that all was written.
+    /// 200, with headers that report everything as written.
     Taken,
-    /// So many samples, histograms and exemplars were written, say the headers.
+    /// This status, with headers that report these written samples, histograms and exemplars.
     Written(u16, [usize; 3]),
     /// 415 to a message of 2.0, else 204.
     OnlyV1,
@@ -49,11 +49,11 @@ pub enum Answer {
     Malformed2,
     /// The connection breaks.
     Broken,
-    /// No answer at all.
+    /// No response.
     Silence,
 }
 
-/// A request that came.
+/// A received request.
 #[derive(Clone, Debug)]
 pub struct Got {
     pub at: Instant,
@@ -71,7 +71,7 @@ impl Got {
         self.header("content-type").ends_with("io.prometheus.write.v2.Request")
     }
 
-    /// The request without its compression.
+    /// Returns the decompressed body.
     pub fn plain(&self) -> Vec<u8> {
         match self.header("content-encoding") {
             "zstd" => zstd::bulk::decompress(&self.body, 64 << 20).expect("a zstd frame"),
@@ -82,7 +82,7 @@ impl Got {
         }
     }
 
-    /// The request; one of version 2 as the request of version 1 that says the same.
+    /// Decodes the request, and converts version 2 to the equivalent version 1 request.
     pub fn message(&self) -> WriteRequest {
         let plain = self.plain();
         if self.is_v2() {
@@ -141,7 +141,7 @@ struct State {
     script: VecDeque<Answer>,
     otherwise: Option<Answer>,
     got: Vec<Got>,
-    /// Samples in requests that were answered with 200.
+    /// The number of samples in requests that got status 200.
     taken: usize,
     under_way: usize,
     most_under_way: usize,
@@ -154,19 +154,19 @@ pub struct Receiver {
 }
 
 impl Receiver {
-    /// Answers so, one request after the other, then with 200.
+    /// Creates a receiver that follows `script`, and then responds with 200.
     pub fn answering(script: impl IntoIterator<Item = Answer>) -> Self {
         let receiver = Self::default();
         receiver.state.lock().script.extend(script);
         receiver
     }
 
-    /// Answers so the next requests.
+    /// Appends responses to the script.
     pub fn next(&self, script: impl IntoIterator<Item = Answer>) {
         self.state.lock().script.extend(script);
     }
 
-    /// Answers so whenever the script is at its end.
+    /// Sets the response to use after the script ends.
     pub fn otherwise(&self, answer: Answer) {
         self.state.lock().otherwise = Some(answer);
     }
@@ -179,12 +179,12 @@ impl Receiver {
         self.state.lock().most_under_way
     }
 
-    /// The samples of requests that were answered with 200, in order of arrival.
+    /// Returns the samples of requests that got status 200, in order of arrival.
     pub fn samples(&self) -> Vec<Sample> {
         self.got().iter().filter(|got| got.status == 200).flat_map(|got| samples_of(got.message())).collect()
     }
 
-    /// The timestamps of each series that were taken, in order of arrival.
+    /// Returns the accepted timestamps of each series, in order of arrival.
     pub fn by_series(&self) -> BTreeMap<String, Vec<i64>> {
         let mut all: BTreeMap<String, Vec<i64>> = BTreeMap::new();
         for (series, timestamp, _) in self.samples() {
@@ -193,13 +193,13 @@ impl Receiver {
         all
     }
 
-    /// Waits until `count` requests came.
+    /// Waits until `count` requests have arrived.
     pub async fn requests(&self, count: usize) -> Vec<Got> {
         self.until(|state| state.got.len() >= count).await;
         self.got()
     }
 
-    /// Waits until `count` samples were taken.
+    /// Waits until `count` samples have been accepted.
     pub async fn taken(&self, count: usize) -> Vec<Sample> {
         self.until(|state| state.taken >= count).await;
         self.samples()
@@ -335,7 +335,7 @@ impl Target {
         Batch::new(self.source, self.layout.clone(), NOW + after, values)
     }
 
-    /// What should arrive of [`Target::batch`].
+    /// Returns the samples expected for [`Target::batch`].
     pub fn samples(&self, after: i64) -> Vec<Sample> {
         let batch = self.batch(after);
         let name = |labels: model::SeriesRef<'_>| {
@@ -345,7 +345,7 @@ impl Target {
     }
 }
 
-/// The same with a disk queue below `directory`.
+/// Returns a configuration with a disk queue under `directory`.
 pub fn with_disk(directory: &Path, change: impl FnOnce(&mut Config)) -> Config {
     config(|config| {
         config.buffer.disk = Some(DiskConfig {
