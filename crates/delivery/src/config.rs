@@ -1,56 +1,56 @@
-//! What an endpoint is told: plain values, Alloy's defaults, and the checks that need no endpoint. Reading
-//! them from a configuration is the component's part.
+//! The configuration of an endpoint, with Alloy's defaults and static validation. The component is
+//! responsible for parsing it.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What a queue needs to know of its endpoint.
+/// The settings of an endpoint's queue.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The endpoint's name, in metrics and logs.
     pub name: Box<str>,
-    /// Where requests go, for metrics and logs only. User and password are cut off before it is shown.
+    /// The URL, used only in metrics and logs. Credentials are removed before it is exposed.
     pub url: Box<str>,
-    /// Shards, sizes and waiting times.
+    /// Sharding, batching and retry settings.
     pub queue: QueueConfig,
-    /// Memory and disk.
+    /// Memory and disk limits.
     pub buffer: BufferConfig,
-    /// What sources are told when there is no room.
+    /// The backpressure policy.
     pub when_full: WhenFull,
 }
 
-/// What sources are told when the disk is full.
+/// The backpressure policy for a full disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WhenFull {
-    /// Nothing: they can't wait, and the oldest data makes room for new.
+    /// The queue drops its oldest data, because the sources cannot wait.
     #[default]
     DropOldest,
-    /// That there is no room here. They wait if there is none anywhere.
+    /// The queue reports that it is full. Sources wait if all of their queues are full.
     Refuse,
-    /// That all have to wait for this queue.
+    /// The queue blocks its sources, even if their other queues have capacity.
     StopAll,
 }
 
 /// The arguments of the block `queue_config`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueueConfig {
-    /// Samples that the queue holds per shard at least, whatever [`BufferConfig::memory_bytes`] says.
+    /// The minimum capacity per shard in samples. It overrides a lower [`BufferConfig::memory_bytes`].
     pub capacity: usize,
-    /// Shards to start with, and never fewer.
+    /// The initial and minimum number of shards.
     pub min_shards: usize,
-    /// Never more shards than this.
+    /// The maximum number of shards.
     pub max_shards: usize,
-    /// Most samples in one request.
+    /// The maximum number of samples per request.
     pub max_samples_per_send: usize,
-    /// Longest time that a sample waits for a request to fill.
+    /// The maximum time that a sample waits for a request to fill.
     pub batch_send_deadline: Duration,
-    /// First pause before a request is sent again; doubles with every failure.
+    /// The initial retry backoff. It doubles after each failure.
     pub min_backoff: Duration,
-    /// Longest pause before a request is sent again.
+    /// The maximum retry backoff.
     pub max_backoff: Duration,
-    /// Whether 429 means "later" (sent again) rather than "never" (dropped).
+    /// Whether a request is retried after status 429 instead of being dropped.
     pub retry_on_http_429: bool,
-    /// Samples older than this are dropped unsent; zero sends all.
+    /// Samples older than this are dropped before sending. Zero disables the limit.
     pub sample_age_limit: Duration,
     /// When a failing request is dropped.
     pub retry_limit: RetryLimit,
@@ -73,30 +73,30 @@ impl RetryLimit {
     }
 }
 
-/// Where batches wait that the receiver has not acknowledged yet.
+/// The storage for batches that the receiver has not acknowledged.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BufferConfig {
-    /// Most bytes of batches in memory. The default holds a minute of 250 000 samples a second (8 bytes
-    /// each).
+    /// The memory limit for batches in bytes. The default holds one minute of 250,000 samples per second, at
+    /// 8 bytes each.
     pub memory_bytes: usize,
-    /// What is written to disk; none keeps everything in memory.
+    /// The disk settings. `None` keeps all data in memory.
     pub disk: Option<DiskConfig>,
 }
 
 /// The disk part of the queue.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DiskConfig {
-    /// A directory of the endpoint's own. It is created if missing and locked while in use.
+    /// A directory exclusive to the endpoint. It is created if missing and locked while in use.
     pub directory: PathBuf,
-    /// Most bytes in it; the oldest samples go (and are counted) when they would be exceeded. None:
+    /// The size limit in bytes. At the limit, the oldest samples are dropped and counted. `None` means
     /// [`DEFAULT_DISK_BYTES`], or [`VOLUME_PERCENT`] of the volume if that is less.
     pub max_bytes: Option<u64>,
-    /// Whether what was written is also synchronised, each second, so that it survives a loss of power. A
-    /// process that dies loses nothing of what was written either way.
+    /// Whether written data is synced to disk every second, so that it survives a power loss. Written data
+    /// survives a process crash either way.
     pub fsync: bool,
 }
 
-/// The most shards of a queue. A higher setting usually means "no limit", and each shard is a task.
+/// The maximum number of shards. A higher setting usually means "no limit", and each shard is a task.
 pub(crate) const MAX_SHARDS: usize = 1024;
 /// Default of [`BufferConfig::memory_bytes`].
 pub const DEFAULT_MEMORY_BYTES: usize = 128 << 20;
@@ -104,7 +104,7 @@ pub const DEFAULT_MEMORY_BYTES: usize = 128 << 20;
 pub const DEFAULT_DISK_BYTES: u64 = 8 << 30;
 /// By default, all queues on a volume together use at most this percentage of it.
 pub const VOLUME_PERCENT: u64 = 80;
-/// What an endpoint may keep on disk at least: a few segments of useful size.
+/// The smallest allowed disk limit, which holds a few segments of useful size.
 pub const MIN_DISK_BYTES: u64 = 1 << 20;
 
 impl Default for QueueConfig {
@@ -131,9 +131,9 @@ impl Default for BufferConfig {
     }
 }
 
-/// A value that can't work.
+/// An invalid configuration value.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[allow(missing_docs)] // the messages say it
+#[allow(missing_docs)] // see the error messages
 pub enum ConfigError {
     #[error("{0} must be greater than zero")]
     Zero(&'static str),
@@ -144,10 +144,10 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// Checks what can be checked without starting.
+    /// Validates the configuration without starting the endpoint.
     ///
     /// # Errors
-    /// [`ConfigError`] naming the argument.
+    /// Returns a [`ConfigError`] that names the invalid argument.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let queue = &self.queue;
         let zeros = [

@@ -1,4 +1,4 @@
-//! The metrics of a queue. Whoever starts an endpoint names them.
+//! The metrics of a queue. The caller that starts the endpoint chooses their names.
 
 use std::ops::{AddAssign, SubAssign};
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use prometheus::{IntCounter, IntGauge};
 
 /// The metric handles of one endpoint, shared with its partitions. Counts are rows unless stated otherwise.
 pub struct Counters<T> {
-    /// What waits in memory.
+    /// The data that is queued in memory.
     pub pending: Pending<T>,
     /// Payloads that were not accepted because the queue was full.
     pub refused_payloads: IntCounter,
-    /// Their rows.
+    /// The rows of those payloads.
     pub refused: IntCounter,
     /// Written to disk.
     pub spilled: IntCounter,

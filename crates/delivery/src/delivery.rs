@@ -20,12 +20,12 @@ use crate::shards::Context;
 use crate::spool::Log;
 use crate::worker::{Drained, Unstarted, Worker};
 
-/// How long a batch may be unacknowledged before it is written to disk: what a crash may cost.
+/// The time after which an unacknowledged batch is written to disk. It bounds the data lost in a crash.
 const SPILL_AFTER: Duration = Duration::from_millis(500);
-/// With a disk, this part of memory is for batches on their way to the receiver; the rest is for a disk that
-/// is slow or fails.
+/// With a disk, the memory limit divided by this is for outgoing batches. The rest buffers data while the
+/// disk is slow or failing.
 const FRONT_PART: usize = 8;
-/// Of it, what is kept there while the receiver takes nothing: a few requests for each shard that is likely
+/// The limit for outgoing batches while requests fail. It holds a few requests for each shard that is likely
 /// to run.
 const FRONT_WHILE_FAILING: usize = 2 << 20;
 
@@ -58,25 +58,25 @@ pub struct Undelivered<P: Payload> {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// A value can't work.
+    /// An invalid configuration value.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The directory of the disk queue can't be used.
     #[error("can't use {} for the disk queue: {source}; it must be writable and belong to this endpoint alone", directory.display())]
     Disk {
-        /// The directory.
+        /// The queue directory.
         directory: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
 }
 
 impl<P: Payload> Opened<P> {
-    /// Opens the queue of an endpoint. There may be one endpoint of a name, URL and directory at a time: shut
-    /// the old one down before its successor starts.
+    /// Opens the queue of an endpoint. Only one endpoint may use a name, URL and directory at a time, so shut
+    /// down the old endpoint before starting its replacement.
     ///
     /// # Errors
-    /// [`StartError`] if the configuration can't work or the disk queue's directory can't be used.
+    /// Returns [`StartError`] if the configuration is invalid or the queue directory is unusable.
     pub fn new(
         config: &Config,
         counters: impl FnOnce(&str) -> Counters<P::Tally>,
@@ -198,8 +198,8 @@ fn limits(config: &Config) -> Limits {
     }
 }
 
-/// The URL as it may be shown: without user and password. What is no URL with a host is not shown, as it may
-/// hold them anywhere.
+/// Returns the URL without credentials, for display. A string that is not a URL with a host is hidden
+/// entirely, because credentials could be anywhere in it.
 fn without_credentials(url: &str) -> String {
     let Some(mut parsed) = url::Url::parse(url).ok().filter(url::Url::has_host) else {
         return "invalid URL".to_owned();

@@ -1,5 +1,4 @@
-//! What the parts of an endpoint share: the queue under its lock, who is to be woken after a change, metrics
-//! and status.
+//! The state that an endpoint's tasks share: the locked queue, wake-up notifications, metrics and status.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, Weak};
@@ -21,11 +20,11 @@ use crate::reports::Condition;
 use crate::shards::sizing::Observed;
 use crate::status::Status;
 
-/// See the module.
+/// The shared state of one queue.
 pub struct Endpoint<P: Payload> {
     /// The endpoint's name, in metrics and logs.
     pub name: Box<str>,
-    /// Where it sends, without credentials.
+    /// The URL without credentials.
     pub url: Box<str>,
     pub(crate) counters: Counters<P::Tally>,
     queue: Mutex<Queue<P>>,
@@ -37,18 +36,18 @@ pub struct Endpoint<P: Payload> {
     /// When a request of this queue or one of its partitions last succeeded.
     pub(crate) delivered_at: Mutex<Option<Instant>>,
     pub(crate) progress: Progress,
-    /// How it is doing, see `reports`.
+    /// The health of the endpoint; see `reports`.
     pub(crate) condition: Mutex<Condition>,
     /// Its partitions.
     pub(crate) family: Family<P>,
     when_full: WhenFull,
     /// The disk budget of the log, while the log is open.
     account: OnceLock<Weak<Account>>,
-    /// Whose it is: what is logged of it may happen in tasks of others.
+    /// The span of the owning component, because logging can occur in the tasks of other components.
     pub(crate) span: tracing::Span,
 }
 
-/// Counted since the last look at the number of shards.
+/// The counts since the shard count was last evaluated.
 #[derive(Default)]
 pub(crate) struct Progress {
     came: AtomicU64,
@@ -78,17 +77,17 @@ impl<P: Payload> Endpoint<P> {
         }
     }
 
-    /// Looks at or changes the queue where nobody has to be woken.
+    /// Accesses the queue for an operation that requires no wake-up.
     pub(crate) fn with<T>(&self, look: impl FnOnce(&mut Queue<P>) -> T) -> T {
         look(&mut self.queue.lock())
     }
 
-    /// Changes the queue and wakes whom it concerns.
+    /// Modifies the queue and wakes the affected tasks.
     pub(crate) fn change(&self, change: impl FnOnce(&mut Queue<P>) -> Wake) {
         let mut queue = self.queue.lock();
         let wake = change(&mut queue);
         let usage = queue.usage();
-        // Under the lock, so that the last change is the one that is seen.
+        // The gauges are set under the lock, so that they reflect the latest change.
         self.counters.pending.set(usage.pending);
         self.counters.queue_bytes.set(usage.bytes as i64);
         self.counters.paused.set(usage.held_rows as i64);
@@ -117,7 +116,7 @@ impl<P: Payload> Endpoint<P> {
         self.lanes[lane].notified().await;
     }
 
-    /// Waits until nothing is in the queue, or nothing is under way in one that is halted.
+    /// Waits until the queue is empty, or until a halted queue has no requests in flight.
     pub(crate) async fn idle(&self) {
         loop {
             let mut notified = std::pin::pin!(self.idle.notified());
@@ -129,13 +128,14 @@ impl<P: Payload> Endpoint<P> {
         }
     }
 
-    /// Notes that `rows` are done with, sent or dropped, after `busy`.
+    /// Records that `rows` were sent or dropped, which took `busy`.
     pub(crate) fn went(&self, rows: usize, busy: Duration) {
         self.progress.went.fetch_add(rows as u64, Relaxed);
         self.progress.busy_micros.fetch_add(busy.as_micros() as u64, Relaxed);
     }
 
-    /// Takes a payload; if there is no room, it is dropped and counted. Whether it was taken.
+    /// Enqueues a payload, or drops and counts it if the queue has no capacity. Returns whether it was
+    /// accepted.
     pub fn take(&self, payload: P) -> bool {
         let rows = payload.rows() as u64;
         let unsettled = P::SETTLES.then(|| payload.clone());
@@ -170,10 +170,10 @@ impl<P: Payload> Endpoint<P> {
         self.with(|queue| queue.usage().rows) as u64 + self.counters.disk_rows.get().unsigned_abs()
     }
 
-    /// Takes what a node that leaves has not delivered, all or nothing.
+    /// Atomically adds undelivered payloads from a departing node.
     ///
     /// # Errors
-    /// There is no room, or the endpoint has ended.
+    /// Fails if the queue is full or the endpoint has stopped.
     pub fn adopt(&self, payloads: Vec<P>) -> Result<(), Refused> {
         let rows = payloads.iter().map(P::rows).sum::<usize>() as u64;
         if let Some(reason) = self.try_change(|queue| queue.adopt(payloads, Instant::now())) {
@@ -185,7 +185,7 @@ impl<P: Payload> Endpoint<P> {
         Ok(())
     }
 
-    /// A change that the queue may refuse; why, if it did.
+    /// Applies a change that the queue may reject, and returns the reason for a rejection.
     fn try_change(&self, change: impl FnOnce(&mut Queue<P>) -> Result<Wake, Refused>) -> Option<Refused> {
         let mut refused = None;
         self.change(|queue| {
@@ -197,7 +197,7 @@ impl<P: Payload> Endpoint<P> {
         refused
     }
 
-    /// What happened since the last call, for sizing.
+    /// Returns the activity since the last call, for shard sizing.
     pub(crate) fn observe(&self, max_samples: usize) -> Observed {
         let (usage, lanes) = self.with(|queue| (queue.usage(), queue.lanes()));
         let waiting = usage.rows as f64 + self.counters.disk_rows.get() as f64;
@@ -205,14 +205,14 @@ impl<P: Payload> Endpoint<P> {
             came: self.progress.came.swap(0, Relaxed) as f64,
             went: self.progress.went.swap(0, Relaxed) as f64,
             busy: Duration::from_micros(self.progress.busy_micros.swap(0, Relaxed)),
-            // A request under way and one that fills are no backlog.
+            // One request in flight and one being filled per shard do not count as backlog.
             backlog: (waiting - (2 * lanes * max_samples / P::ROW) as f64).max(0.0),
             failed: self.progress.failed.swap(false, Relaxed),
         }
     }
 
-    /// Whether so much waits that the oldest data on disk will soon have to go. What is in memory counts: a
-    /// burst comes faster than it is written.
+    /// Returns whether the oldest data on disk will soon be dropped. Data in memory counts, because a burst
+    /// arrives faster than it is written.
     fn disk_is_full(&self, queue: &Queue<P>) -> bool {
         let is_full = |account: Arc<Account>| account.needs_backpressure(queue.usage().bytes as u64);
         queue.has_disk() && self.account().is_some_and(is_full)

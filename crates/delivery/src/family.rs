@@ -16,7 +16,7 @@ use crate::status::Status;
 /// A failing partition indicates an outage if no other tenant has been served for this long.
 const SERVED_WITHIN: Duration = Duration::from_secs(300);
 
-/// See the module. It is empty in a partition.
+/// The partitions of a main queue. It is empty in a partition.
 pub(crate) struct Family<P: Payload> {
     members: RwLock<BTreeMap<Key, Arc<Endpoint<P>>>>,
     serving: Mutex<Serving>,

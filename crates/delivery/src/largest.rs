@@ -10,7 +10,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(600);
 /// The lowest limit that is learned. Real receivers accept at least this much.
 pub(crate) const MIN_LIMIT: usize = 16 << 10;
 
-/// See the module. Sizes are those before compression, because only they are known while a request is built.
+/// The learned size limit. Sizes are uncompressed, because only those are known while a request is built.
 #[derive(Default)]
 pub(crate) struct Largest(Mutex<State>);
 

@@ -31,22 +31,23 @@ use crate::worker::{Drained, Unstarted, Worker};
 /// The subdirectory of a queue that contains its partitions.
 pub(crate) const DIRECTORY: &str = "partitions";
 const ISOLATION: &str = "isolated";
-/// The most tenant partitions of an endpoint. Each has up to three open files.
+/// The maximum number of tenant partitions per endpoint. Each has up to three open files.
 pub(crate) const MAX_TENANTS: usize = 128;
 /// The bytes that the first partition reads ahead while requests succeed; the `n`th gets `1/n` of that.
 const FRONT_BYTES: usize = 16 << 20;
-/// The lower bound of that, and the limit while requests fail.
+/// The minimum read-ahead of a partition, which is also its limit while requests fail.
 const MIN_FRONT_BYTES: usize = 1 << 20;
-/// The most memory of a partition whose disk fails.
+/// The memory limit of a partition whose disk fails.
 const MEMORY_BYTES: usize = 32 << 20;
 /// How often a shard checks whether the payloads that it has moved are on disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// The most isolated payloads whose age is tracked. Further ones stay until the disk quota evicts them.
+/// The maximum number of isolated payloads whose age is tracked. Further ones stay until the disk quota
+/// evicts them.
 const MAX_AGES: usize = 100_000;
 /// An age this high belongs to a payload that has left the isolation queue.
 const STALE_AGE: Duration = Duration::from_secs(2 * 3600);
 
-/// What a queue is for.
+/// The role of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Main,
@@ -114,7 +115,7 @@ impl<P: Payload> Opener<P> {
         Ok(found)
     }
 
-    /// Opens a partition beside `others`.
+    /// Opens a partition. `others` is the number of existing partitions.
     fn open(&self, key: Key, others: usize) -> io::Result<Unstarted<P>> {
         let fsync = self.config.buffer.disk.as_ref().is_some_and(|disk| disk.fsync);
         let on_disk = self.directory(key).zip(self.quota.as_ref());

@@ -1,24 +1,24 @@
-//! What waits in a queue, and how it is written to disk: the two traits that a signal gives.
+//! The two traits that a signal implements: its queue payload and its disk encoding.
 
 use std::ops::{AddAssign, SubAssign};
 
 use model::Rejection;
 
-/// Waits in a queue: a batch of samples, a block of lines. A clone shares the content.
+/// A unit of queued data, such as a batch of samples or a block of log lines. Clones share the content.
 pub trait Payload: Clone + Send + Sync + 'static {
-    /// What its rows are called in messages: `samples`.
+    /// The name of the rows in messages, such as `samples`.
     const ROWS: &'static str;
     /// Whether [`Payload::settle`] does anything.
     const SETTLES: bool = false;
-    /// What a row counts towards a full request on average, in the unit of [`Payload::weight`].
+    /// The average weight of a row, in the unit of [`Payload::weight`].
     const ROW: usize = 1;
-    /// What metrics count.
+    /// The counts that metrics report.
     type Tally: Copy + Default + AddAssign + SubAssign + Send + Sync;
 
-    /// How it is written to disk.
+    /// The disk encoding.
     type Codec: Codec<Payload = Self>;
 
-    /// Whose it is: payloads of one source keep their order, those of others may overtake them.
+    /// Returns the source ID. Payloads of one source keep their order, but other sources may overtake them.
     fn source(&self) -> u64;
 
     /// Whether the source can move between the nodes of a cluster. Only the payloads of such sources are
@@ -50,30 +50,32 @@ pub trait Payload: Clone + Send + Sync + 'static {
         Order::Preferred
     }
 
-    /// How many samples or lines it has.
+    /// Returns the number of samples or lines.
     fn rows(&self) -> usize;
 
-    /// What it counts towards a full request. Other than its rows only where payloads are sent whole.
+    /// Returns the payload's weight towards a full request. It may differ from the row count only if payloads
+    /// are sent whole.
     fn weight(&self) -> usize {
         self.rows()
     }
 
-    /// Its time, milliseconds since the epoch.
+    /// Returns the payload's time in milliseconds since the epoch.
     fn time(&self) -> i64;
 
-    /// What it counts against limits of memory.
+    /// Returns the bytes that count against the memory limits.
     fn bytes(&self) -> usize;
 
-    /// What it holds.
+    /// Counts the contents.
     fn tally(&self) -> Self::Tally;
 
-    /// Whether its sources keep all of it until it is settled, and go on meanwhile: then it need not hurry to
-    /// the disk.
+    /// Returns whether the sources retain the data until it is settled, without blocking. If so, the disk
+    /// write can be delayed.
     fn is_kept_by_sources(&self) -> bool {
         false
     }
 
-    /// It is safe: delivered, on disk, or dropped for good and counted. One that goes without this is lost.
+    /// Acknowledges that the payload is delivered, on disk, or permanently dropped and counted. A payload
+    /// that is dropped without this call counts as lost.
     fn settle(&self) {}
 
     /// Whether its senders wait for the receiver's response, so that a copy on disk does not settle it.
@@ -81,7 +83,7 @@ pub trait Payload: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Some of its rows were dropped. Senders that are still waiting receive the cause.
+    /// Reports that some rows were dropped. Senders that are still waiting receive the cause.
     fn reject(&self, rejection: &Rejection) {
         let _ = rejection;
     }
@@ -95,50 +97,52 @@ pub enum Order {
     Preferred,
     /// The receiver may reject a row that arrives after a later one.
     ByRow,
-    /// The same between payloads, but the rows of one payload are independent, like the series of a scrape.
+    /// Like `ByRow` between payloads, but the rows of one payload are independent, like the series of a
+    /// scrape.
     ByPayload,
 }
 
-/// The records of one file, which is read without any other.
+/// Encodes and decodes the records of one self-contained file.
 pub trait Codec: Default + Send + 'static {
-    /// What is written.
+    /// The payload type.
     type Payload: Payload;
 
-    /// Reads the file that this one writes. It may share what is still in memory.
+    /// Returns a codec that reads the file that this one writes. It may share data that is still in memory.
     fn reader(&self) -> Self {
         Self::default()
     }
 
-    /// Appends a record of the payload, and before it others that it needs and the file does not have.
+    /// Appends a record for the payload, preceded by any supporting records that the file lacks.
     fn write(&mut self, record: u64, payload: &Self::Payload, out: &mut Records);
 
-    /// Reads the content of a record: what it says of its payload, or none if it only serves later ones.
+    /// Reads a record's content. Returns the payload's header, or `None` for a supporting record.
     ///
     /// # Errors
-    /// It is malformed although its checksum is right.
+    /// Fails if the record is malformed despite a valid checksum.
     fn read(&mut self, content: &[u8]) -> Result<Option<Head>, Malformed>;
 
-    /// Makes the payload of a record that [`Codec::read`] has seen.
+    /// Decodes the payload of a record that was passed to [`Codec::read`].
     ///
     /// # Errors
-    /// It is malformed, or something that it needs was damaged.
+    /// Fails if the record is malformed or depends on a corrupt record.
     fn unpack(&self, content: &[u8]) -> Result<Self::Payload, Malformed>;
 }
 
-/// What a record says of its payload without unpacking it.
+/// The payload properties that are available without decoding the record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Head {
     /// The record's number, unique in a queue.
     pub record: u64,
-    /// As [`Payload::source`].
+    /// See [`Payload::source`].
     pub source: u64,
-    /// As [`Payload::time`].
+    /// See [`Payload::time`].
     pub time: i64,
-    /// As [`Payload::rows`].
+    /// See [`Payload::rows`].
     pub rows: u32,
 }
 
-/// A record can't be read although its checksum is right: it was written by something else, or wrongly.
+/// A record has a valid checksum but cannot be decoded, because another program or a faulty writer produced
+/// it.
 #[derive(Debug, thiserror::Error)]
 #[error("the content of a record is malformed")]
 pub struct Malformed;

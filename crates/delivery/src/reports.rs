@@ -1,5 +1,4 @@
-//! What happens to an endpoint, said where people look: in the log, not too often; in [`Status`], for as long
-//! as it is true; in counters.
+//! Reports the events of an endpoint through rate-limited logs, [`Status`] and counters.
 
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,18 +13,18 @@ use crate::response::Outcome;
 use crate::spool::{Damage, LostRows};
 use crate::status::{Failure, Occasionally, RECURS_WITHIN, Refusals, Status};
 
-/// Failures that last are logged this often.
+/// The interval at which persistent failures are logged.
 const LOG_EVERY: Duration = Duration::from_secs(60);
 /// Rejected requests are logged this often.
 const LOG_REJECTED_EVERY: Duration = Duration::from_secs(10);
 
-/// What is known of how an endpoint is doing.
+/// The health state of an endpoint.
 #[derive(Default)]
 pub(crate) struct Condition {
-    /// Without what is computed when somebody asks.
+    /// The status, without the fields that are computed on demand.
     status: Status,
     delivered_at: Option<Instant>,
-    /// Since when requests fail.
+    /// When requests started to fail.
     failing_since: Option<Instant>,
     refusals: Refusals,
     dropping: Option<Dropping>,
@@ -42,16 +41,15 @@ pub(crate) struct Condition {
     drop_log: Occasionally,
 }
 
-/// Data is dropped as there is no room for it.
+/// An ongoing loss of data for lack of capacity.
 struct Dropping {
     since: SystemTime,
     last: Instant,
     rows: u64,
-    /// What the rows are called.
+    /// The name of the rows in messages.
     called: &'static str,
     cause: Box<str>,
-    /// The oldest data on disk makes room for new, a file at a time: there may be a long time between
-    /// two.
+    /// Whether the loss is from disk eviction. It drops one file at a time, so losses can be far apart.
     by_file: bool,
 }
 
@@ -62,7 +60,7 @@ impl Dropping {
 }
 
 impl Condition {
-    /// How the endpoint is doing now.
+    /// Returns the current status.
     pub fn status(&self, now: Instant) -> Status {
         let is_true = |dropping: &&Dropping| dropping.by_file || now < dropping.last + RECURS_WITHIN;
         let dropping = self.dropping.as_ref().filter(is_true);
@@ -73,7 +71,7 @@ impl Condition {
         Status { rejected: self.refusals.current(now), dropping, ..self.status.clone() }
     }
 
-    /// Since when requests fail while the disk works, so that nothing is lost if nobody sends any more.
+    /// Returns when requests started to fail, provided that the disk works, so that stopping loses no data.
     pub fn fails_safely_since(&self) -> Option<Instant> {
         self.failing_since.filter(|_| self.status.disk.is_none())
     }
@@ -244,7 +242,7 @@ impl<P: Payload> Endpoint<P> {
         self.with(|queue| queue.has_disk()) && is_working(&self.condition.lock().status)
     }
 
-    /// Notes that the disk can't be written.
+    /// Reports a disk error.
     pub(crate) fn disk_failed(&self, error: &io::Error) {
         self.counters.disk_errors.inc();
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
@@ -257,7 +255,7 @@ impl<P: Payload> Endpoint<P> {
         let at = condition.status.disk.as_ref().map_or_else(SystemTime::now, |failure| failure.at);
         condition.status.disk = Some(Failure { at, message: message.as_str().into() });
         if condition.dropping.is_some() {
-            return; // which is worse, and says why
+            return; // the drop message includes the cause
         }
         if let Some(suppressed) = condition.disk_log.check(Instant::now(), LOG_EVERY) {
             error!(
@@ -284,7 +282,7 @@ impl<P: Payload> Endpoint<P> {
         }
     }
 
-    /// Notes that everything that is to be on disk is there.
+    /// Records that all due writes have succeeded, and logs the recovery.
     pub(crate) fn disk_works(&self) {
         let mut condition = self.condition.lock();
         if condition.status.disk.take().is_some() && condition.disk_log.is_over() {
@@ -292,7 +290,7 @@ impl<P: Payload> Endpoint<P> {
         }
     }
 
-    /// Notes that there was no room for `rows`: on disk because of its `limit`, or else in memory.
+    /// Reports that `rows` were dropped for lack of capacity: on disk if `limit` is set, otherwise in memory.
     pub(crate) fn no_room(&self, rows: u64, limit: Option<u64>) {
         let max_bytes = self.account().map_or(0, |account| account.quota().max_bytes());
         let mut condition = self.condition.lock();
@@ -315,7 +313,7 @@ impl<P: Payload> Endpoint<P> {
         condition.dropping = Some(dropping);
     }
 
-    /// Notes that there is room in memory and on disk.
+    /// Records that memory and disk have capacity again, and logs the total loss.
     pub(crate) fn has_room(&self) {
         let mut condition = self.condition.lock();
         if let Some(Dropping { rows, .. }) = condition.dropping.take() {

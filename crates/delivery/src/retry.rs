@@ -1,17 +1,17 @@
-//! How long to wait before a request is sent again, and what `Retry-After` says. Pure; the waiting is done by
-//! `shards`. Rules: the remote write specification's "Retries & Backoff", with jitter, which Prometheus
-//! lacks, so that a cluster does not return in step.
+//! Retry backoff and `Retry-After` parsing. This module only computes delays; `shards` waits.
+//!
+//! It follows "Retries & Backoff" in the remote write specification. Unlike Prometheus, it adds jitter, so
+//! that the nodes of a cluster do not retry simultaneously.
 
 use std::time::{Duration, SystemTime};
 
-/// A receiver can't make us wait longer than this; longer pauses are for people, and a queue would overflow
-/// meanwhile.
+/// The upper bound for `Retry-After`. A queue would overflow during longer delays.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
-/// `Retry-After` is stretched by up to this part, so that not all senders come back at once.
+/// The maximum jitter added to `Retry-After`, as a fraction of it.
 const RETRY_AFTER_JITTER: f64 = 0.1;
 
-/// How long the header `Retry-After` asks to wait: seconds or an HTTP date (RFC 9110, 10.2.3); nothing if it
-/// can't be read.
+/// Parses a `Retry-After` value, either seconds or an HTTP date (RFC 9110, 10.2.3). Returns `None` if it is
+/// invalid.
 #[must_use]
 pub fn retry_after(text: &str, now: SystemTime) -> Option<Duration> {
     let text = text.trim();
@@ -22,7 +22,7 @@ pub fn retry_after(text: &str, now: SystemTime) -> Option<Duration> {
     Some(wait.min(MAX_RETRY_AFTER))
 }
 
-/// The pauses between attempts of one request.
+/// Exponential backoff with jitter for one request.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     next: Duration,
@@ -30,13 +30,13 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Pauses of `min`, doubling up to `max`.
+    /// Creates a backoff that starts at `min` and doubles up to `max`.
     pub fn new(min: Duration, max: Duration) -> Self {
         Self { next: min, max }
     }
 
-    /// The next pause: at least what the receiver `asked`, otherwise between half and all of the step.
-    /// `random` is from 0 to 1.
+    /// Returns the next delay: at least `asked` if the receiver requested a delay, otherwise 50% to 100% of
+    /// the current step. `random` must be between 0 and 1.
     pub fn pause(&mut self, asked: Option<Duration>, random: f64) -> Duration {
         if let Some(asked) = asked.filter(|asked| !asked.is_zero()) {
             return asked.mul_f64(1.0 + RETRY_AFTER_JITTER * random);

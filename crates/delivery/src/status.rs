@@ -1,16 +1,16 @@
-//! How an endpoint is doing: what its component shows as health and debug information, and how often it is
-//! logged.
+//! The status of an endpoint, which its component exposes as health and debug information, and log rate
+//! limiting.
 
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-/// Something that went wrong and when.
+/// A failure and its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Since when, or when last, if it is a thing of a moment.
+    /// The start of an ongoing failure, or the last occurrence of a momentary one.
     pub at: SystemTime,
-    /// What happened, without secrets.
+    /// The description, without secrets.
     pub message: Box<str>,
 }
 
@@ -20,19 +20,18 @@ impl Failure {
     }
 }
 
-/// How an endpoint is doing.
+/// The status of an endpoint.
 #[derive(Clone, Debug, Default)]
 pub struct Status {
-    /// When the receiver last took a request.
+    /// When the receiver last accepted a request.
     pub delivered_at: Option<SystemTime>,
-    /// Requests fail and are sent again; since when, and the last reason.
+    /// Set while requests are being retried, with the start time and the latest error.
     pub retrying: Option<Failure>,
-    /// The last request that the receiver will never take. None if it has taken others since, unless it
-    /// refuses some again and again.
+    /// The last permanent rejection. A later success clears it, unless rejections keep recurring.
     pub rejected: Option<Failure>,
-    /// The disk can't be written; since when, and the last reason.
+    /// Set while the disk is failing, with the start time and the latest error.
     pub disk: Option<Failure>,
-    /// Samples are dropped as there is no room for them; since when, how many and why.
+    /// Set while samples are dropped for lack of capacity, with the start time, the count and the cause.
     pub dropping: Option<Failure>,
     /// A task of the endpoint has panicked. The endpoint does not work until it is started again.
     pub crashed: Option<Failure>,
@@ -40,7 +39,7 @@ pub struct Status {
     pub shards: usize,
     /// Samples in memory that are not acknowledged.
     pub pending_samples: usize,
-    /// Bytes of memory that they take.
+    /// The memory that those samples use, in bytes.
     pub queue_bytes: usize,
     /// Samples on disk that are not in memory.
     pub disk_samples: u64,
@@ -48,27 +47,27 @@ pub struct Status {
     pub disk_bytes: u64,
 }
 
-/// Losses that are not further apart belong together. Twice the longest scrape interval that is usual, and
+/// Losses within this interval belong to one incident. It is twice the longest common scrape interval, plus
 /// time to send.
 pub(crate) const RECURS_WITHIN: Duration = Duration::from_secs(150);
-/// Refusals that come so soon after a success may have been under way before it.
+/// A request that is rejected this soon after a success may have been in flight before it.
 const UNDER_WAY: Duration = Duration::from_secs(5);
 
-/// For how long a refusal is true. One ends with the next request that the receiver takes. If others follow
-/// nevertheless, as with one bad series among good ones, samples are being lost all the time, and it is over
-/// when none has followed for a while.
+/// Tracks how long a rejection stays in the status. The next accepted request normally clears it. If
+/// rejections continue, as with one invalid series among valid ones, the loss is ongoing, and the status
+/// clears only after a period without rejections.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
     last: Option<(Instant, Failure)>,
-    /// Whether the receiver has taken a request since the last one.
+    /// Whether the receiver has accepted a request since the last rejection.
     taken: bool,
-    /// When it first did since the first one.
+    /// When it first accepted a request after the first rejection.
     taken_at: Option<Instant>,
     recurs: bool,
 }
 
 impl Refusals {
-    /// Notes a refusal.
+    /// Records a rejection.
     pub fn refused(&mut self, failure: Failure, now: Instant) {
         if self.last.as_ref().is_none_or(|(at, _)| now >= *at + RECURS_WITHIN) {
             *self = Self::default();
@@ -77,7 +76,7 @@ impl Refusals {
         (self.last, self.taken) = (Some((now, failure)), false);
     }
 
-    /// Notes that the receiver has taken a request.
+    /// Records an accepted request.
     pub fn taken(&mut self, now: Instant) {
         if self.last.is_some() {
             self.taken = true;
@@ -85,24 +84,24 @@ impl Refusals {
         }
     }
 
-    /// The refusal that is true now.
+    /// Returns the rejection that currently applies.
     pub fn current(&self, now: Instant) -> Option<Failure> {
         let (at, failure) = self.last.as_ref()?;
         (now < *at + RECURS_WITHIN && (self.recurs || !self.taken)).then(|| failure.clone())
     }
 }
 
-/// Lets a message through now and then, and counts the rest.
+/// A log rate limiter that counts the suppressed messages.
 #[derive(Debug, Default)]
 pub struct Occasionally {
     last: Option<Instant>,
     suppressed: u64,
-    /// Whether something was let through since it was last over.
+    /// Whether a message was logged since the condition last ended.
     is_told: bool,
 }
 
 impl Occasionally {
-    /// Whether to log now: how many were suppressed since the last time, or none if this one is.
+    /// Returns the number of suppressed messages if this one should be logged, and `None` otherwise.
     pub fn check(&mut self, now: Instant, every: Duration) -> Option<u64> {
         if self.last.is_some_and(|last| now < last + every) {
             self.suppressed += 1;
@@ -112,8 +111,8 @@ impl Occasionally {
         Some(std::mem::take(&mut self.suppressed))
     }
 
-    /// Notes that what is logged is over. True if that is to be told: its beginning was. What comes and goes
-    /// is told no more often than what lasts.
+    /// Marks the condition as ended. Returns true if the recovery should be logged, because the failure was.
+    /// A flapping condition is therefore logged no more often than a persistent one.
     pub fn is_over(&mut self) -> bool {
         std::mem::take(&mut self.is_told)
     }

@@ -2,12 +2,12 @@
 
 use crate::payload::{Codec, Head, Malformed, Payload, Records};
 
-/// What each payload costs beside its rows.
+/// The bytes charged per payload in addition to its rows.
 pub const OVERHEAD: usize = 256;
-/// The source that keeps what it has sent.
+/// A source that retains its data until it is settled.
 pub const KEEPS: u64 = 1 << 40;
 
-/// So many rows of a source; the time tells payloads apart.
+/// A number of rows of a source. The time identifies the payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rows {
     pub source: u64,
@@ -45,7 +45,7 @@ impl Payload for Rows {
     }
 }
 
-/// Writes what there is.
+/// Encodes the fields of a payload without compression.
 #[derive(Default)]
 pub struct Plain;
 

@@ -20,16 +20,16 @@ use crate::shards::sizing::{self, Sizing};
 use crate::shards::{Context, Shard};
 use crate::spool::{Log, Spool};
 
-/// A change of the number of shards waits this long for requests under way; otherwise one slow request would
-/// stop all shards.
+/// How long a change of the shard count waits for requests in flight. Without a limit, one slow request would
+/// block all shards.
 const MOVE_PATIENCE: Duration = Duration::from_secs(5);
-/// As an endpoint ends for good, a receiver that works may take so long for its last answers. One that takes
-/// longer is taken for one that fails elsewhere as well.
+/// How long a shutdown waits for the last responses of a healthy receiver. A slower receiver is assumed to be
+/// failing for other nodes too.
 pub const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
-/// A receiver that has taken nothing for so long is down. Less may be a restart behind a load balancer, or a
-/// limit of a moment.
+/// A receiver counts as down after failing for this long. Shorter failures may be a restart behind a load
+/// balancer, or a brief rate limit.
 const KNOWN_DOWN: Duration = Duration::from_secs(2);
-/// How often that is looked at as an endpoint ends.
+/// How often a shutdown checks whether the receiver is down.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// A queue that is open and does not send yet.
@@ -46,10 +46,10 @@ pub(crate) struct Worker<P: Payload> {
     spool: Option<Spooling<P>>,
 }
 
-/// The task that writes to disk; told to finish by the sender, it gives the log.
+/// The spool task. It returns the log after the sender signals it to finish.
 type Spooling<P> = (oneshot::Sender<()>, JoinHandle<Option<Log<P>>>);
 
-/// How a shutdown ended.
+/// The result of a shutdown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Drained {
     /// Samples that were only in memory and are lost.
@@ -90,8 +90,8 @@ impl<P: Payload> Worker<P> {
         &self.endpoint
     }
 
-    /// Closes the queue, sends until the `deadline`, and waits a little longer for answers of a receiver that
-    /// works.
+    /// Closes the queue and sends until the `deadline`. It then waits briefly for the responses of a healthy
+    /// receiver.
     pub async fn end(
         &mut self,
         deadline: Duration,
@@ -108,13 +108,13 @@ impl<P: Payload> Worker<P> {
         };
         if !in_time && self.endpoint.own_status().retrying.is_none() {
             self.endpoint.with(Queue::halt);
-            // What is not sent by then is counted below.
+            // Data that is still unsent afterwards is counted below.
             let _answered = timeout(ANSWER_PATIENCE, self.endpoint.idle()).await;
         }
         self.tasks.shutdown().await;
         let log = match self.spool.take() {
             Some((finish, spool)) => {
-                let _ = finish.send(()); // if it ended before, it has nothing to finish
+                let _ = finish.send(()); // fails only if the spool has already ended
                 spool.await.ok().flatten()
             }
             None => None,
@@ -201,7 +201,7 @@ async fn maintain<R: Protocol>(context: Arc<Context<R>>) {
     }
 }
 
-/// Sends what was kept back for too long.
+/// Ends the pauses that have exceeded their time limit.
 fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
     let mut expired = 0;
     endpoint.change(|queue| {

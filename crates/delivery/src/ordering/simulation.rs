@@ -18,7 +18,7 @@ const NODES: usize = 4;
 const SOURCES: u64 = 3;
 const BATCH_BYTES: usize = OVERHEAD + 8;
 
-/// A round that has yet to hear from `remaining`.
+/// A round that still needs the reports of `remaining`.
 struct OpenRound {
     round: Round,
     remaining: Vec<usize>,

@@ -3,7 +3,8 @@
 
 use hashbrown::HashMap;
 
-/// The most runs of one source. More are merged, which only makes the lower bound less precise.
+/// The maximum number of runs per source. Further runs are merged, which only makes the lower bound less
+/// precise.
 const MAX_RUNS: usize = 32;
 
 /// Consecutive records of one source.
@@ -17,7 +18,7 @@ struct Run {
     is_sorted: bool,
 }
 
-/// See the module. It takes about 70 bytes per source and 32 per further run.
+/// The index of unread records. It takes about 70 bytes per source and 32 per additional run.
 #[derive(Default)]
 pub(crate) struct DiskIndex {
     sources: HashMap<u64, Vec<Run>>,

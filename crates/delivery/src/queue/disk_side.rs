@@ -1,4 +1,4 @@
-//! The queue as seen by whoever writes batches to disk and reads them back (`spool`).
+//! The queue operations that `spool` uses to write batches to disk and read them back.
 
 use tokio::time::Instant;
 
@@ -8,14 +8,14 @@ use crate::payload::Payload;
 /// A batch to be written to disk.
 pub(crate) struct Write<P> {
     pub payload: P,
-    /// Its order, if it is in the front and stays there; none for those of the back.
+    /// The order of a batch that stays in the front, or `None` for a batch from the back.
     pub front: Option<u64>,
 }
 
 impl<P: Payload> Queue<P> {
-    /// Batches to be written now, in the order in which to write them, up to `max_bytes`: those of the front
-    /// whose time has come (or all, if `all` or if later ones wait in the back), then the back.
-    /// [`Queue::settle`] must follow.
+    /// Returns up to `max_bytes` of batches to write, in order: the due batches of the front, then the back.
+    /// The whole front is due if `all` is set or the back is not empty. The caller must call
+    /// [`Queue::settle`] afterwards.
     pub fn begin_write(&mut self, now: Instant, all: bool, max_bytes: usize) -> Vec<Write<P>> {
         let all = all || !self.back.is_empty();
         let mut found = Vec::new();
@@ -35,7 +35,8 @@ impl<P: Payload> Queue<P> {
         found
     }
 
-    /// Notes that these batches, the first ones that [`Queue::begin_write`] gave, have records now.
+    /// Assigns record numbers to these batches, which must be a prefix of the result of
+    /// [`Queue::begin_write`].
     pub fn written(&mut self, written: impl IntoIterator<Item = (Write<P>, u64)>) {
         for (one, record) in written {
             self.note_safe(&one.payload);
@@ -57,16 +58,16 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Bytes of batches that are to be read from disk now: none while the front is more than half full, so
-    /// that they are many at a time.
+    /// Returns how many bytes to read from disk now. It is zero while the front is more than half full, so
+    /// that reads are large.
     pub fn room(&self) -> usize {
         let limit = self.front_limit();
-        // What is held back does not keep the rest from being read, unless it takes too much memory.
+        // Held payloads do not block reads unless they use too much memory.
         let wanted = self.behind && self.front_bytes <= limit / 2 && !self.is_full_of_holds();
         if wanted { (limit - self.front_bytes).max(1) } else { 0 }
     }
 
-    /// Takes batches that were read from disk, with their records.
+    /// Adds batches that were read from disk, with their record numbers.
     pub fn feed(&mut self, read: Vec<(u64, P)>, now: Instant) -> Wake {
         let all_lanes = !read.is_empty();
         for (record, payload) in read {
@@ -89,14 +90,14 @@ impl<P: Payload> Queue<P> {
         Wake { all_lanes, ..Wake::default() }
     }
 
-    /// Ends what [`Queue::begin_write`] began, whether or not it succeeded. `behind`: unread records are on
-    /// disk. If not, the back moves up.
+    /// Completes a [`Queue::begin_write`], whether or not it succeeded. `behind` indicates unread records on
+    /// disk. If there are none, the back moves to the front.
     pub fn settle(&mut self, behind: bool, now: Instant) -> Wake {
         self.behind = behind;
         self.writing = false;
         self.holds.forget_numbers();
         if !behind {
-            // What could not be read, or was dropped for want of room, is not waited for.
+            // Stop waiting for records that were unreadable or evicted.
             self.index.clear();
             self.is_indexed = true;
         }
@@ -104,8 +105,8 @@ impl<P: Payload> Queue<P> {
         Wake { all_lanes, idle: self.is_empty(), ..Wake::default() }
     }
 
-    /// Moves the back to the front as far as there is room and nothing on disk is older; true if anything
-    /// moved.
+    /// Moves batches from the back to the front while they fit and nothing on disk is older. Returns whether
+    /// any moved.
     pub(super) fn pull_up(&mut self, now: Instant) -> bool {
         let mut moved = false;
         while !self.behind && !self.writing {
@@ -133,24 +134,24 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Records that were acknowledged since the last call.
+    /// Returns the records that were acknowledged since the last call.
     pub fn take_acknowledged(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.acknowledged)
     }
 
-    /// When there is next something to write; if never, the caller is woken when that changes.
+    /// Returns when the next write is due. After `None`, the caller is woken when that changes.
     pub fn next_write(&mut self, now: Instant) -> Option<Instant> {
         let next = self.write_due(now);
         self.spool_sleeps = next.is_none();
         next
     }
 
-    /// Whether everything is on disk that is to be there by now.
+    /// Returns whether every write that is due has completed.
     pub fn is_written(&self, now: Instant) -> bool {
         self.write_due(now).is_none_or(|at| at > now)
     }
 
-    /// When an item of the front is to be written.
+    /// Returns when an item of the front is due to be written.
     fn spill_time(&self, item: &Item<P>) -> Instant {
         let grace = self.limits.deadline;
         let has_grace =
@@ -164,8 +165,8 @@ impl<P: Payload> Queue<P> {
         if self.back.is_empty() { front } else { Some(now) }
     }
 
-    /// Rows in memory that are not on disk, whose first record is `first`: a full one has dropped those
-    /// before.
+    /// Returns the rows that exist only in memory. `first` is the first record on disk, and earlier records
+    /// were evicted.
     pub fn missing_rows(&self, first: u64) -> usize {
         let front = self.lanes.iter().flat_map(|lane| lane.items());
         let is_missing = |item: &&Item<P>| item.record.is_none_or(|record| record < first);
@@ -173,7 +174,7 @@ impl<P: Payload> Queue<P> {
         missing.map(|item| item.payload.rows()).sum()
     }
 
-    /// The disk can't be used at all: go on in memory.
+    /// Switches to memory-only operation, because the disk is unusable.
     pub fn without_disk(&mut self, now: Instant) -> Wake {
         self.limits = super::Limits { front: self.limits.total, disk: false, ..self.limits };
         self.settle(false, now)

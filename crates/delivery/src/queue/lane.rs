@@ -1,18 +1,18 @@
-//! A lane: the batches of one shard, in order. Sources keep to their lane.
+//! Lanes: the ordered batches of each shard. A source always uses the same lane for a given lane count.
 
 use std::collections::VecDeque;
 
 use super::Item;
 use crate::payload::Payload;
 
-/// See the module.
+/// The batches of one shard, in order.
 pub(super) struct Lane<P: Payload> {
     pub items: VecDeque<Item<P>>,
-    /// What is not acknowledged, in rows or what else requests are filled by ([`Payload::weight`]).
+    /// The unacknowledged weight, which is usually rows; see [`Payload::weight`].
     pub rows: usize,
     /// Whether its shard is working on a request.
     pub is_sending: bool,
-    /// At least so many of the first items have records.
+    /// A lower bound of the number of leading items that have records.
     written: usize,
 }
 
@@ -23,8 +23,8 @@ impl<P: Payload> Default for Lane<P> {
 }
 
 impl<P: Payload> Lane<P> {
-    /// Appends an item. Says whether the shard has a new reason to look: the lane was empty, or has become
-    /// worth sending.
+    /// Appends an item. Returns whether the shard must be woken, because the lane was empty or now fills a
+    /// request.
     pub fn push(&mut self, item: Item<P>, ready_rows: usize) -> bool {
         let (was_empty, before) = (self.items.is_empty(), self.rows);
         self.rows += item.payload.weight() - item.sent_rows;
@@ -56,7 +56,7 @@ impl<P: Payload> Lane<P> {
         self.items.range(self.written.min(self.items.len())..).filter(|item| item.record.is_none())
     }
 
-    /// Notes the record of the item with this order; false if it is gone.
+    /// Sets the record of the item with this order. Returns false if the item is not in the lane.
     pub fn set_record(&mut self, order: u64, record: u64) -> bool {
         let Ok(at) = self.items.binary_search_by_key(&order, |item| item.order) else { return false };
         self.items[at].record = Some(record);

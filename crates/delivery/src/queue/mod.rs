@@ -1,5 +1,5 @@
-//! The bounded queue of one endpoint, as a state machine without clock, tasks or files: who sends (`shards`)
-//! and who writes to disk (`spool`) drive it under one lock.
+//! The bounded queue of one endpoint, as a state machine without a clock, tasks or files. `shards` and
+//! `spool` drive it under one lock.
 //!
 //! ```text
 //! enqueue ──▶ front: a lane per shard, in memory ──▶ sent, acknowledged
@@ -7,9 +7,9 @@
 //! ```
 //! Held payloads (`holds`, `holding`) stay out of their lane until they are released, and count as front.
 //!
-//! A source's batches are always in this order: front, disk, back. What is in the front long enough
-//! unacknowledged is written to disk as well, but stays in memory until it is acknowledged; what is in the
-//! back lives on disk alone after it was written.
+//! The batches of a source are always ordered front, disk, back. A batch that stays unacknowledged in the
+//! front is also written to disk, but remains in memory until it is acknowledged. A batch in the back leaves
+//! memory once it is written.
 
 mod disk_index;
 mod disk_side;
@@ -38,23 +38,23 @@ use crate::payload::Payload;
 
 /// Weight of the newest request in [`Queue::note_kept`].
 const KEPT_WEIGHT: f64 = 0.1;
-/// A lane never waits for more rows than if this part were kept.
+/// The lower bound of the kept fraction, which limits how many rows a lane waits for.
 const MIN_KEPT: f64 = 1.0 / 16.0;
-/// Batches that come within this part of [`Limits::spill_after`] are written together, at the time of the
-/// first: each round of writing wakes several threads.
+/// Batches that arrive within [`Limits::spill_after`] divided by this are written together, when the first is
+/// due. Each write round wakes several threads.
 const SPILL_TOGETHER: u32 = 4;
-/// What its sources keep is written later by [`Limits::deadline`], so that it need not be written at all
-/// while the receiver works; unless that is longer than this.
+/// The longest grace period. Data that its sources retain is written [`Limits::deadline`] later, so that it
+/// needs no write while the receiver is healthy. A longer deadline disables the grace period.
 const MAX_GRACE: Duration = Duration::from_secs(1);
 
-/// Sizes of a queue.
+/// The size and time limits of a queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
-    /// Most bytes of batches in the front, as far as there is a disk to put others.
+    /// The maximum bytes in the front, if there is a disk for the overflow.
     pub front: usize,
-    /// The same while the receiver takes nothing: whatever waits in memory then would be on disk as well.
+    /// The front limit while requests fail. Additional batches in memory would only duplicate the disk.
     pub front_while_failing: usize,
-    /// Most bytes of batches in memory.
+    /// The maximum bytes of batches in memory.
     pub total: usize,
     /// How long a batch waits for others before it is sent.
     pub deadline: Duration,
@@ -64,18 +64,18 @@ pub(crate) struct Limits {
     pub disk: bool,
 }
 
-/// Why a batch was not taken.
+/// The reason why a batch was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refused {
-    /// Memory is full, and nothing can go to disk.
+    /// The memory limit is reached.
     Full,
-    /// The queue has ended.
+    /// The queue is closed.
     Closed,
 }
 
 /// A batch in the queue.
 struct Item<P: Payload> {
-    /// Place in the order in which batches came to the front.
+    /// The sequence number in the front.
     order: u64,
     payload: P,
     /// When to write it to disk.
@@ -86,42 +86,42 @@ struct Item<P: Payload> {
     sent_rows: usize,
     /// Later rows that were resolved out of order.
     gaps: Gaps,
-    /// What it counts against the limits.
+    /// The bytes that count against the limits.
     bytes: usize,
-    /// What it holds.
+    /// The counts of its contents.
     tally: P::Tally,
     /// Its record on disk, if it was written.
     record: Option<u64>,
 }
 
-/// What a shard is to do.
+/// The next action of a shard.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Send what is there.
+    /// Send the queued data.
     Send,
-    /// Wait to be woken, at most until then.
+    /// Wait for a wake-up or this deadline.
     Wait(Option<Instant>),
 }
 
-/// Whom to wake after a change. Waking somebody for nothing does no harm.
+/// The tasks to wake after a change. Spurious wake-ups are harmless.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Wake {
     /// This shard.
     pub lane: Option<usize>,
     /// Every shard.
     pub all_lanes: bool,
-    /// The one that writes to disk.
+    /// The spool.
     pub spool: bool,
-    /// Whoever waits for the queue to be at rest.
+    /// The tasks that wait for the queue to drain.
     pub idle: bool,
 }
 
-/// What is in memory.
+/// The memory use of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Usage<T> {
-    /// What it counts against the limits.
+    /// The bytes that count against the limits.
     pub bytes: usize,
-    /// What the receiver has not acknowledged.
+    /// The data that the receiver has not acknowledged.
     pub pending: T,
     /// Rows that the receiver has not acknowledged.
     pub rows: usize,
@@ -129,7 +129,7 @@ pub(crate) struct Usage<T> {
     pub held_rows: usize,
 }
 
-/// See the module.
+/// The queue state machine.
 pub(crate) struct Queue<P: Payload> {
     limits: Limits,
     lanes: Vec<Lane<P>>,
@@ -149,30 +149,31 @@ pub(crate) struct Queue<P: Payload> {
     next_order: u64,
     /// When the newest batch is to be written to disk.
     spill_at: Option<Instant>,
-    /// Items of the front below this order have no grace: they were flushed, or stand before one without.
+    /// Front items below this order have no grace period, because they were flushed or precede an item
+    /// without one.
     hurry_below: u64,
     /// Items of the front below this order are due.
     flush_below: u64,
     /// Samples that fill a request.
     max_samples: usize,
-    /// The part of rows that write relabelling keeps, as an average over requests.
+    /// The moving average of the fraction of rows that write relabelling keeps.
     kept: f64,
-    /// Rows that make a lane worth sending.
+    /// The number of rows at which a lane is sent without waiting.
     ready_rows: usize,
     /// Whether any payload has named a partition.
     has_tenants: bool,
     closed: bool,
-    /// No more requests are begun.
+    /// Whether new requests are prevented.
     halted: bool,
-    /// The receiver takes nothing, or not soon.
+    /// Whether requests are failing or slow.
     failing: bool,
-    /// The number of lanes to change to when no request is under way.
+    /// The lane count to switch to once no request is in flight.
     moving: Option<usize>,
-    /// Whether records are on disk that are to be read into the front before anything else may go there.
+    /// Whether the disk has records that must enter the front before any other batch.
     behind: bool,
-    /// Whether the one that writes to disk sleeps without a time to wake up.
+    /// Whether the spool is sleeping without a write deadline.
     spool_sleeps: bool,
-    /// Whether batches of the back are being written to disk, so that the back must stay as it is.
+    /// Whether a disk write is in progress, during which batches must not leave the back.
     writing: bool,
     /// Records that were acknowledged since they were last taken.
     acknowledged: Vec<u64>,
@@ -181,8 +182,8 @@ pub(crate) struct Queue<P: Payload> {
 }
 
 impl<P: Payload> Queue<P> {
-    /// An empty queue with `lanes` lanes. With a disk it starts behind: what an earlier process left is read
-    /// first.
+    /// Creates an empty queue with `lanes` lanes. With a disk it starts behind, so that data from an earlier
+    /// process is read first.
     pub fn new(limits: Limits, lanes: usize, max_samples: usize) -> Self {
         Self {
             limits,
@@ -217,11 +218,10 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Takes a batch.
+    /// Adds a batch.
     ///
     /// # Errors
-    /// [`Refused::Full`] if memory is full and nothing can go to disk, [`Refused::Closed`] after
-    /// [`Queue::close`].
+    /// Returns [`Refused::Full`] at the memory limit, and [`Refused::Closed`] after [`Queue::close`].
     pub fn enqueue(&mut self, payload: P, now: Instant) -> Result<Wake, Refused> {
         if self.closed {
             return Err(Refused::Closed);
@@ -236,7 +236,7 @@ impl<P: Payload> Queue<P> {
         Ok(self.route(item))
     }
 
-    /// Whether what waits goes to disk.
+    /// Returns whether the queue spills to disk.
     pub fn has_disk(&self) -> bool {
         self.limits.disk
     }
@@ -246,13 +246,13 @@ impl<P: Payload> Queue<P> {
         self.has_tenants
     }
 
-    /// Whether sources that can wait may send: a fifth of the memory is left for those that can't, and for
-    /// what several send at the same time.
+    /// Returns whether sources that support backpressure may send. A fifth of the memory is reserved for
+    /// other sources and for concurrent sends.
     pub fn takes_more(&self) -> bool {
         !self.closed && self.usage().bytes <= self.limits.total / 5 * 4
     }
 
-    /// A batch that has come; it counts from now on.
+    /// Creates the item for a new batch and adds it to the pending counts.
     fn item(&mut self, payload: P, bytes: usize, now: Instant) -> Item<P> {
         self.has_tenants |= !payload.partition().is_empty();
         let tally = payload.tally();
@@ -274,7 +274,8 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Puts an item to the front, or to the back if anything older than it is, or must be, outside the front.
+    /// Adds an item to the front. It goes to the back instead if the front is full or older data is outside
+    /// the front.
     fn route(&mut self, item: Item<P>) -> Wake {
         let in_front = self.front_bytes + self.holds.bytes();
         let overflows = in_front > 0 && in_front + item.bytes > self.front_limit();
@@ -291,27 +292,26 @@ impl<P: Payload> Queue<P> {
         wake
     }
 
-    /// Most bytes of the front now. A lane that is empty may be sent by a shard for which the receiver works:
-    /// what is for it must not wait behind what others can't get rid of.
+    /// Returns the current byte limit of the front. The lower limit for failures applies only if no lane is
+    /// empty: the shard of an empty lane may be able to deliver, so failing lanes must not block its data.
     pub(super) fn front_limit(&self) -> usize {
         let fails = self.failing && self.limits.disk && self.lanes.iter().all(|lane| !lane.items.is_empty());
         if fails { self.limits.front_while_failing } else { self.limits.front }
     }
 
-    /// Notes that the receiver takes nothing, or not soon; until something is done with.
+    /// Marks requests as failing or slow, until some rows are resolved.
     pub fn note_failing(&mut self) {
         self.failing = true;
     }
 
-    /// Puts an item into its lane, unless its source is held back; the lane if its shard has a reason to
-    /// look.
+    /// Adds an item to its lane, unless its source is held. Returns the lane if its shard must be woken.
     fn place(&mut self, mut item: Item<P>) -> Option<usize> {
         self.has_tenants |= !item.payload.partition().is_empty();
         self.number(&mut item);
         self.holds.keep(item).and_then(|item| self.push_to_lane(item))
     }
 
-    /// Gives an item the next place in the order of the front.
+    /// Assigns the next sequence number of the front to an item.
     fn number(&mut self, item: &mut Item<P>) {
         item.order = self.next_order;
         self.next_order += 1;
@@ -328,7 +328,7 @@ impl<P: Payload> Queue<P> {
     }
 
     fn lane_of(&self, source: u64) -> usize {
-        // Sources are hashes already, but the lowest bits of some count up: spread them (Fibonacci hashing).
+        // Source IDs are hashes, but some have sequential low bits. Fibonacci hashing spreads them.
         let spread = source.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         (spread as usize) % self.lanes.len()
     }
@@ -338,7 +338,7 @@ impl<P: Payload> Queue<P> {
         Wake { spool: true, ..Wake::default() }
     }
 
-    /// What the shard of `lane` is to do.
+    /// Returns the next action for the shard of `lane`.
     pub fn step(&self, lane: usize, now: Instant) -> Step {
         let Some(lane) = self.lanes.get(lane) else { return Step::Wait(None) };
         let Some(first) = lane.items.front() else { return Step::Wait(None) };
@@ -358,21 +358,21 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Everything that is in the queue now is due.
+    /// Makes all currently queued data due.
     pub fn flush(&mut self) -> Wake {
-        self.flush_below = self.next_order; // what is in the back is due as soon as it comes to the front
+        self.flush_below = self.next_order; // the back is due once it reaches the front
         let spool = std::mem::replace(&mut self.hurry_below, self.next_order) < self.next_order;
         Wake { all_lanes: true, spool, ..Wake::default() }
     }
 
-    /// Changes the number of lanes as soon as no request is under way, so that no batch overtakes another of
-    /// its source.
+    /// Changes the number of lanes once no request is in flight, so that the batches of a source stay in
+    /// order.
     pub fn set_lanes(&mut self, lanes: usize) -> Wake {
         self.moving = (lanes != self.lanes.len()).then_some(lanes.max(1));
         Wake { all_lanes: self.move_lanes(), ..Wake::default() }
     }
 
-    /// Gives up a change of lanes that could not begin; true if there was one.
+    /// Cancels a pending change of the lane count. Returns whether there was one.
     pub fn cancel_move(&mut self) -> bool {
         self.moving.take().is_some()
     }
@@ -392,13 +392,13 @@ impl<P: Payload> Queue<P> {
         true
     }
 
-    /// An item is in memory no more.
+    /// Removes an item from the pending counts.
     fn forget(&mut self, item: &Item<P>) {
         self.pending -= item.tally;
         self.pending_rows -= item.payload.rows();
     }
 
-    /// What is in it.
+    /// Returns the memory use.
     pub fn usage(&self) -> Usage<P::Tally> {
         let bytes = self.front_bytes + self.back_bytes + self.holds.bytes();
         Usage { bytes, pending: self.pending, rows: self.pending_rows, held_rows: self.holds.rows() }
@@ -411,12 +411,12 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Payloads to be settled, which must not be done under the lock.
+    /// Returns the payloads to settle. The caller must settle them after releasing the lock.
     pub fn take_safe(&mut self) -> Vec<P> {
         std::mem::take(&mut self.safe)
     }
 
-    /// How many lanes there are.
+    /// Returns the number of lanes.
     pub fn lanes(&self) -> usize {
         self.lanes.len()
     }

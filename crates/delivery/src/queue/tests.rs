@@ -1,4 +1,4 @@
-//! The queue as a state machine: order, limits, the ways through memory and disk.
+//! Tests of the queue state machine: ordering, limits, and the paths through memory and disk.
 
 mod pausing;
 
@@ -8,7 +8,7 @@ use crate::testing::{KEEPS, OVERHEAD, Rows};
 const DEADLINE: Duration = Duration::from_secs(5);
 const SPILL: Duration = Duration::from_millis(500);
 
-/// Makes payloads of so many rows.
+/// Creates payloads with a fixed number of rows.
 struct Source(usize);
 
 impl Source {
@@ -38,14 +38,14 @@ fn memory(total_batches: usize) -> Queue<Rows> {
     Queue::new(limits(total_batches, total_batches, false), 1, 100)
 }
 
-/// A queue with a disk on which nothing is left from before.
+/// Returns a queue with an empty disk.
 fn with_disk(front_batches: usize, now: Instant) -> Queue<Rows> {
     let mut queue = Queue::new(limits(front_batches, 100, true), 1, 100);
     queue.settle(false, now);
     queue
 }
 
-/// What a lane holds, in order.
+/// Returns the times of a lane's payloads, in order.
 fn lane(queue: &mut Queue<Rows>, lane: usize) -> Vec<i64> {
     let all = (0..).map_while(|nth| queue.peek(lane, nth)).map(|(batch, _)| batch.time).collect();
     queue.lanes[lane].is_sending = false;
@@ -56,7 +56,7 @@ fn stamps(items: &[Write<Rows>]) -> Vec<i64> {
     items.iter().map(|item| item.payload.time).collect()
 }
 
-/// Writes to "disk" whatever is to be written, with records counted from `record`.
+/// Simulates writing the due batches, and numbers their records from `record`.
 fn write(queue: &mut Queue<Rows>, now: Instant, record: &mut u64) -> Vec<Write<Rows>> {
     let items = queue.begin_write(now, false, usize::MAX);
     let again = queue.begin_write(now, false, usize::MAX);

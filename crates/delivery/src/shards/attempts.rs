@@ -19,7 +19,7 @@ const FAILURES_PER_PROBE_IN_OUTAGE: u32 = 4;
 /// receiver that fails at random, such a sequence has a probability of at most 1 in 64.
 const PROOF: u32 = 3;
 
-/// See the module.
+/// The retry state of one request.
 pub(super) struct Attempts {
     failures: u32,
     started: Instant,

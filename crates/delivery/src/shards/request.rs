@@ -7,10 +7,10 @@ use crate::payload::Payload;
 use crate::protocol::{Built, Protocol};
 use crate::queue::{Position, Slice};
 
-/// The most payloads that one request skips in search of others of its group.
+/// The maximum number of payloads that a request skips while searching for more of its group.
 const MAX_SKIPPED: usize = 2048;
 
-/// See the module.
+/// An encoded request and the rows that it covers.
 pub(super) struct Request<R: Protocol> {
     pub built: Built<R::Request>,
     /// In order, and never empty.

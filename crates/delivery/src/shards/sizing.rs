@@ -1,34 +1,35 @@
-//! How many shards an endpoint should have. The idea is Prometheus': samples that come per second, times the
-//! seconds that one sample takes to send, is how many must be sent at the same time; what waits already adds
-//! to it. Pure.
+//! Computes the number of shards for an endpoint. This module does no I/O.
+//!
+//! As in Prometheus, the required concurrency is the incoming sample rate times the time to send one sample,
+//! plus an allowance for the backlog.
 
 use std::time::Duration;
 
-/// How often the number is looked at.
+/// The interval at which the shard count is evaluated.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
-/// Weight of the newest look in the averages; Prometheus' value.
+/// The weight of the newest observation in the moving averages, as in Prometheus.
 const WEIGHT: f64 = 0.2;
-/// What waits is to be gone in about this time.
+/// The target time for draining the backlog.
 const CATCH_UP: Duration = Duration::from_secs(60);
-/// The number changes only if it is off by more than this part, as a change interrupts sending.
+/// The relative deviation above which the shard count changes. A change interrupts sending.
 const TOLERANCE: f64 = 0.3;
 
-/// What happened since the last look.
+/// The activity since the last evaluation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observed {
-    /// Samples that came in.
+    /// The received samples.
     pub came: f64,
-    /// Samples that were done with: sent or dropped.
+    /// The sent or dropped samples.
     pub went: f64,
-    /// Time that all shards together spent on that.
+    /// The time that all shards together spent on those samples.
     pub busy: Duration,
-    /// Samples that wait for longer than it takes to fill a request.
+    /// The queued samples beyond those needed to fill requests.
     pub backlog: f64,
-    /// Whether requests failed: their time says nothing then.
+    /// Whether any request failed, which makes the timing meaningless.
     pub failed: bool,
 }
 
-/// Averages over the last looks.
+/// The moving averages of the observations.
 #[derive(Debug)]
 pub(crate) struct Sizing {
     min: usize,
@@ -49,22 +50,22 @@ impl Average {
     }
 }
 
-/// The outcome of a look.
+/// The result of an evaluation.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Advice {
-    /// What the rates ask for, between least and most.
+    /// The shard count that the rates require, clamped to the limits.
     pub desired: usize,
-    /// What to change to; none if the present number will do.
+    /// The new shard count, or `None` to keep the current one.
     pub change: Option<usize>,
 }
 
 impl Sizing {
-    /// Never fewer than `min`, never more than `max`.
+    /// Creates a sizing that stays between `min` and `max` shards.
     pub fn new(min: usize, max: usize) -> Self {
         Self { min, max, came: Average::default(), went: Average::default(), busy: Average::default() }
     }
 
-    /// What to do with `now` shards after [`INTERVAL`].
+    /// Evaluates the last [`INTERVAL`]. `now` is the current shard count.
     pub fn look(&mut self, now: usize, seen: Observed) -> Advice {
         let came = self.came.update(seen.came);
         if seen.failed || seen.went == 0.0 {
@@ -98,14 +99,14 @@ mod tests {
 
     #[test]
     fn more_coming_than_one_can_send_asks_for_as_many_as_it_takes() {
-        // A shard sends 1 000 a second; 5 000 come.
+        // A shard sends 1,000 per second, and 5,000 arrive.
         let advice = Sizing::new(1, 50).look(1, seen(50_000.0, 10_000.0, 10, 0.0));
         assert_eq!(advice, Advice { desired: 5, change: Some(5) });
     }
 
     #[test]
     fn what_waits_adds_to_what_comes() {
-        // 900 a second come, 1 000 can go, and two minutes' worth of sending waits.
+        // 900 arrive per second, a shard sends 1,000, and the backlog takes two minutes to send.
         let advice = Sizing::new(1, 50).look(1, seen(9000.0, 10_000.0, 10, 120_000.0));
         assert_eq!(advice, Advice { desired: 3, change: Some(3) });
     }

@@ -1,6 +1,6 @@
-//! Which records the receiver has judged: all below a number, and ranges above it, as shards finish in any
-//! order. Kept in a small file that is replaced as a whole, so that a restart sends again only what may not
-//! have arrived.
+//! The set of acknowledged records: all records below a number, plus ranges above it, because shards finish
+//! in any order. It is stored in a small, atomically replaced file, so that a restart resends only
+//! unacknowledged records.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,17 +16,17 @@ const MAGIC: &[u8; 8] = b"ack\0\0\0\0\x01";
 pub(super) struct Acknowledged {
     /// All records below are in the set.
     below: u64,
-    /// Ranges above, start to end (exclusive); neither touching each other nor `below`.
+    /// The half-open ranges above `below`. They are not adjacent to each other or to `below`.
     ranges: BTreeMap<u64, u64>,
 }
 
 impl Acknowledged {
-    /// All records below this are in the set, this one is not.
+    /// Returns the lowest record that is not in the set.
     pub fn below(&self) -> u64 {
         self.below
     }
 
-    /// Above the highest record of the set.
+    /// Returns one more than the highest record in the set.
     pub fn end(&self) -> u64 {
         self.ranges.last_key_value().map_or(self.below, |(_, &end)| end)
     }
@@ -63,10 +63,10 @@ impl Acknowledged {
         }
     }
 
-    /// Reads the file; an empty set if there is none.
+    /// Reads the file, or returns an empty set if there is none.
     ///
     /// # Errors
-    /// [`io::ErrorKind::InvalidData`] if the file is damaged, else what reading gave.
+    /// Returns [`io::ErrorKind::InvalidData`] if the file is corrupt, or the error from reading it.
     pub fn load(directory: &Path) -> io::Result<Self> {
         let Some(bytes) = files::read(&path(directory))? else { return Ok(Self::default()) };
         Self::decode(&bytes).ok_or_else(|| io::ErrorKind::InvalidData.into())

@@ -1,8 +1,7 @@
-//! The queue's part on disk: segments in a directory, written at one end and read at the other, and what of
-//! them was acknowledged. Blocking; `spool` calls it off the data path.
+//! The on-disk log of a queue: a directory of segments and the acknowledged records. Writes append to the
+//! end, and reads start at the front. All operations block, so `spool` runs them off the data path.
 //!
-//! Records are numbered in the order in which they are written. Those that are in memory as well are passed
-//! over when reading.
+//! Records are numbered in write order. Reads skip the records that are also in memory.
 
 mod integrity;
 mod left;
@@ -23,40 +22,39 @@ use super::segment::{Found, Reader, Segment, Writer};
 use crate::budget::{Account, Admission, Quota};
 use crate::payload::Payload;
 
-/// Segments are cut at this size: large enough that repeating the layouts of a million series (about 20 MB)
-/// costs little, and 64 of them fit into the default limit, which is the step in which the oldest samples are
-/// dropped.
+/// The maximum segment size. It amortises repeating the layouts of a million series (about 20 MB). The
+/// default limit holds 64 segments, and eviction drops one segment at a time.
 pub(crate) const SEGMENT_BYTES: u64 = 128 << 20;
-/// With a small limit, segments are this part of it.
+/// With a small limit, the segment size is the limit divided by this.
 pub(crate) const SEGMENTS_AT_LEAST: u64 = 8;
 /// Sharing the budget with other logs does not make segments smaller than this.
 const MIN_SEGMENT_BYTES: u64 = 16 << 10;
-/// A segment that is wholly acknowledged is replaced if it is larger than this; smaller ones are not worth
-/// the file operations.
+/// A fully acknowledged segment is replaced once it reaches this size. Smaller ones are not worth the file
+/// operations.
 const REPLACE_BYTES: u64 = 1 << 20;
 
-/// The file that is locked by whoever uses the directory.
+/// The name of the directory's lock file.
 pub(super) const LOCK: &str = "lock";
 
-/// See the module.
+/// An append-only log of payloads on disk.
 pub struct Log<P: Payload> {
     directory: Directory,
     account: Arc<Account>,
-    /// Whether what was written is made to survive a loss of power.
+    /// Whether writes are synced, so that they survive a power loss.
     fsync: bool,
     /// Oldest first.
     segments: VecDeque<Segment<P>>,
     /// Appends to the last segment.
     writer: Option<Writer<P>>,
-    /// Reads the segment with this first record.
+    /// The current reader, with the first record of its segment.
     reader: Option<(u64, Reader<P>)>,
     /// Number of the next record to be written.
     next: u64,
-    /// Samples ever written.
+    /// The total number of rows written.
     samples: u64,
-    /// Records below are in memory or done with.
+    /// The read position. Earlier records are in memory or resolved.
     cursor: u64,
-    /// Samples ever written before the cursor.
+    /// The total number of rows written before the cursor.
     cursor_samples: u64,
     acknowledged: Acknowledged,
     unsaved: bool,
@@ -68,7 +66,7 @@ pub struct Log<P: Payload> {
     read_error: Option<io::Error>,
 }
 
-/// What happened to samples and records beside being written and read.
+/// The data lost during log operations.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Losses {
     /// Samples dropped with the oldest segments because of the size limit.
@@ -112,8 +110,8 @@ impl<P: Payload> Log<P> {
         })
     }
 
-    /// Finds out where an earlier process stopped. Reads the newest segment. After an error, it can be
-    /// called again.
+    /// Recovers the position at which an earlier process stopped, by reading the newest segment. It can be
+    /// called again after an error.
     pub fn recover(&mut self, losses: &mut Losses) -> io::Result<()> {
         self.restore_directory()?;
         self.segments = self.directory.segments()?.into();
@@ -136,12 +134,12 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    /// Whether records are to be read.
+    /// Returns whether there are unread records.
     pub fn is_behind(&self) -> bool {
         self.cursor < self.next
     }
 
-    /// Samples in records that are to be read.
+    /// Returns the number of rows in unread records.
     pub fn unread_samples(&self) -> u64 {
         let ahead = self.segments.iter().enumerate().filter(|(_, segment)| segment.first >= self.cursor);
         let deleted = ahead.filter(|(_, segment)| segment.is_deleted);
@@ -168,13 +166,12 @@ impl<P: Payload> Log<P> {
         of_share.min(self.quota().max_bytes() / SEGMENTS_AT_LEAST)
     }
 
-    /// Whether the oldest samples are about to be dropped, or have been since the receiver last took a
-    /// segment's worth.
+    /// Returns whether the log is within two segments of its limit, so that eviction is imminent or ongoing.
     pub fn is_full(&self) -> bool {
         self.bytes() + 2 * self.segment_bytes() > self.account.limit()
     }
 
-    /// The first record that is there.
+    /// Returns the first record on disk.
     pub fn first_record(&self) -> u64 {
         self.segments.front().map_or(self.next, |segment| segment.first)
     }
@@ -194,13 +191,14 @@ impl<P: Payload> Log<P> {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// Writes all of these batches, each with whether it stays in memory, or none. Gives the number of the
-    /// first one's record; the others follow it. Those that stay in memory must come first, and may be there
-    /// only while nothing is to be read.
+    /// Writes all of these batches or none. Each has a flag for whether it stays in memory. Returns the first
+    /// of their consecutive record numbers.
+    ///
+    /// Batches that stay in memory must come first, and are allowed only while there are no unread records.
     pub fn append(&mut self, payloads: &[(&P, bool)], losses: &mut Losses) -> io::Result<u64> {
         let written = self.write(payloads, losses);
         if written.is_err() {
-            self.writer = None; // what it knows of the segment's chunks is not true any more
+            self.writer = None; // its codec state no longer matches the file
         }
         written
     }
@@ -222,7 +220,7 @@ impl<P: Payload> Log<P> {
         }
     }
 
-    /// Makes sure that there is a writer whose segment has room.
+    /// Ensures that there is a writer whose segment is not full.
     fn open_segment(&mut self) -> io::Result<()> {
         if self.segments.back().is_some_and(|segment| segment.bytes >= self.segment_bytes())
             && let Some(mut full) = self.writer.take()
@@ -233,7 +231,7 @@ impl<P: Payload> Log<P> {
         if self.writer.is_none() {
             self.restore_directory()?;
             if let Some(unused) = self.segments.back().filter(|last| last.first == self.next) {
-                files::remove(&unused.path)?; // nothing was written to it: its name is free again
+                files::remove(&unused.path)?; // it is empty, so its name can be reused
                 self.segments.pop_back();
                 self.account.set_stored(self.bytes());
             }
@@ -258,7 +256,7 @@ impl<P: Payload> Log<P> {
                 return Err(io::ErrorKind::FileTooLarge.into());
             }
             if bytes > self.quota().max_bytes() {
-                self.writer = None; // forgets what was prepared
+                self.writer = None; // discards the prepared records
                 return Ok(false);
             }
             self.reserve(bytes, losses)?;
@@ -314,8 +312,8 @@ impl<P: Payload> Log<P> {
         Ok(first)
     }
 
-    /// Reads batches with their records, about `max_bytes` of columns and details, in order. An I/O error
-    /// ends the call early and skips nothing; see [`Log::take_read_error`].
+    /// Reads about `max_bytes` of batches in order, with their record numbers. An I/O error ends the call
+    /// early and skips nothing; see [`Log::take_read_error`].
     pub fn read(&mut self, max_bytes: usize, losses: &mut Losses) -> Vec<(u64, P)> {
         self.read_some(max_bytes, losses, |_| true)
     }
@@ -325,7 +323,7 @@ impl<P: Payload> Log<P> {
         self.read_error.take()
     }
 
-    /// The same as [`Log::read`], and passes over records that are not `wanted`.
+    /// Like [`Log::read`], but skips the records that are not `wanted`.
     fn read_some(
         &mut self,
         max_bytes: usize,
@@ -360,7 +358,7 @@ impl<P: Payload> Log<P> {
         read
     }
 
-    /// Goes one step on in segment `at`: a batch that is to be sent, or none if there was something else.
+    /// Advances one step in segment `at`. Returns a batch to send, or `None` if the step produced none.
     fn next_batch(
         &mut self,
         at: usize,
@@ -417,19 +415,19 @@ impl<P: Payload> Log<P> {
         Ok(None)
     }
 
-    /// Number of the first record behind segment `at`, and the samples written before that.
+    /// Returns the first record number after segment `at`, and the rows written before that record.
     fn end_of(&self, at: usize) -> (u64, u64) {
         self.segments.get(at + 1).map_or((self.next, self.samples), |next| (next.first, next.rows_before))
     }
 
-    /// Moves the cursor on without reading; what it passes is done with.
+    /// Advances the cursor without reading, and acknowledges the skipped records.
     fn pass(&mut self, end: u64, samples: u64) {
         self.acknowledged.insert(self.cursor, end);
         self.unsaved = true;
         (self.cursor, self.cursor_samples) = (end, samples);
     }
 
-    /// Notes that the receiver has judged these records. Segments that are not needed any more are removed.
+    /// Acknowledges these records, and removes the segments that are no longer needed.
     pub fn acknowledge(&mut self, records: &[u64]) {
         for &record in records {
             self.acknowledged.insert(record, record + 1);
@@ -489,7 +487,7 @@ impl<P: Payload> Log<P> {
         Ok(())
     }
 
-    /// Lets the next [`Log::save`] write, whether or not anything changed.
+    /// Forces the next [`Log::save`] to write, even if nothing changed.
     pub fn touch(&mut self) {
         self.unsaved = true;
     }
@@ -517,7 +515,7 @@ impl<P: Payload> Log<P> {
         Checkpoint { next: self.next, rows: self.samples }
     }
 
-    /// Makes what was written survive a loss of power, if that is wanted.
+    /// Syncs the written data to disk if `fsync` is enabled.
     pub fn sync(&mut self) -> io::Result<()> {
         self.writer.as_mut().filter(|_| self.fsync).map_or(Ok(()), Writer::sync)?;
         if self.directory_unsynced {

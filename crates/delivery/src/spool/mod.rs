@@ -1,7 +1,8 @@
-//! Keeps the queue's part on disk: writes what is not acknowledged in time or does not fit into memory, reads
-//! it back when there is room, and writes down what was acknowledged. Runs beside the data path; the file
-//! operations run on tokio's blocking threads. At the end it gives the log away: what is left may go to other
-//! nodes.
+//! The spool: the task that maintains the on-disk part of a queue.
+//!
+//! It writes the batches that are not acknowledged in time or do not fit into memory, reads them back when
+//! memory is available, and saves acknowledgements. File operations run on tokio's blocking threads, off the
+//! data path. At shutdown it returns the log, so that the remainder can go to other nodes.
 
 mod acknowledged;
 mod checkpoint;
@@ -37,12 +38,12 @@ use crate::endpoint::Endpoint;
 use crate::payload::Payload;
 use crate::queue::{Queue, Wake, Write};
 
-/// Written at once at most, beside one batch: bounds the memory that encoding takes.
+/// The maximum size of a write, unless a single batch is larger. It bounds the memory used for encoding.
 const WRITE_BYTES: usize = 4 << 20;
-/// What was acknowledged is written down, and what was written is synchronised, at most this often. After a
-/// crash so much may be sent twice; after a loss of power so much may be lost.
+/// The minimum interval for saving acknowledgements and syncing writes. It bounds the duplicates after a
+/// crash and the loss after a power failure.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// After a failure the disk is tried again so much later.
+/// The delay before a failed disk operation is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How often a log that has segments checks that they still exist. Each write checks the newest one too.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
@@ -51,13 +52,13 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(5);
 const FINAL_RETRIES: u32 = 4;
 const FINAL_RETRY_AFTER: Duration = Duration::from_millis(100);
 
-/// See the module.
+/// The state of the spool task.
 pub(crate) struct Spool<P: Payload> {
-    /// None while it is lent to a blocking thread, or if one of those died.
+    /// `None` while a blocking thread has the log, or after that thread panicked.
     log: Option<Log<P>>,
     endpoint: Arc<Endpoint<P>>,
     saved_at: Instant,
-    /// The disk failed and is not written before this.
+    /// A write failed and is not retried before this time.
     retry_at: Option<Instant>,
     /// A read failed and is not retried before this. Writes continue.
     read_retry_at: Option<Instant>,
@@ -77,7 +78,7 @@ struct Work<P: Payload> {
     verify: bool,
 }
 
-/// What came of it.
+/// The result of a round.
 struct Done<P: Payload> {
     write: Vec<Write<P>>,
     /// The first record that was written.
@@ -105,8 +106,8 @@ impl<P: Payload> Spool<P> {
         }
     }
 
-    /// Runs until told to finish; then writes everything that is in memory. Returns the log if it still
-    /// works.
+    /// Runs until `finish` fires, then writes everything that is in memory. Returns the log if it is still
+    /// usable.
     pub async fn run(mut self, mut finish: oneshot::Receiver<()>) -> Option<Log<P>> {
         let mut finishing = false;
         while !self.recover().await {
@@ -198,8 +199,8 @@ impl<P: Payload> Spool<P> {
         losses.damage.iter().for_each(|damage| self.endpoint.damaged(damage));
     }
 
-    /// Does what there is to do; false if nothing was written or read. With `last` everything is written and
-    /// nothing read.
+    /// Performs one round of pending work. Returns false if nothing was written or read. With `last`, all
+    /// data is due for writing and nothing is read.
     async fn round(&mut self, last: bool) -> bool {
         let now = Instant::now();
         let may_write = last || self.retry_at.is_none_or(|at| at <= now);
@@ -211,9 +212,9 @@ impl<P: Payload> Spool<P> {
         }
         let save = last || may_be_mended || now >= self.saved_at + SAVE_EVERY;
         if let Some(log) = self.log.as_mut().filter(|_| may_be_mended) {
-            log.touch(); // with nothing left to write, it shows whether the disk works again
+            log.touch(); // tests the disk even if nothing is left to write
         }
-        // More than fits on disk would be dropped at once.
+        // A write that exceeds the disk limit would be dropped immediately.
         let limit = self.log.as_ref().map_or(u64::MAX, |log| log.account().limit());
         let at_once = (limit / 2).min(WRITE_BYTES as u64) as usize;
         let work = self.endpoint.with(|queue| Work {
@@ -251,8 +252,8 @@ impl<P: Payload> Spool<P> {
         }
     }
 
-    /// Hands over to the queue what was done; true if anything was written or read. `saved`: it was time to
-    /// write down what was acknowledged, and there `was_unsaved` something.
+    /// Applies the result of a round to the queue. Returns whether anything was written or read. `saved`
+    /// indicates that a save was due, and `was_unsaved` that there was state to save.
     fn apply(&mut self, done: Done<P>, saved: bool, was_unsaved: bool) -> bool {
         let Done { write, written, saved: save_result, read, read_error, postponed, losses, behind } = done;
         let now = Instant::now();
@@ -299,8 +300,8 @@ impl<P: Payload> Spool<P> {
         progress
     }
 
-    /// The disk was written. It works only once everything is there that is to be: on a full disk, small
-    /// writes succeed now and then.
+    /// Handles a successful write. The disk counts as recovered only after all due writes are done, because
+    /// small writes sometimes succeed on a full disk.
     fn works(&self) {
         if self.read_retry_at.is_none() && self.endpoint.with(|queue| queue.is_written(Instant::now())) {
             self.endpoint.disk_works();
@@ -327,7 +328,7 @@ impl<P: Payload> Spool<P> {
         }
     }
 
-    /// When to look again without being woken.
+    /// Returns when the next round is due without a wake-up.
     fn rest(&self) -> Option<Instant> {
         let write = self.endpoint.with(|queue| queue.next_write(Instant::now()));
         let write = write.map(|at| self.retry_at.map_or(at, |retry| at.max(retry)));
@@ -347,8 +348,8 @@ impl<P: Payload> Spool<P> {
     }
 }
 
-/// Runs file operations on a blocking thread; none if the log is lost. If the thread dies, the log is lost
-/// with it.
+/// Runs file operations on a blocking thread, or returns `None` if there is no log. If the thread panics, the
+/// log is lost.
 pub async fn lend<P: Payload, T: Send + 'static>(
     slot: &mut Option<Log<P>>,
     work: impl FnOnce(&mut Log<P>) -> T + Send + 'static,

@@ -1,4 +1,4 @@
-//! A look at a queue on disk that no endpoint has: what is in it, without opening it.
+//! Read-only checks of a queue directory that do not open the queue.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -10,16 +10,16 @@ use super::segment::{Found, Reader, Segment};
 use crate::partitions;
 use crate::payload::Payload;
 
-/// How many rows wait in the queue in `directory`; none if there is no queue. It may be fewer: of older
-/// files it is only known how many were written.
+/// Returns an upper bound of the rows queued in `directory`, or zero if there is no queue. For older files,
+/// only the number of written rows is known.
 ///
 /// # Errors
-/// What reading gave.
+/// Fails if the queue cannot be read.
 pub fn rows_on_disk<P: Payload>(directory: &Path) -> io::Result<u64> {
     look::<P>(directory).map(|(samples, _)| samples)
 }
 
-/// Whether nothing waits in the queue in `directory`, nor anything that can't be read.
+/// Returns whether the queue in `directory` has neither pending nor unreadable records.
 #[must_use]
 pub fn is_drained<P: Payload>(directory: &Path) -> bool {
     look::<P>(directory).is_ok_and(|found| found == (0, 0))
@@ -62,7 +62,7 @@ fn look_at_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     }
 }
 
-/// Whether an endpoint, of this process or another, has the queue in `directory`.
+/// Returns whether an endpoint of any process has locked the queue in `directory`.
 #[must_use]
 pub fn is_in_use(directory: &Path) -> bool {
     File::open(directory.join(LOCK))

@@ -1,5 +1,5 @@
-//! Records in a file: each with its length and a checksum, and with a mark by which the next one is found if
-//! one is damaged.
+//! Record framing. Each record has a length, a checksum, and a marker that lets readers resynchronize after
+//! corruption.
 //!
 //! ```text
 //! mark u32 │ length u32 │ CRC-32 of length and content u32 │ content
@@ -10,10 +10,10 @@ use std::path::Path;
 
 use super::files::File;
 
-/// Begins every record. Any value would do; this one is no text and has no repeated byte.
+/// The marker that starts every record. The value is arbitrary, but it is not text and has no repeated byte.
 const MARK: [u8; 4] = [0xd1, 0x7e, 0xc0, 0x9b];
 const HEADER: usize = 12;
-/// Read at once when searching for a mark, and ahead otherwise.
+/// The buffer size for read-ahead and for the marker search.
 const WINDOW: usize = 64 << 10;
 
 /// Appends a record whose content is what `put` appends.
@@ -51,7 +51,7 @@ fn checksum(length: [u8; 4], content: &[u8]) -> u32 {
 /// Reads the records of a file one after the other.
 pub(super) struct Records {
     file: BufReader<File>,
-    /// Where the next record should begin.
+    /// The expected offset of the next record.
     at: u64,
 }
 
@@ -59,9 +59,9 @@ pub(super) struct Records {
 pub(super) enum Next {
     /// The content of a record.
     Record(Vec<u8>),
-    /// Something that is no record; reading goes on behind it.
+    /// Corrupt bytes. Reading continues after them.
     Damaged,
-    /// Nothing more before the end.
+    /// The end of the data.
     End,
 }
 
@@ -76,7 +76,7 @@ impl Records {
         self.at
     }
 
-    /// The next record that lies before `end`, the length of the file as far as it is written.
+    /// Reads the next record before `end`, the written length of the file.
     pub fn next(&mut self, end: u64) -> io::Result<Next> {
         if self.at >= end {
             return Ok(Next::End);
@@ -89,7 +89,7 @@ impl Records {
         Ok(Next::Damaged)
     }
 
-    /// The content of the record at `at`, if there is an undamaged one.
+    /// Returns the content of the record at `at`, if it is intact.
     fn read_at(&mut self, at: u64, end: u64) -> io::Result<Option<Vec<u8>>> {
         let room = end.saturating_sub(at);
         if room < HEADER as u64 {
@@ -109,7 +109,7 @@ impl Records {
         Ok((checksum(length, &content) == u32::from_le_bytes([c0, c1, c2, c3])).then_some(content))
     }
 
-    /// Where the next undamaged record from `from` on begins; `end` if there is none.
+    /// Returns the offset of the first intact record at or after `from`, or `end` if there is none.
     fn find(&mut self, from: u64, end: u64) -> io::Result<u64> {
         let mut start = from;
         let mut window = vec![0; WINDOW];
@@ -128,7 +128,7 @@ impl Records {
             if len < WINDOW {
                 break;
             }
-            start += (len - MARK.len() + 1) as u64; // a mark may lie across two windows
+            start += (len - MARK.len() + 1) as u64; // a marker may span two windows
         }
         Ok(end)
     }
@@ -136,7 +136,7 @@ impl Records {
     fn seek(&mut self, at: u64) -> io::Result<()> {
         let now = self.file.stream_position()?;
         if now != at {
-            // Keeps what is buffered if it can.
+            // A relative seek keeps the buffer if possible.
             match i64::try_from(i128::from(at) - i128::from(now)) {
                 Ok(step) => self.file.seek_relative(step)?,
                 Err(_) => drop(self.file.seek(SeekFrom::Start(at))?),
@@ -156,7 +156,7 @@ mod tests {
         out
     }
 
-    /// What is read of a file with these bytes: contents, and how often something was damaged.
+    /// Reads a file with these bytes. Returns the record contents and the number of corrupt ranges.
     fn read(bytes: &[u8]) -> (Vec<Vec<u8>>, usize) {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), bytes).unwrap();
@@ -205,7 +205,7 @@ mod tests {
     #[test]
     fn marks_in_damage_and_across_windows_do_not_confuse() {
         let mut bytes = MARK.repeat(50);
-        bytes.resize(WINDOW - 1, 0x55); // the next mark lies across the first window's end, as the search begins one byte in
+        bytes.resize(WINDOW - 1, 0x55); // the next marker spans the end of the first window
         bytes.extend(records(&[b"found"]));
         assert_eq!(read(&bytes), (vec![b"found".to_vec()], 1));
     }

@@ -1,6 +1,7 @@
-//! A segment: a file of records that is read without any other. Its name says which record is its first and
-//! how many samples were written before it, so that what a segment holds is known without reading it: the
-//! next segment's numbers are its end.
+//! Segments: self-contained files of records.
+//!
+//! The name of a segment contains its first record number and the number of rows written before it. The next
+//! segment's name therefore gives its extent without reading it.
 
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ pub(super) struct Segment<P: Payload> {
     pub first: u64,
     /// Rows written before it.
     pub rows_before: u64,
-    /// Bytes that are written and whole.
+    /// The number of completely written bytes.
     pub bytes: u64,
     /// Whether the file was deleted. The entry stays, because it marks the end of the previous segment.
     pub is_deleted: bool,
@@ -28,7 +29,7 @@ pub(super) struct Segment<P: Payload> {
     pub audited_bytes: Option<u64>,
     /// The corruption that the scan reported.
     pub reported: Corruption,
-    /// What readers begin with.
+    /// The initial codec state for readers.
     codec: P::Codec,
 }
 
@@ -71,7 +72,7 @@ impl<P: Payload> Segment<P> {
         }
     }
 
-    /// The segment that `path` is, if its name is one.
+    /// Parses `path` as a segment, or returns `None` if the name does not match.
     pub fn found(path: PathBuf, bytes: u64) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
         let (first, rows_before) = name.strip_suffix(SUFFIX)?.strip_suffix('.')?.split_once('-')?;
@@ -85,7 +86,7 @@ impl<P: Payload> Segment<P> {
 pub(super) struct Writer<P: Payload> {
     file: File,
     codec: P::Codec,
-    /// What is to be written next.
+    /// The encoded records for the next write.
     prepared: Records,
     /// Whether something was written since the last [`Writer::sync`].
     unsynced: bool,
@@ -110,8 +111,8 @@ impl<P: Payload> Writer<P> {
         self.prepared.0.len()
     }
 
-    /// Writes what is prepared. After an error the writer is of no use; what the file has beyond
-    /// `segment.bytes` is cut off.
+    /// Writes the prepared records. After an error, the file is truncated to `segment.bytes` and the writer
+    /// must be discarded.
     pub fn write(&mut self, segment: &mut Segment<P>) -> io::Result<()> {
         let buffer = &mut self.prepared.0;
         let written = self.file.write_all(buffer);
@@ -120,7 +121,7 @@ impl<P: Payload> Writer<P> {
                 segment.bytes += buffer.len() as u64;
                 self.unsynced = true;
             }
-            // If cutting fails too, the reader skips the torn record by its checksum.
+            // If the truncation also fails, the reader detects the torn record by its checksum.
             Err(_) => drop(self.file.inner().and_then(|file| file.set_len(segment.bytes))),
         }
         buffer.clear();
@@ -140,7 +141,7 @@ impl<P: Payload> Writer<P> {
         self.unsynced
     }
 
-    /// Makes what was written survive a loss of power.
+    /// Syncs the written data to disk.
     pub fn sync(&mut self) -> io::Result<()> {
         if self.unsynced {
             self.file.inner()?.sync_data()?;
@@ -159,11 +160,11 @@ pub(super) struct Reader<P: Payload> {
 
 /// What [`Reader::next`] found.
 pub(super) enum Found {
-    /// A payload, not unpacked yet: what its record says of it, and the record's content.
+    /// The header and the undecoded content of a payload record.
     Payload(Head, Vec<u8>),
-    /// A record that can't be used.
+    /// A corrupt or malformed record.
     Corrupt,
-    /// Nothing more.
+    /// The end of the segment.
     End,
 }
 
@@ -190,7 +191,7 @@ impl<P: Payload> Reader<P> {
         Found::Corrupt
     }
 
-    /// The next payload, as far as `segment` is written.
+    /// Reads the next payload within the written part of `segment`.
     pub fn next(&mut self, segment: &Segment<P>) -> io::Result<Found> {
         loop {
             let start = self.position();
@@ -207,7 +208,7 @@ impl<P: Payload> Reader<P> {
         }
     }
 
-    /// Unpacks what this reader found; none if it or something that it needs is corrupt.
+    /// Decodes a record from this reader. Returns `None` if it, or a record that it depends on, is corrupt.
     pub fn unpack(&self, content: &[u8]) -> Option<P> {
         self.codec.unpack(content).ok()
     }

@@ -1,4 +1,4 @@
-//! What is held back: it waits, is bounded, outlives the process, and keeps its order.
+//! Tests that held data waits, is bounded, survives a restart and keeps its order.
 
 use super::*;
 

@@ -1,5 +1,4 @@
-//! What a log that is not written any more still holds for the receiver, read again from its start: what is
-//! in memory elsewhere as well.
+//! Rereads the unacknowledged records of a log from its start, including those that are also in memory.
 
 use std::io;
 
@@ -11,7 +10,7 @@ use crate::queue::DiskIndex;
 use crate::spool::segment::{Found, Reader};
 
 impl<P: Payload> Log<P> {
-    /// What nobody has acknowledged, the first `max` batches of it, in the order of records.
+    /// Returns the headers of the first `max` unacknowledged batches, in record order.
     pub fn left(&self, max: usize) -> io::Result<Vec<Head>> {
         let mut all = Vec::new();
         for segment in &self.segments {
@@ -48,7 +47,7 @@ impl<P: Payload> Log<P> {
         index
     }
 
-    /// Lets [`Log::read_left`] begin at the oldest record.
+    /// Resets [`Log::read_left`] to the oldest record.
     pub fn rewind(&mut self) {
         let first = self.segments.front();
         (self.cursor, self.cursor_samples) =
@@ -56,7 +55,7 @@ impl<P: Payload> Log<P> {
         self.reader = None;
     }
 
-    /// As [`Log::read`], of those records that are `wanted`. No spool runs any more, so this method logs
+    /// Like [`Log::read`], but only for the `wanted` records. The spool has stopped, so this method logs
     /// damage and read errors itself.
     pub fn read_left(
         &mut self,
