@@ -48,7 +48,7 @@ fn look_at_log<P: Payload>(directory: &Path) -> io::Result<(u64, usize)> {
     }
     segments.sort_unstable_by_key(|segment| segment.first);
     let (Some(first), Some(last)) = (segments.first(), segments.last()) else { return Ok((0, 0)) };
-    let acknowledged = Acknowledged::load(directory).unwrap_or_default(); // one that is damaged acknowledges nothing
+    let acknowledged = Acknowledged::load(directory).unwrap_or_default(); // a corrupt file counts as empty
     let mut samples = last.rows_before - first.rows_before;
     let mut corrupt = 0;
     let mut reader = Reader::open(last)?;
