@@ -1,9 +1,10 @@
-//! The whole engine over loopback, with the real client: CPU time of the scraping thread per sample.
-//! Prints a table; arguments: targets, interval in milliseconds, seconds.
+//! Measures the scraping thread's CPU time per sample for the whole engine, with the real client over
+//! loopback. The arguments are the number of targets, the interval in milliseconds and the duration in
+//! seconds.
 
-#![allow(clippy::unwrap_used)] // a benchmark stops at the first surprise
+#![allow(clippy::unwrap_used)] // benchmarks fail by panicking
 
-#[allow(dead_code)] // each bench uses some of its bodies
+#[allow(dead_code)] // each benchmark uses only some bodies
 #[path = "../../exposition/benches/corpus/mod.rs"]
 mod corpus;
 
@@ -29,7 +30,7 @@ use scrape::{Config, Ending, Engine, Metrics, Parts, Solo, SystemClock};
 /// Samples of one scrape: those of the body and five of the report.
 const SAMPLES: f64 = 1018.0;
 
-/// Counts samples and forgets them.
+/// Counts and discards samples.
 #[derive(Default)]
 struct Count(AtomicU64);
 
@@ -42,7 +43,7 @@ impl Consume<Samples> for Count {
 }
 
 fn main() {
-    // Under `cargo test` and `cargo bench --bench` alike there may be options for other harnesses.
+    // `cargo test` and `cargo bench` may pass options that are meant for other harnesses.
     let numbers: Vec<u64> = std::env::args().filter_map(|argument| argument.parse().ok()).collect();
     let [targets, interval, seconds] =
         [0, 1, 2].map(|at| numbers.get(at).copied().unwrap_or([500, 1000, 6][at]));
@@ -79,7 +80,7 @@ fn measure(address: SocketAddr, compressed: bool, targets: u64, interval: Durati
         };
         let engine = Engine::start(config, parts).unwrap();
         let target = |n: u64| -> Labels {
-            // A path of its own gives each a key, and so a phase, of its own.
+            // A distinct path gives each target its own key, and therefore its own phase.
             let address = address.to_string();
             let instance = format!("host-{n}:9100");
             let path = format!("/{n}/metrics");
@@ -109,7 +110,7 @@ fn measure(address: SocketAddr, compressed: bool, targets: u64, interval: Durati
     });
 }
 
-/// A target in a thread of its own, so that its CPU time doesn't count.
+/// Serves a target on a separate thread, so that its CPU time is not measured.
 fn serve() -> SocketAddr {
     let bodies: Arc<Vec<(Bytes, Bytes)>> =
         Arc::new((1..9).map(|seed| (corpus::body(seed).into(), gzip(&corpus::body(seed)))).collect());

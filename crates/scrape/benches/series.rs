@@ -1,12 +1,12 @@
-//! A body into batches: the cost of a sample, and what a series costs while it is known. Compare the
-//! `fastest` column: the machine may be shared.
+//! Measures the conversion of a body into batches: time per sample and memory per series. On a shared
+//! machine, compare the `fastest` column.
 
-#![allow(clippy::unwrap_used)] // a benchmark stops at the first surprise
+#![allow(clippy::unwrap_used)] // benchmarks fail by panicking
 
-#[allow(dead_code)] // each bench uses some of its bodies
+#[allow(dead_code)] // each benchmark uses only some bodies
 #[path = "../../exposition/benches/corpus/mod.rs"]
 mod corpus;
-#[allow(dead_code)] // each bench uses some of its bodies
+#[allow(dead_code)] // each benchmark uses only some bodies
 #[path = "../../exposition/benches/variants/mod.rs"]
 mod variants;
 
@@ -52,7 +52,7 @@ fn target_by(rules: Rules) -> TargetSeries {
 fn scrape(target: &mut TargetSeries, scratch: &mut Scratch, body: &str) -> usize {
     let format = if body.ends_with("# EOF\n") { Format::OpenMetrics } else { Format::PrometheusText };
     let mut session = target.begin(1_700_000_000_000, format, scratch);
-    // As they come out of an inflater.
+    // Use the piece size that a decompressor produces.
     for piece in body.as_bytes().chunks(32 * 1024) {
         session.feed(divan::black_box(piece)).unwrap();
     }

@@ -1,5 +1,5 @@
-//! The URL of a target, put together as Prometheus does it (Go's `net/url`): what is special in a path or a
-//! query is escaped. And how it and its labels are shown: exporters that probe are given URLs with passwords.
+//! Builds target URLs with the same path and query escaping as Prometheus (Go's `net/url`). Also redacts URLs
+//! and labels for display, because probing exporters receive URLs with passwords.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use model::Labels;
 use syntax::names_secret_parameter;
 
-/// `scheme://address/path?params`, parameters in name order.
+/// Returns `scheme://address/path?params`, with the parameters in name order.
 #[must_use]
 pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<&str>>) -> String {
     let mut url = format!("{scheme}://{address}");
@@ -26,7 +26,7 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
     url
 }
 
-/// The same without the secrets in its address and parameters; none if it can have none.
+/// Builds the URL with its secrets redacted. Returns `None` if the URL cannot contain any.
 #[must_use]
 pub fn shown_url(
     scheme: &str,
@@ -49,11 +49,11 @@ pub fn shown_url(
 }
 
 fn may_have_secret(value: &str) -> bool {
-    // `nginx:1.27@sha256:…` looks like a login.
+    // `nginx:1.27@sha256:…` resembles credentials.
     value.contains(['@', '?']) && !value.contains("@sha256:")
 }
 
-/// An address without the password of its login and the keys in its query.
+/// Redacts the password and the secret query parameters of an address.
 #[must_use]
 pub fn shown_value(value: &str) -> Cow<'_, str> {
     if may_have_secret(value) { syntax::without_passwords(value) } else { value.into() }
@@ -63,17 +63,17 @@ fn shown_parameter<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     if names_secret_parameter(name) { "x".repeat(value.chars().count()).into() } else { shown_value(value) }
 }
 
-/// A label's value without the secrets in it.
+/// Redacts the secrets in a label value.
 #[must_use]
 pub fn shown_label<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
-    // Also the annotations that `__param_` is made of.
+    // This also matches the annotations from which `__param_` labels are derived.
     match name.rsplit_once("_param_") {
         Some((_, parameter)) => shown_parameter(parameter, value),
         None => shown_value(value),
     }
 }
 
-/// Labels without the secrets in them.
+/// Redacts the secrets in all label values.
 #[must_use]
 pub fn shown_labels(labels: &Labels) -> Labels {
     if labels.iter().all(|(name, value)| shown_label(name, value) == value) {

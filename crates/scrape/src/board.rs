@@ -1,5 +1,5 @@
-//! What is known of targets, for whoever shows them (`/api/v1/targets`): each scraping component puts itself
-//! on the board, the product reads it.
+//! The registry of targets behind `/api/v1/targets`. Each scraping component registers itself, and the API
+//! reads from it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,21 +13,21 @@ use parking_lot::RwLock;
 pub struct PoolTargets {
     /// The component's ID.
     pub pool: String,
-    /// Whether the nodes of a cluster share them, so that each has its part.
+    /// Whether the targets are distributed over the nodes of a cluster.
     pub is_shared: bool,
-    /// Targets that this node knows, its own and others'.
+    /// All targets that this node knows, including those that other nodes own.
     pub targets: Arc<[Arc<Target>]>,
-    /// Discovered targets that are not scraped by anybody, with the reason: the first thousand of them.
+    /// The first 1,000 discovered targets that no node scrapes, with the reasons.
     pub dropped: Arc<[Dropped]>,
-    /// How many there are.
+    /// The total number of dropped targets.
     pub dropped_count: usize,
 }
 
-/// Tells what a component knows of its targets.
+/// Provides the targets of a component.
 pub trait TargetSource: Send + Sync {
     /// All targets.
     fn targets(&self) -> PoolTargets;
-    /// How many targets this node scrapes, and how many it knows.
+    /// Returns the number of targets that this node scrapes, and the number that it knows.
     fn counts(&self) -> (usize, usize);
 }
 
@@ -36,7 +36,7 @@ pub trait TargetSource: Send + Sync {
 pub struct TargetBoard(Arc<RwLock<BTreeMap<String, Arc<dyn TargetSource>>>>);
 
 impl TargetBoard {
-    /// Puts a component on the board until the returned place is dropped.
+    /// Registers a component until the returned guard is dropped.
     #[must_use]
     pub fn put(&self, id: &str, source: Arc<dyn TargetSource>) -> Place {
         self.0.write().insert(id.to_owned(), source.clone());
@@ -50,7 +50,7 @@ impl TargetBoard {
         sources.iter().map(|source| source.targets()).collect()
     }
 
-    /// How many targets this node scrapes, and how many it knows.
+    /// Returns the number of targets that this node scrapes, and the number that it knows.
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {
         let sources: Vec<_> = self.0.read().values().cloned().collect();
@@ -61,7 +61,7 @@ impl TargetBoard {
     }
 }
 
-/// A component's place on the board.
+/// A guard that unregisters a component on drop.
 pub struct Place {
     board: TargetBoard,
     id: String,
@@ -71,7 +71,7 @@ pub struct Place {
 impl Drop for Place {
     fn drop(&mut self) {
         let mut sources = self.board.0.write();
-        // A successor of the same ID may have taken the place already.
+        // A replacement with the same ID may already be registered.
         if sources.get(&self.id).is_some_and(|present| Arc::ptr_eq(present, &self.source)) {
             sources.remove(&self.id);
         }

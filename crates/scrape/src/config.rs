@@ -1,4 +1,4 @@
-//! What the engine is told about a scrape job: evaluated arguments, without a configuration language.
+//! The configuration of a scrape job as evaluated values, independent of the configuration language.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,19 +9,19 @@ use crate::key::KeyLabels;
 use crate::protocol::{Escaping, ScrapeProtocol};
 use crate::series::Rules;
 
-/// The default bound of a decoded body, `--scrape.max-body-size`: 256 MiB.
+/// The default of `--scrape.max-body-size`, the limit of a decoded body: 256 MiB.
 pub const DEFAULT_MAX_BODY_SIZE: u64 = 256 << 20;
 
 /// A scrape job. The defaults are Alloy's, except for the job's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Config {
-    /// The `job` label of targets that bring none; also the label `scrape_job` of the engine's metrics.
+    /// The default `job` label of targets, and the `scrape_job` label of the engine's metrics.
     pub job_name: String,
-    /// Targets without a `job` stay so: rules that had it before them have taken it away.
+    /// Whether targets without a `job` label stay without one, because earlier relabelling removed it.
     pub jobs_are_decided: bool,
-    /// From scrape to scrape, unless the target says otherwise in `__scrape_interval__`.
+    /// The scrape interval. A target can override it with `__scrape_interval__`.
     pub scrape_interval: Duration,
-    /// How long a scrape may take altogether, unless the target says otherwise in `__scrape_timeout__`.
+    /// The timeout of a whole scrape. A target can override it with `__scrape_timeout__`.
     pub scrape_timeout: Duration,
     /// The path of targets without `__metrics_path__`.
     pub metrics_path: String,
@@ -29,7 +29,7 @@ pub struct Config {
     pub scheme: String,
     /// Query parameters; `__param_<name>` of a target replaces the first value.
     pub params: BTreeMap<String, Vec<String>>,
-    /// How series are taken.
+    /// The rules for ingesting series.
     pub rules: Rules,
     /// With more targets than this, all scrapes fail. 0 is no limit.
     pub target_limit: usize,
@@ -37,24 +37,24 @@ pub struct Config {
     pub body_size_limit: u64,
     /// The same for every job of the process.
     pub max_body_size: u64,
-    /// Ask for gzip.
+    /// Whether to request gzip compression.
     pub enable_compression: bool,
-    /// The formats to ask for, best first.
+    /// The formats to request, in order of preference.
     pub scrape_protocols: Vec<ScrapeProtocol>,
-    /// The format of answers whose content type is missing or unknown; without it they fail the scrape.
+    /// The format for responses with a missing or unknown content type. Without it, such scrapes fail.
     pub fallback_protocol: Option<ScrapeProtocol>,
-    /// How targets are asked to write names that are not valid in the legacy scheme.
+    /// The escaping scheme requested for names that are invalid under the legacy rules.
     pub escaping: Escaping,
     /// Report `scrape_timeout_seconds`, `scrape_sample_limit` and `scrape_body_size_bytes` too.
     pub extra_metrics: bool,
-    /// The file to which scrapes are written that get no body.
+    /// The file that logs the scrapes that failed to retrieve a body.
     pub failure_log: Option<PathBuf>,
     /// Which targets this node scrapes.
     pub ownership: Ownership,
-    /// What makes the keys of targets.
+    /// The labels from which target keys are computed.
     pub key_labels: KeyLabels,
-    /// A label that all series get beside those of their target, whatever its name: it tells copies of a job
-    /// apart.
+    /// A label added to all series in addition to the target's labels. It distinguishes the replicas of a
+    /// job.
     pub replica: Option<(String, String)>,
 }
 
@@ -85,13 +85,13 @@ impl Default for Config {
     }
 }
 
-/// A scrape job that can't work.
+/// An invalid scrape job configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// An interval or timeout of less than a millisecond.
     #[error("{0} must be at least 1ms")]
     TooShort(&'static str),
-    /// A timeout beyond the interval.
+    /// A timeout longer than the interval.
     #[error("scrape_timeout ({timeout:?}) greater than scrape_interval ({interval:?})")]
     Timeout {
         /// The timeout.
@@ -99,30 +99,30 @@ pub enum ConfigError {
         /// The interval.
         interval: Duration,
     },
-    /// No formats to ask for.
+    /// The list of formats is empty.
     #[error("scrape_protocols must not be empty")]
     Protocols,
-    /// A file that can't be opened.
+    /// The failure log cannot be opened.
     #[error("scrape_failure_log_file {path:?} can't be written: {error}")]
     FailureLog {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         error: Box<str>,
     },
     /// A job without a name.
     #[error("job_name must not be empty")]
     JobName,
-    /// No body would be allowed.
+    /// The maximum body size is zero.
     #[error("the largest body must be at least one byte (--scrape.max-body-size)")]
     MaxBodySize,
 }
 
 impl Config {
-    /// Whether the job can work.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// [`ConfigError`] names the argument.
+    /// Returns a [`ConfigError`] that names the invalid argument.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.job_name.is_empty() {
             return Err(ConfigError::JobName);
@@ -150,8 +150,8 @@ impl Config {
         Ok(())
     }
 
-    /// Whether series that were scraped under `self` can be scraped under `other` as if nothing had changed
-    /// (Prometheus: `reusableCache`). The HTTP client is not part of this.
+    /// Returns whether the series state remains valid when the configuration changes from `self` to `other`,
+    /// like `reusableCache` in Prometheus. The HTTP client is not compared.
     #[must_use]
     pub fn keeps_series(&self, other: &Self) -> bool {
         let timeless = |config: &Self| Self {
@@ -167,10 +167,10 @@ impl Config {
     }
 }
 
-/// The process' bounds of a scrape; a service that the product offers.
+/// The process-wide scrape limits, provided to components as a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScrapeLimits {
-    /// `--scrape.max-body-size`: most bytes of a decoded body.
+    /// The maximum size of a decoded body in bytes, from `--scrape.max-body-size`.
     pub max_body_size: u64,
 }
 

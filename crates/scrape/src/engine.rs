@@ -1,6 +1,8 @@
-//! The running scrape job: a target set, a slot-driven schedule and the scrapes. One light task per job holds
-//! the schedule, and one task lives as long as each scrape, so that a target that waits costs its state and
-//! an entry in a heap, and one that another node scrapes costs its labels.
+//! A running scrape job: a target set, a slot-based schedule and the scrapes.
+//!
+//! One lightweight task per job runs the schedule, and each scrape has a short-lived task. An idle target
+//! therefore costs only its state and a heap entry, and a target that another node scrapes costs only its
+//! labels.
 
 mod deferred;
 mod driver;
@@ -40,21 +42,22 @@ use inbox::{Command, Inbox, Released as ReleasedReply};
 use job::Job;
 use set::build;
 
-/// Idle workbenches of a job: as many bodies as are usually read at once. Slow targets make more for a while.
+/// The number of idle buffer sets that a job keeps, which matches the usual number of concurrent reads. Slow
+/// targets temporarily need more.
 const IDLE_WORKBENCHES: usize = 4;
 
-/// What an engine works with.
+/// The dependencies of an engine.
 #[derive(Clone)]
 pub struct Parts {
-    /// Takes the batches.
+    /// Receives the batches.
     pub sink: Arc<dyn Consume<Samples>>,
     /// Sends the requests.
     pub transport: Arc<dyn Transport>,
-    /// Where slots begin and who may scrape in them.
+    /// Determines when slots begin and whether this node may scrape in them.
     pub slots: Arc<dyn Slots>,
-    /// What time it is.
+    /// The wall clock.
     pub clock: Arc<dyn Clock>,
-    /// Where it is counted.
+    /// The engine's metrics.
     pub metrics: Metrics,
 }
 
@@ -64,110 +67,110 @@ pub enum Ownership {
     /// All of them.
     #[default]
     All,
-    /// Those that [`Engine::own`] names.
+    /// The targets assigned with [`Engine::own`].
     Assigned,
 }
 
-/// What the end of an engine means for its targets.
+/// What happens to the targets when an engine stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
-    /// Nobody scrapes them any more: their series get staleness markers.
+    /// No node scrapes them any more, so their series get staleness markers.
     Removed,
-    /// They will be scraped again, by this node after a restart or by another one: no markers.
+    /// This node after a restart, or another node, continues to scrape them, so no markers are sent.
     Continued,
 }
 
-/// What became of a list of discovered targets.
+/// The result of applying a list of discovered targets.
 #[derive(Debug, Default)]
 pub struct Synced {
-    /// The targets' keys, each once, with milliseconds from slot to slot. In key order.
+    /// The distinct target keys in ascending order, each with its interval in milliseconds.
     pub keys: Vec<(u64, u64)>,
-    /// How many targets there are; several may have one key.
+    /// The number of targets. Several targets may share a key.
     pub targets: usize,
-    /// Label sets that are no targets, by their place in the list.
+    /// The invalid label sets, by their index in the list.
     pub failures: Vec<(usize, TargetError)>,
-    /// Label sets that are targets, but the same as others.
+    /// The number of label sets that duplicate another target.
     pub duplicates: usize,
 }
 
 /// A discovered label set that is not scraped.
 #[derive(Debug, Clone)]
 pub struct Dropped {
-    /// As it was discovered.
+    /// The labels as discovered.
     pub discovered: Labels,
-    /// Why.
+    /// The reason for dropping it.
     pub reason: DropReason,
 }
 
 /// Why a label set is not scraped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DropReason {
-    /// It is no target.
+    /// It is not a valid target.
     #[error(transparent)]
     Invalid(TargetError),
-    /// Another one has the same URL and the same labels for its series.
+    /// Another target has the same URL and the same series labels.
     #[error("the same as another target")]
     Duplicate,
 }
 
-/// What a key's targets leave to the node that takes it over.
+/// The state of a released key, for the node that takes it over.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Released {
-    /// The last slot that a scrape was begun in here.
+    /// The last slot in which this node started a scrape.
     pub last_slot: Option<u64>,
-    /// For [`Engine::own`] on the other node.
+    /// The state to pass to [`Engine::own`] on the other node.
     pub state: Option<Bytes>,
     /// Whether the engine stopped during a scrape of the last slot, so that the other node should repeat it.
     pub is_interrupted: bool,
 }
 
-/// How a job does altogether.
+/// A summary of a job's targets and their health.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Overview {
-    /// Targets of the set.
+    /// The number of targets in the set.
     pub targets: usize,
-    /// Those that this node scrapes.
+    /// The targets that this node scrapes.
     pub owned: usize,
-    /// Owned targets whose last scrape was good.
+    /// Owned targets whose last scrape succeeded.
     pub up: usize,
     /// Owned targets whose last scrape failed.
     pub down: usize,
-    /// The error of one of those.
+    /// The error of one failed target.
     pub error: Option<Box<str>>,
-    /// Owned targets of whose last scrape the receivers refused a part.
+    /// Owned targets whose last scrape found the downstream queues without capacity.
     pub refusing: usize,
-    /// Why, for one of those.
+    /// The downstream state for one of those targets.
     pub refused: Option<Room>,
-    /// What is scraped of the target whose error that is.
+    /// The URL of the target that `error` refers to.
     pub down_url: Option<Box<str>>,
-    /// Owned targets of whose last scrape samples were dropped.
+    /// Owned targets whose last scrape dropped samples.
     pub warned: usize,
-    /// What is scraped of one of those, and why.
+    /// The URL and the warning of one of those targets.
     pub warning: Option<(Box<str>, Box<str>)>,
     /// Label sets that are not scraped, duplicates included.
     pub dropped: usize,
-    /// Those that are no targets.
+    /// The label sets that are not valid targets.
     pub invalid: Option<DroppedTargets>,
     /// Targets with the same labels.
     pub clash: Option<Clash>,
 }
 
-/// What the handle and the running parts of an engine share.
+/// The state that the engine's handle shares with its tasks.
 struct Shared {
     parts: Parts,
     pool: Pool,
     inbox: Inbox,
     deferred: Deferred,
-    /// Ends scrapes that are under way.
+    /// Cancels the running scrapes.
     cancel: CancellationToken,
     known: Mutex<Known>,
 }
 
-/// What is known of the job and its targets.
+/// The current job and its targets.
 struct Known {
     job: Arc<Job>,
     discovered: Vec<Labels>,
-    /// By key, and by name within a key.
+    /// Sorted by key, then by ID.
     targets: Arc<[Arc<Target>]>,
     dropped: Arc<[Dropped]>,
     dropped_count: usize,
@@ -177,7 +180,7 @@ struct Known {
     clash: Option<Clash>,
 }
 
-/// A running scrape job. Dropping it ends it at once, as [`Ending::Continued`] does.
+/// A running scrape job. Dropping it stops the job immediately, as with [`Ending::Continued`].
 pub struct Engine {
     shared: Arc<Shared>,
     driver: Mutex<Option<JoinHandle<()>>>,
@@ -187,7 +190,7 @@ impl Engine {
     /// Starts a job without targets on the current runtime.
     ///
     /// # Errors
-    /// [`ConfigError`] if it can't work.
+    /// Returns [`ConfigError`] if the configuration is invalid.
     pub fn start(config: Config, parts: Parts) -> Result<Self, ConfigError> {
         let job = Arc::new(Job::new(config, parts.transport.clone(), None, &parts.metrics)?);
         parts.metrics.pools.inc();
@@ -214,21 +217,21 @@ impl Engine {
         Ok(Self { shared, driver: Mutex::new(Some(driver)) })
     }
 
-    /// Takes over a list of discovered targets in place of the last one. Targets that stay are scraped on
-    /// undisturbed; those that go get staleness markers at their next slot, or a minute from now if that is
-    /// sooner. With [`Ownership::Assigned`] they wait until [`Engine::retire`] tells that nobody else goes on
-    /// with them, at most a minute.
+    /// Replaces the list of discovered targets. Remaining targets are unaffected. Removed targets get
+    /// staleness markers at their next slot, or after a minute if that is sooner. With
+    /// [`Ownership::Assigned`], the markers wait for up to a minute, until [`Engine::retire`] confirms that
+    /// no other node continues the targets.
     pub fn set_targets(&self, discovered: Vec<Labels>) -> Synced {
         let mut known = self.shared.known.lock();
         known.discovered = discovered;
         self.sync(&mut known)
     }
 
-    /// Changes the job's arguments. Targets whose series stay the same keep their state. The HTTP client is
-    /// replaced if there is one.
+    /// Changes the job's configuration, and replaces the HTTP client if one is given. Targets whose series
+    /// are unaffected keep their state.
     ///
     /// # Errors
-    /// [`ConfigError`] if the job can't work so; it goes on as before then.
+    /// Returns [`ConfigError`] if the configuration is invalid. The job then continues unchanged.
     pub fn reload(
         &self,
         config: Config,
@@ -273,37 +276,40 @@ impl Engine {
         set.synced
     }
 
-    /// Gives this node a key, as [`Ownership::Assigned`] wants it, with all of its targets from a slot on: if
-    /// that has begun, the current slot is scraped at once. `state` is what [`Engine::release`] gave on
-    /// another node; what it says of targets whose labels are not known here ends with the next scrape. A key
-    /// that is not in the target set is remembered with its state until [`Engine::disown`],
-    /// [`Engine::retire`] or [`Engine::release`], and a target that comes to a key whose others are scraped
-    /// begins at the next slot.
+    /// Assigns a key and all of its targets to this node, starting at `first_slot`; see
+    /// [`Ownership::Assigned`]. If that slot has already begun, the current slot is scraped immediately.
+    ///
+    /// `state` is the result of [`Engine::release`] on another node. Its series of targets that are unknown
+    /// here are marked stale by the next scrape.
+    ///
+    /// A key that is not in the target set is kept with its state until [`Engine::disown`],
+    /// [`Engine::retire`] or [`Engine::release`]. A target that joins an owned key starts at the next slot.
     pub fn own(&self, key: u64, first_slot: u64, state: Option<Bytes>) {
         self.shared.inbox.command(key, Command::Own { first_slot, state });
     }
 
-    /// Takes a key from this node, with all of its targets. Nothing is said about its series: another node
-    /// goes on with them.
+    /// Removes a key and its targets from this node. No staleness markers are sent, because another node
+    /// continues the series.
     pub fn disown(&self, key: u64) {
         self.shared.inbox.command(key, Command::Disown);
     }
 
-    /// Takes a key from this node whose targets have left the set, and which no other node goes on with:
-    /// their series get staleness markers at their next slot.
+    /// Removes a key whose targets have left the set and that no other node continues. The series get
+    /// staleness markers at their next slot.
     pub fn retire(&self, key: u64) {
         self.shared.inbox.command(key, Command::Retire);
     }
 
-    /// Takes all keys from this node, as [`Engine::disown`] does.
+    /// Removes all keys from this node, like [`Engine::disown`].
     pub fn disown_all(&self) {
         self.shared.inbox.disown_all();
     }
 
-    /// Takes a key from this node in favour of another one, and gives what that one needs, its targets' state
-    /// in at most `max_state` bytes. Begins no further scrape, but waits for those that are under way. The
-    /// order is given with the call, so that an [`Engine::own`] after it is an order of its own; the future
-    /// only waits.
+    /// Releases a key to another node, and returns its targets' state in at most `max_state` bytes. No new
+    /// scrapes start, and the future waits for the running ones.
+    ///
+    /// The call itself queues the command, so a later [`Engine::own`] is ordered after it even if the future
+    /// has not been polled.
     pub fn release(&self, key: u64, max_state: usize) -> impl Future<Output = Released> + Send + use<> {
         let (reply, released) = oneshot::channel();
         self.shared.inbox.release(key, ReleasedReply { max_state, reply });
@@ -322,14 +328,14 @@ impl Engine {
         self.shared.known.lock().targets.clone()
     }
 
-    /// Label sets that are not scraped, at most 1 000, and how many there are.
+    /// Returns up to 1,000 dropped label sets, and their total number.
     #[must_use]
     pub fn dropped(&self) -> (Arc<[Dropped]>, usize) {
         let known = self.shared.known.lock();
         (known.dropped.clone(), known.dropped_count)
     }
 
-    /// How the job does altogether. Looks at each target.
+    /// Summarizes the job. This visits every target.
     #[must_use]
     pub fn overview(&self) -> Overview {
         let (targets, mut overview) = {
@@ -369,7 +375,7 @@ impl Engine {
         overview
     }
 
-    /// What is new of the targets since the last look, for the log. Looks at each target.
+    /// Returns the target changes to log since the last call. This visits every target.
     pub fn news(&self, journal: &mut Journal) -> Vec<News> {
         let (targets, invalid, clash) = {
             let known = self.shared.known.lock();
@@ -387,7 +393,7 @@ impl Engine {
         self.driver.lock().as_ref().is_some_and(|driver| driver.is_finished())
     }
 
-    /// Ends the job. Scrapes that are under way are given up; comes back when everything has been handed on.
+    /// Stops the job and cancels the running scrapes. Returns after all batches have been forwarded.
     pub async fn stop(&self, ending: Ending) {
         self.shared.inbox.stop(ending);
         let driver = self.driver.lock().take();

@@ -1,6 +1,7 @@
-//! The file to which failed scrapes are written (`scrape_failure_log_file`): an object per line, with the
-//! fields that Prometheus writes except for the place in its source. As there, a failure is one of getting
-//! the body; what the body holds is another matter.
+//! The log of failed scrapes (`scrape_failure_log_file`).
+//!
+//! Each line is a JSON object with the fields that Prometheus writes, except the source location. As in
+//! Prometheus, only failures to retrieve the body are logged, not errors in its content.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -14,10 +15,11 @@ use tokio::sync::mpsc::{self, Receiver, Sender, error::TrySendError};
 
 use crate::fetch::ScrapeError;
 
-/// Lines that wait for the disk; more are lost and counted, lest a slow disk hold up scrapes.
+/// The maximum number of buffered lines. Further lines are dropped and counted, so that a slow disk cannot
+/// delay scrapes.
 const MAX_WAITING: usize = 1024;
 
-/// The log of one file. It is written to by a task of its own, which ends with the log.
+/// The log for one file. A dedicated task writes to the file, and exits when the log is dropped.
 #[derive(Debug)]
 pub(crate) struct FailureLog {
     path: PathBuf,
@@ -26,11 +28,10 @@ pub(crate) struct FailureLog {
 }
 
 impl FailureLog {
-    /// Makes the log of the file that is configured: none if it is none, the present one if it is that of the
-    /// same file.
+    /// Returns the log for `path`, or `None` without a path. Reuses `present` if it has the same path.
     ///
     /// # Errors
-    /// The file can't be opened or created.
+    /// Fails if the file cannot be opened or created.
     pub(crate) fn configured(
         path: Option<&Path>,
         present: Option<&Arc<Self>>,
@@ -50,7 +51,7 @@ impl FailureLog {
         Ok(Self { path: path.to_owned(), lines, lost })
     }
 
-    /// Writes a failure down, if it is of the kind. Never waits.
+    /// Logs a failure to retrieve a body, and ignores other errors. Never blocks.
     pub(crate) fn write(&self, target: &str, error: &ScrapeError) {
         if !is_logged(error) {
             return;
@@ -65,7 +66,7 @@ impl FailureLog {
     }
 }
 
-/// Whether the body could not be got.
+/// Returns whether the error is a failure to retrieve the body.
 fn is_logged(error: &ScrapeError) -> bool {
     match error {
         ScrapeError::Timeout { .. }
@@ -93,7 +94,7 @@ async fn keep_writing(path: PathBuf, mut waiting: Receiver<String>, lost: IntCou
         let count = lines.len() as u64;
         let path = path.clone();
         lines.clear();
-        // Opened anew each time: so whoever moves the file away gets a new one.
+        // The file is reopened for each write, to support log rotation.
         let written = tokio::task::spawn_blocking(move || open(&path)?.write_all(text.as_bytes())).await;
         let error = match written {
             Ok(Ok(())) => None,
@@ -125,7 +126,7 @@ mod tests {
         TransportError::new(text).into()
     }
 
-    /// The lines of a file, as soon as there are so many.
+    /// Waits until the file has `count` lines, and returns them.
     async fn lines(path: &Path, count: usize) -> Vec<serde_json::Value> {
         loop {
             let text = std::fs::read_to_string(path).unwrap_or_default();
@@ -190,7 +191,7 @@ mod tests {
         let lost = counter();
         let log =
             FailureLog::configured(Some(&folder.path().join("failures.log")), None, &lost).unwrap().unwrap();
-        // The task has no turn before this one waits.
+        // The writer task cannot run until this task yields.
         (0..MAX_WAITING + 3).for_each(|_| log.write("t", &failure("x")));
         assert_eq!(lost.get(), 3);
     }

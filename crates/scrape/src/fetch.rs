@@ -1,5 +1,5 @@
-//! One scrape over HTTP: the request, the verdict on the head of the answer, and the body straight into the
-//! target's series. When to scrape, and what becomes of the outcome, is the engine's.
+//! Performs one scrape over HTTP: sends the request, checks the response head, and streams the body into the
+//! target's series. The engine handles scheduling and the outcome.
 
 mod request;
 mod transport;
@@ -24,46 +24,45 @@ use crate::series::{Counts, Format, Scraped, SeriesError, Session, TargetSeries}
 use model::duration;
 use whole::MAX_COMPRESSED;
 
-/// The best size of an output buffer: large enough that most bodies need one step, as each but the last
-/// copies 32 KiB of history.
+/// The size of an output buffer. Most bodies fit in one step, which matters because each further step copies
+/// 32 KiB of history.
 pub(crate) const OUTPUT: usize = 256 * 1024;
 /// A compressed body may be this much longer than its content: headers, checksums, incompressible data.
 const WIRE_SLACK: u64 = 64 << 10;
-/// Compressed data is inflated in pieces of this size, and between them other tasks get their turn. Most
-/// bodies are one piece.
+/// Compressed data is inflated in pieces of this size, and the task can yield between them. Most bodies are
+/// one piece.
 const PIECE: usize = 16 << 10;
-/// This much of an unwanted body is read so that the connection can be used again; a longer one costs the
-/// connection.
+/// The maximum bytes of an unwanted body to drain for connection reuse. A longer body closes the connection.
 const MAX_DRAINED: usize = 64 << 10;
-/// And so long it may take, lest it hide the error behind a timeout.
+/// The time limit for draining, so that a scrape timeout does not mask the original error.
 const MAX_DRAINING: Duration = Duration::from_millis(20);
-/// After so many decoded bytes other tasks get their turn.
+/// The number of decoded bytes after which the task yields.
 const TURN: u64 = 1 << 20;
 
 /// Why a scrape failed.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ScrapeError {
-    /// It took longer than it may.
+    /// The scrape exceeded its timeout.
     #[error("scrape timed out after {} (scrape_timeout){}", duration::format(*.after), if *.has_answered { "" } else { " without an answer" })]
     Timeout {
-        /// How long that was.
+        /// The timeout.
         after: Duration,
-        /// Whether the target had begun to answer.
+        /// Whether the response had started.
         has_answered: bool,
     },
-    /// No answer came.
+    /// The request got no response.
     #[error(transparent)]
     Transport(#[from] TransportError),
-    /// The answer was no 200.
+    /// The response status was not 200.
     #[error("server returned HTTP status {0}")]
     Status(Box<str>),
-    /// The answer is in no format that can be read.
+    /// The response has an unsupported content type.
     #[error(transparent)]
     ContentType(#[from] ContentTypeError),
-    /// The answer is encoded in a way that wasn't asked for.
+    /// The response has an unsupported content encoding.
     #[error("unsupported Content-Encoding {0:?}")]
     Encoding(Box<str>),
-    /// The compressed body is damaged.
+    /// The compressed body is corrupt.
     #[error(transparent)]
     Gzip(#[from] DecodeError),
     /// The connection broke before the end of the body.
@@ -74,13 +73,13 @@ pub enum ScrapeError {
     BodySize {
         /// The limit in bytes.
         limit: u64,
-        /// Whose limit it is.
+        /// The option that set the limit.
         option: &'static str,
     },
-    /// What came can't be taken.
+    /// The content of the body was rejected.
     #[error(transparent)]
     Series(#[from] SeriesError),
-    /// The job has more targets than it may.
+    /// The job exceeds its target limit.
     #[error("target_limit exceeded (number of targets: {targets}, limit: {limit})")]
     TargetLimit {
         /// Targets of the job.
@@ -90,7 +89,7 @@ pub enum ScrapeError {
     },
 }
 
-/// The bound of a decoded body.
+/// The size limit of a decoded body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BodyLimit {
     pub(crate) bytes: u64,
@@ -98,7 +97,7 @@ pub(crate) struct BodyLimit {
 }
 
 impl BodyLimit {
-    /// The smaller one of the job's limit (0 is none) and the process's.
+    /// Returns the lower of the job's limit and the process-wide limit. A job limit of 0 means none.
     pub(crate) fn new(job: u64, process: u64) -> Self {
         if job > 0 && job < process {
             Self { bytes: job, option: "body_size_limit" }
@@ -108,7 +107,7 @@ impl BodyLimit {
     }
 }
 
-/// What a scrape may take, and how its answer is to be read.
+/// The limits and the fallback format of a scrape.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Terms {
     pub(crate) timeout: Duration,
@@ -118,7 +117,7 @@ pub(crate) struct Terms {
     pub(crate) max_memory: usize,
 }
 
-/// What became of a scrape.
+/// The result of a scrape.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     pub(crate) result: Result<Scraped, ScrapeError>,
@@ -134,7 +133,7 @@ impl Outcome {
     }
 }
 
-/// Scrapes a target once. Its series are as they were if that fails.
+/// Scrapes a target once. A failure leaves its series state unchanged.
 pub(crate) async fn scrape(
     transport: &dyn Transport,
     request: &RequestParts,
@@ -167,17 +166,18 @@ pub(crate) async fn scrape(
     outcome
 }
 
-/// Reads one answer into a session.
+/// Reads one response into a session.
 struct Reader<'a> {
     session: Session<'a>,
-    /// Matters only if there is a body: as in Prometheus, an empty answer is a good one whatever it is.
+    /// An error here matters only if there is a body. As in Prometheus, an empty response succeeds with any
+    /// content type.
     format: Result<Format, ContentTypeError>,
     pool: &'a Pool,
     limit: BodyLimit,
     decoded: u64,
-    /// How much was decoded when other tasks last had their turn.
+    /// The decoded size at the last yield.
     turn: u64,
-    /// A compression that nobody asked for, as the answer names it.
+    /// The `Content-Encoding` of the response, if it names an unsupported compression.
     compression: Option<Box<str>>,
 }
 
@@ -193,7 +193,7 @@ impl Reader<'_> {
         };
         match read.map(|()| self.session.finish()) {
             Ok(Ok(scraped)) => Outcome { counts: scraped.counts, result: Ok(scraped), body_size },
-            // As in Prometheus: the size is told although the content is no good.
+            // As in Prometheus, the size is reported even if the content is invalid.
             Ok(Err((error, counts))) => Outcome { result: Err(explained(error)), counts, body_size },
             Err(ScrapeError::Series(error)) => Outcome { result: Err(explained(error)), counts, body_size },
             Err(error) => Outcome::failed(error, counts),
@@ -218,8 +218,7 @@ impl Reader<'_> {
         let read = if encoding == "gzip" {
             self.compressed(&mut body, inflaters).await
         } else {
-            // As in Prometheus: what else is said of the encoding is not believed, but it may explain an
-            // error.
+            // As in Prometheus, other encodings are ignored. The header is kept to explain a parse error.
             self.compression = is_compression(encoding).then(|| encoding.chars().take(50).collect());
             self.plain(&mut body).await
         };
@@ -269,7 +268,7 @@ impl Reader<'_> {
         self.inflate(collected, gunzip).await?;
         while let Some(data) = more {
             on_wire += data.len() as u64;
-            // Damaged data may make no output for ever; then the wire is the bound.
+            // Corrupt data may never produce output, so the compressed size is limited too.
             if on_wire > self.limit.bytes.saturating_add(WIRE_SLACK) {
                 return Err(self.too_large());
             }
@@ -279,7 +278,8 @@ impl Reader<'_> {
         Ok(gunzip.finish()?)
     }
 
-    /// Takes a body that has come to its end, if it can be inflated in one step; false if nothing was taken.
+    /// Processes a complete body if it can be inflated in one step. Otherwise returns false and consumes
+    /// nothing.
     fn at_once(&mut self, body: &[u8], whole: &mut Whole) -> Result<bool, ScrapeError> {
         let mut output = self.pool.take_output();
         let taken = whole.inflate(body, &mut output).map_or(Ok(false), |text| self.take(text).map(|()| true));
@@ -287,7 +287,7 @@ impl Reader<'_> {
         taken
     }
 
-    /// Takes some of a compressed body.
+    /// Inflates and processes part of a compressed body.
     async fn inflate(&mut self, data: &[u8], gunzip: &mut Decoder) -> Result<(), ScrapeError> {
         let mut output = self.pool.take_output();
         for piece in data.chunks(PIECE) {
@@ -301,10 +301,10 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// Takes decoded bytes.
+    /// Processes decoded bytes.
     fn take(&mut self, bytes: &[u8]) -> Result<(), ScrapeError> {
         self.decoded += bytes.len() as u64;
-        // At the limit already, as in Prometheus.
+        // As in Prometheus, a body of exactly the limit fails.
         if self.decoded >= self.limit.bytes {
             return Err(self.too_large());
         }
@@ -317,7 +317,7 @@ impl Reader<'_> {
     }
 }
 
-/// Whether a `Content-Encoding` says that the body is compressed.
+/// Returns whether a `Content-Encoding` names a compression.
 fn is_compression(encoding: &str) -> bool {
     let known = ["gzip", "x-gzip", "deflate", "zstd", "br", "compress", "x-compress"];
     encoding.split(',').any(|name| known.iter().any(|known| name.trim().eq_ignore_ascii_case(known)))
@@ -330,7 +330,7 @@ where
 {
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| ScrapeError::Broken(error.to_string().into()))?;
-        // What is no data are trailers, which nobody needs.
+        // Other frames are trailers, which are ignored.
         if let Ok(data) = frame.into_data() {
             return Ok(Some(data));
         }

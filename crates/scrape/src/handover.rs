@@ -1,6 +1,6 @@
-//! What one node tells the next about the targets of a key that it hands over: whose they are, which series
-//! it left alive, so that those which don't come again get their markers, and the time of the last samples.
-//! Own binary form, read with suspicion.
+//! The state that a node passes to the next owner of a key: the targets, their live series, and the time of
+//! their last samples. The new owner uses it to mark vanished series as stale. The format is binary, and the
+//! decoder treats it as untrusted.
 //!
 //! The latest exemplars of a target are stored as an additional chunk without series. Its first symbol is
 //! [`EXEMPLARS`], and each further symbol is one exemplar as five hexadecimal numbers separated by spaces.
@@ -15,23 +15,24 @@ use model::{Chunk, Labels, Layout, LayoutBuilder};
 use crate::series::SentExemplar;
 use crate::target::MAX_LABELS;
 
-/// The first byte; another form gets another one. 1 was one target without its labels.
+/// The format version, which is the first byte. Version 1 held one target without its labels.
 const VERSION: u8 = 2;
 /// The first symbol of the chunk that holds exemplars.
 const EXEMPLARS: &str = "exemplars";
 /// The first symbol of the chunk that holds the number of samples.
 const SAMPLES: &str = "samples";
 
-/// The state of a target between two nodes.
+/// The state of a target that moves between nodes.
 #[derive(Debug, Clone)]
 pub struct Handover {
-    /// The target's name within its job.
+    /// The target's ID within its job.
     pub(crate) id: u64,
     /// The labels of its series.
     pub labels: Labels,
     /// The series that have samples and no staleness markers.
     pub live: Arc<Layout>,
-    /// The time of the last scrape's samples, in milliseconds since the epoch; samples to come must be later.
+    /// The timestamp of the last scrape's samples, in milliseconds since the epoch. Further samples must be
+    /// later.
     pub last_timestamp: i64,
     /// The latest forwarded exemplar of each series.
     pub exemplars: Vec<SentExemplar>,
@@ -39,14 +40,14 @@ pub struct Handover {
     pub samples: Option<usize>,
 }
 
-/// Bytes that are no handover.
+/// The handover state is malformed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a target's state from another node can't be read: {0}")]
 pub struct HandoverError(&'static str);
 
 impl Handover {
-    /// Writes the state of a key's targets, in at most `max` bytes. A target whose series don't fit goes
-    /// without them; `None` if that is still too much.
+    /// Encodes the state of a key's targets in at most `max` bytes, and omits the series of targets that do
+    /// not fit. Returns `None` if the state is still too large.
     #[must_use]
     pub fn encode(targets: &[Self], max: usize) -> Option<Bytes> {
         let mut out = BytesMut::new();
@@ -55,7 +56,7 @@ impl Handover {
         for target in targets {
             target.encode_head(&mut out);
         }
-        // Without series, each of them takes one more byte.
+        // A target without series needs one more byte.
         let mut spare = max.checked_sub(out.len() + targets.len())?;
         for target in targets {
             let before = out.len();
@@ -87,9 +88,10 @@ impl Handover {
         }
     }
 
-    /// Writes the series if they take at most `max` bytes; else it has written something.
+    /// Encodes the series and returns whether they fit into `max` bytes. If not, the caller must discard the
+    /// output.
     fn encode_series(&self, exemplars: &[SentExemplar], out: &mut BytesMut, max: usize) -> bool {
-        // What the chunks hold is a good lower bound: saves writing what is too large anyway.
+        // A lower bound from the chunk sizes avoids encoding series that cannot fit.
         let least: usize = self.live.chunks().iter().map(|chunk| chunk.heap_bytes() / 3).sum();
         if least > max {
             return false;
@@ -113,10 +115,10 @@ impl Handover {
         }) && out.len() <= most
     }
 
-    /// Reads the state of a key's targets.
+    /// Decodes the state of a key's targets.
     ///
     /// # Errors
-    /// [`HandoverError`] if it isn't one, whatever it is.
+    /// Returns [`HandoverError`] for any malformed input.
     pub fn decode(bytes: &[u8]) -> Result<Vec<Self>, HandoverError> {
         let mut input = Input(bytes);
         if input.byte()? != VERSION {
@@ -160,7 +162,7 @@ fn decode_head(input: &mut Input<'_>) -> Result<Handover, HandoverError> {
     })
 }
 
-/// Adds a label, which has to be in order.
+/// Appends a label, and checks that it is in order and has a value.
 fn push_label<'a>(
     labels: &mut Vec<(&'a str, &'a str)>,
     label: (&'a str, &'a str),
@@ -235,7 +237,7 @@ fn decode_chunk(
     Ok(())
 }
 
-/// Writes a number in groups of seven bits, lowest first.
+/// Writes a varint.
 fn put(out: &mut BytesMut, mut number: u64) {
     while number >= 0x80 {
         out.put_u8(number as u8 | 0x80);
@@ -249,7 +251,7 @@ fn put_text(out: &mut BytesMut, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-/// What is still to be read.
+/// The unread input.
 struct Input<'a>(&'a [u8]);
 
 impl<'a> Input<'a> {
@@ -263,7 +265,7 @@ impl<'a> Input<'a> {
         Ok(self.take(1)?[0])
     }
 
-    /// A number of eight bytes.
+    /// Reads a big-endian 64-bit number.
     fn fixed(&mut self) -> Result<u64, HandoverError> {
         Ok(self.take(8)?.iter().fold(0, |value, byte| (value << 8) | u64::from(*byte)))
     }
@@ -273,8 +275,8 @@ impl<'a> Input<'a> {
         std::str::from_utf8(self.take(len)?).map_err(|_| HandoverError("a label that is not UTF-8"))
     }
 
-    /// A number of things. Each takes a byte at least, so there can't be more than bytes: nothing is
-    /// allocated for a lie.
+    /// Reads an item count. Each item takes at least one byte, so the input size bounds the count and the
+    /// allocation.
     fn count(&mut self) -> Result<usize, HandoverError> {
         let number = self.number()?;
         if number > self.0.len() as u64 {
@@ -367,7 +369,7 @@ mod tests {
             assert!(bytes.len() <= max);
             let counts: Vec<usize> =
                 Handover::decode(&bytes).unwrap().iter().map(|target| target.live.len()).collect();
-            // The last one's series can be the one byte too much.
+            // The series of the last target can exceed the limit by one byte.
             assert_eq!(counts, if max == 1000 { [3, 0, 4] } else { [3, 1300, 0] });
         }
         assert!(Handover::encode(&targets, 100).is_none());

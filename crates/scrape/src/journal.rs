@@ -1,5 +1,5 @@
-//! What there is to tell of a job's targets in the log. Each change is told once; of many at a time there is
-//! one line, and of targets that come and go there are few. It reads no clock and writes nothing itself.
+//! Decides which target events to log. Each change is logged once, simultaneous changes are summarized in one
+//! line, and flapping targets are rate-limited. This module reads no clock and does no I/O.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,41 +10,41 @@ use model::Labels;
 
 use crate::target::{Health, Status, Target};
 
-/// So many lines of a kind in a [`MINUTE`] name one target each; beyond that one line stands for all.
+/// The number of single-target lines per kind and [`MINUTE`]. Beyond it, one line summarizes the targets.
 const SINGLE_LINES: usize = 3;
 const MINUTE: Duration = Duration::from_secs(60);
-/// A target that has been down before must be up for so long until it is said to be back.
+/// How long a repeatedly failing target must be up before its recovery is logged.
 const PROOF: Duration = Duration::from_secs(600);
 
-/// Something to tell, as a sentence.
+/// An event to log. It is displayed as a sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
     /// Targets can't be scraped.
     Down {
-        /// How many.
+        /// The number of targets.
         targets: usize,
-        /// What is scraped of the first one.
+        /// The URL of the first target.
         url: Box<str>,
         /// Its error.
         error: Box<str>,
     },
-    /// Targets that were down are scraped again.
+    /// Targets have recovered.
     Back {
-        /// How many.
+        /// The number of targets.
         targets: usize,
-        /// What is scraped of the first one.
+        /// The URL of the first target.
         url: Box<str>,
     },
     /// Samples of targets that are up are dropped.
     Bad {
-        /// How many targets.
+        /// The number of targets.
         targets: usize,
-        /// What is scraped of the first one.
+        /// The URL of the first target.
         url: Box<str>,
-        /// What is wrong with it.
+        /// The reason for the first target.
         reason: Box<str>,
     },
-    /// Discovered label sets are no targets.
+    /// Discovered label sets are not valid targets.
     Dropped(DroppedTargets),
     /// Targets write the same series.
     Clash(Clash),
@@ -53,22 +53,22 @@ pub enum News {
 /// Discovered label sets that can't be scraped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DroppedTargets {
-    /// How many.
+    /// The number of dropped label sets.
     pub count: usize,
-    /// Of so many that were discovered.
+    /// The number of discovered label sets.
     pub of: usize,
-    /// Why the first one can't.
+    /// The reason for the first one.
     pub reason: Box<str>,
 }
 
-/// Targets with the same labels: their series are the same, though each has its own values.
+/// Targets with identical labels, which write different values to the same series.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Clash {
-    /// How many targets have labels that another one before them has.
+    /// The number of targets that repeat the labels of an earlier target.
     pub targets: usize,
     /// The labels of the first two.
     pub labels: Labels,
-    /// What is scraped of them.
+    /// The URLs of those two targets.
     pub urls: [Box<str>; 2],
 }
 
@@ -108,10 +108,10 @@ impl fmt::Display for News {
     }
 }
 
-/// What was told of the targets of one job.
+/// Tracks what has been logged about the targets of one job.
 #[derive(Debug, Default)]
 pub struct Journal {
-    /// Targets with trouble, and those that had some lately, by their names.
+    /// The current and recent problems, by target ID.
     notes: HashMap<(u64, Trouble), Note>,
     down: Rate,
     back: Rate,
@@ -127,23 +127,23 @@ enum Trouble {
     Down,
     /// Samples of the last scrape were dropped.
     Samples,
-    /// The target has a label that its series can't have.
+    /// The target has a label that is invalid for its series.
     Label,
 }
 
 #[derive(Debug, Default)]
 struct Note {
-    /// It was told, and not yet that it is over.
+    /// Whether the problem was logged and its end was not.
     open: bool,
-    /// How often it was told.
+    /// How often the problem was logged.
     times: u32,
-    /// Since when there is none.
+    /// When the problem was last resolved.
     good_since: Option<Instant>,
-    /// The look that last saw it.
+    /// The last check that included the target.
     seen: u64,
 }
 
-/// What is to be told of one kind: the targets, and the first of them.
+/// The pending events of one kind: the affected targets, and the first few as examples.
 #[derive(Default)]
 struct Pending {
     ids: Vec<(u64, Trouble)>,
@@ -159,7 +159,7 @@ impl Pending {
     }
 }
 
-/// How much was told in the present minute.
+/// The number of lines logged in the current minute.
 #[derive(Debug, Default)]
 struct Rate {
     began: Option<Instant>,
@@ -167,7 +167,7 @@ struct Rate {
 }
 
 impl Rate {
-    /// How many lines may be written about so many targets: one for each, one for all, or none yet.
+    /// Returns how many lines may be logged for `targets` targets: one each, one summary, or none yet.
     fn lines(&mut self, targets: usize, now: Instant) -> usize {
         if targets == 0 {
             return 0;
@@ -185,7 +185,7 @@ impl Rate {
     }
 }
 
-/// Something that holds for the whole job, told when it is new.
+/// A job-wide condition that is logged when it changes.
 #[derive(Debug, Default)]
 struct Told {
     last: Option<(Box<str>, Instant)>,
@@ -206,7 +206,7 @@ impl Told {
 }
 
 impl Journal {
-    /// What is new since the last look.
+    /// Returns the events since the last check.
     pub(crate) fn look(&mut self, targets: &[Arc<Target>], now: Instant) -> Vec<News> {
         self.looks += 1;
         let (mut down, mut back, mut bad) = (Pending::default(), Pending::default(), Pending::default());
@@ -257,8 +257,8 @@ impl Journal {
         news
     }
 
-    /// Notes whether a target has a trouble. Whether that is to be told: that it has it, or that it is no
-    /// longer down.
+    /// Records whether a target has a problem. Returns whether to log that it has the problem or is no longer
+    /// down.
     fn note(&mut self, id: (u64, Trouble), is_there: bool, now: Instant) -> bool {
         let note = self.notes.entry(id).or_default();
         note.seen = self.looks;
@@ -276,7 +276,7 @@ impl Journal {
         false
     }
 
-    /// Writes as many lines as the rate allows. Whether that told of all that is pending.
+    /// Adds as many lines as the rate limit allows. Returns whether they cover all pending targets.
     fn may_tell(
         &mut self,
         pending: &Pending,
@@ -302,7 +302,7 @@ impl Journal {
         }
     }
 
-    /// What is new of the target set as a whole.
+    /// Returns the new events that concern the whole target set.
     pub(crate) fn look_at_set(
         &mut self,
         dropped: Option<&DroppedTargets>,
@@ -316,14 +316,15 @@ impl Journal {
     }
 }
 
-/// What may be wrong with a target, and why it is. While it is down nothing new is known of its samples.
+/// Returns each kind of problem with its reason, if the target has it. While a target is down, nothing new is
+/// known about its samples.
 fn troubles<'a>(status: &'a Status, target: &'a Target) -> [(Trouble, Option<&'a str>); 3] {
     let down = (status.health == Health::Down).then_some(&*status.last_error);
     let samples = Some(&*status.warning).filter(|warning| !warning.is_empty());
     [(Trouble::Down, down), (Trouble::Samples, samples), (Trouble::Label, target.left_out.as_deref())]
 }
 
-/// An error without the URL that it begins with, for sentences that have it already.
+/// Strips a leading URL from an error, for messages that already contain the URL.
 fn without_url<'a>(error: &'a str, url: &str) -> &'a str {
     error.strip_prefix(url).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(error)
 }
@@ -366,7 +367,7 @@ mod tests {
             }
         }
 
-        /// What is told so many seconds after the beginning.
+        /// Returns the lines that are logged this many seconds after the start.
         fn at(&mut self, second: u64) -> Vec<String> {
             let now = self.began + Duration::from_secs(second);
             self.journal.look(&self.targets, now).iter().map(ToString::to_string).collect()

@@ -1,6 +1,7 @@
-//! The key of a target, which places it on a node of a cluster: a hash of what is scraped, not of the labels
-//! that its series get. Labels that differ from node to node, like the name of the host, so make no other
-//! target of it.
+//! The key of a target, which determines its node in a cluster.
+//!
+//! The key is a hash of what is scraped, not of the series labels. Labels that differ between nodes, such as
+//! the host name, therefore do not change the key.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +14,17 @@ use crate::config::Config;
 use crate::slots::Slots;
 use crate::target::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, Target};
 
-/// Ends each name and each value: a byte that UTF-8 never has.
+/// The terminator of each name and value. This byte never occurs in UTF-8.
 const END: u8 = 0xff;
 
-/// Which labels make a target's key beside the usual ones, and which of the usual ones do not.
+/// The labels to add to, or remove from, the default inputs of a target's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct KeyLabels {
-    /// Labels that tell targets of one URL and job apart, as they are after relabelling. A target without one
-    /// does without it.
+    /// Labels, after relabelling, that distinguish targets with the same URL and job. Missing labels are
+    /// skipped.
     pub included: Vec<String>,
-    /// Of `__address__`, `__metrics_path__`, `__param_<name>`, `__scheme__` and `job` those that are not part
-    /// of it. Others never are.
+    /// The default labels to leave out: any of `__address__`, `__metrics_path__`, `__param_<name>`,
+    /// `__scheme__` and `job`. Other names have no effect.
     pub excluded: Vec<String>,
 }
 
@@ -65,38 +66,37 @@ pub(crate) fn apply_aliases(targets: &mut [Target], config: &Config, slots: &dyn
     }
 }
 
-/// What a key is made of.
+/// The inputs of a key.
 pub(crate) struct KeyParts<'a> {
     pub(crate) scheme: &'a str,
     pub(crate) address: &'a str,
     pub(crate) path: &'a str,
-    /// By name; several values in their order.
+    /// The parameters by name, each with its values in order.
     pub(crate) params: &'a BTreeMap<&'a str, Vec<&'a str>>,
-    /// If the target says it itself.
+    /// The interval, if the target sets its own.
     pub(crate) interval: Option<Duration>,
-    /// The labels of its series; they have a `job`.
+    /// The labels of the target's series, which include `job`.
     pub(crate) labels: &'a Labels,
     pub(crate) discovered: &'a Labels,
 }
 
 impl KeyParts<'_> {
-    /// The key: the 64-bit xxh3, with its default secret and seed 0, over pairs of a name and a value, each
-    /// followed by the byte `0xff`:
+    /// Computes the key: the 64-bit xxh3, with the default secret and seed 0, over these name-value pairs.
+    /// Each name and value is followed by the byte `0xff`.
     ///
-    /// 1. `__address__`: as it is in the URL
-    /// 2. `__metrics_path__`: as it was given, with a `/` before it if it is not empty and begins with none
-    /// 3. `__param_` and the parameter's name, not escaped: the value, not escaped. Names in the order of
-    ///    their bytes, several values of one name as several pairs in the order of the URL
-    /// 4. `__scheme__`
-    /// 5. `__scrape_interval__`: milliseconds as a decimal number; only if the target brings that label. All
-    ///    targets of a key have one interval so, and a job's other interval leaves its targets where they
-    ///    are. It can't be excluded
-    /// 6. `job`: the label of the target's series
-    /// 7. each included label: its name and value, in the order of the bytes of the names; left out if the
-    ///    target does not have it
+    /// 1. `__address__`: as in the URL.
+    /// 2. `__metrics_path__`: as given, with a leading `/` added if it is not empty and has none.
+    /// 3. `__param_` plus the parameter's name: its value. Neither is escaped. Names are in byte order, and
+    ///    several values of one name are separate pairs in URL order.
+    /// 4. `__scheme__`.
+    /// 5. `__scrape_interval__`: decimal milliseconds, only if the target has that label. All targets of a
+    ///    key therefore share an interval, and changing the job's interval moves no targets. It cannot be
+    ///    excluded.
+    /// 6. `job`: the label of the target's series.
+    /// 7. Each included label that the target has, in byte order of the names.
     ///
-    /// 1 to 4 and 6 are left out, name and all, if the name is excluded. The same on every node, version and
-    /// architecture.
+    /// Pairs 1 to 4 and 6 are omitted entirely if their name is excluded. The key is the same on every node,
+    /// version and architecture.
     pub(crate) fn key(&self, labels: &KeyLabels) -> u64 {
         let mut text = Text { bytes: Vec::with_capacity(160), excluded: &labels.excluded };
         text.add(&[ADDRESS], &[self.address]);
@@ -129,14 +129,14 @@ impl KeyParts<'_> {
     }
 }
 
-/// What is hashed: gathered first, since that is quicker than a hasher that takes it piece by piece.
+/// The hash input. Buffering it is faster than using a streaming hasher.
 struct Text<'a> {
     bytes: Vec<u8>,
     excluded: &'a [String],
 }
 
 impl Text<'_> {
-    /// A pair whose name and value come in pieces, unless it is excluded.
+    /// Appends a pair, given as pieces of its name and value, unless it is excluded.
     fn add(&mut self, name: &[&str], value: &[&str]) {
         if self.excluded.is_empty() || !self.excluded.contains(&name.concat()) {
             self.push(name, value);
@@ -196,8 +196,8 @@ mod tests {
         assert_eq!(key_of(&config, &labels), PINNED_WITH_ALL);
     }
 
-    // Computed with another implementation of xxh3 over the bytes above: nodes of all versions and
-    // architectures must come to the same.
+    // These values come from an independent xxh3 implementation, applied to the bytes above. All versions and
+    // architectures must produce them.
     const PINNED: u64 = 16_342_355_674_446_065_352;
     const PINNED_WITH_ALL: u64 = 8_618_206_526_293_785_008;
 

@@ -1,9 +1,10 @@
-//! The scrape engine: target sets, slots, loops and limits of a scrape job. It knows no configuration
-//! language, no cluster protocol and no relabelling: those belong to the component that drives it, to
-//! `cluster`, and to `prometheus.relabel`.
+//! The scrape engine: the target set, slots, scheduling and limits of a scrape job.
 //!
-//! One [`Engine`] is one job. The component gives it evaluated arguments and discovered targets, and takes
-//! what it shows:
+//! The crate is independent of the configuration language, the cluster protocol and target relabelling. Those
+//! belong to the component that drives it, to `cluster`, and to the relabelling components.
+//!
+//! One [`Engine`] runs one job. The component passes it evaluated arguments and discovered targets, and reads
+//! its status:
 //!
 //! ```
 //! use std::sync::Arc;
@@ -15,7 +16,7 @@
 //! impl Consume<Samples> for Receiver {
 //!     fn consume(&self, _batch: Batch) {}
 //!
-//!     fn queues(&self, (): (), _visit: &mut dyn FnMut(&dyn QueueControl)) {} // it keeps nothing
+//!     fn queues(&self, (): (), _visit: &mut dyn FnMut(&dyn QueueControl)) {} // no queues
 //! }
 //!
 //! # #[tokio::main(flavor = "current_thread")]
@@ -30,7 +31,7 @@
 //! let config = Config { job_name: "prometheus.scrape.default".to_owned(), ..Config::default() };
 //! let engine = Engine::start(config.clone(), parts)?;
 //!
-//! // Whenever discovery brings another list:
+//! // Whenever discovery updates the targets:
 //! let target: Labels = [("__address__", "10.0.0.1:9100"), ("__meta_node", "a")].into_iter().collect();
 //! let synced = engine.set_targets(vec![target]);
 //! assert_eq!((synced.keys.len(), synced.failures.len()), (1, 0));
@@ -47,11 +48,11 @@
 //! # }
 //! ```
 //!
-//! In a cluster the job's `ownership` is [`Ownership::Assigned`]; `synced.keys` go to the cluster, whose
-//! orders to start and stop a key are [`Engine::own`], [`Engine::release`] (for a peer that takes it) and
-//! [`Engine::disown`], and whose fence is [`Engine::disown_all`]. Phases, permission for each slot and the
-//! clock are the cluster's too, through [`Slots`] and [`Clock`]. A key may stand for several targets, those
-//! of one URL and job with different labels: they are owned, scraped and handed over together.
+//! In a cluster, the job's `ownership` is [`Ownership::Assigned`], and the component passes `synced.keys` to
+//! the cluster. The cluster starts and stops keys with [`Engine::own`], [`Engine::release`] (for a handover
+//! to a peer) and [`Engine::disown`], and fences the node with [`Engine::disown_all`]. It also provides the
+//! phases, the permission for each slot and the clock, through [`Slots`] and [`Clock`]. Targets with the same
+//! URL and job but different labels share a key, and are owned, scraped and handed over together.
 
 mod address;
 mod board;

@@ -1,10 +1,10 @@
-//! Media types as Go's `mime.ParseMediaType` takes them: Prometheus falls back to another format where that
-//! finds an error.
+//! Parses media types like Go's `mime.ParseMediaType`, because Prometheus uses the fallback format whenever
+//! that function fails.
 
-/// The media type in a `Content-Type` header, without its parameters. `None` if it or a parameter is not
-/// written as it should be.
+/// Returns the media type of a `Content-Type` header without its parameters, or `None` if the type or a
+/// parameter is malformed.
 ///
-/// Letters are compared by callers without regard to case.
+/// Callers must compare the result case-insensitively.
 pub(crate) fn parse(header: &str) -> Option<&str> {
     let (media_type, mut rest) = header.split_at(header.find(';').unwrap_or(header.len()));
     let media_type = media_type.trim();
@@ -12,7 +12,7 @@ pub(crate) fn parse(header: &str) -> Option<&str> {
     let mut params: Vec<(String, String)> = Vec::new();
     while !rest.trim_start().is_empty() {
         let Some((name, value, after)) = param(rest) else {
-            // One semicolon at the end is nothing.
+            // A single trailing semicolon is allowed.
             return (rest.trim() == ";").then_some(media_type);
         };
         if params.iter().any(|known| known.0 == name && known.1 != value) {
@@ -33,7 +33,8 @@ fn check(media_type: &str) -> Option<()> {
     valid.then_some(())
 }
 
-/// A parameter from its semicolon on: its name in lower case, its value, and what follows.
+/// Parses a parameter that starts with its semicolon. Returns its lowercase name, its value and the remaining
+/// text.
 fn param(text: &str) -> Option<(String, String, &str)> {
     let (name, rest) = token(text.trim_start().strip_prefix(';')?.trim_start());
     let rest = rest.trim_start().strip_prefix('=')?.trim_start();
@@ -60,7 +61,7 @@ fn value(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// The token at the beginning, and what follows.
+/// Splits the text into its leading token and the rest.
 fn token(text: &str) -> (&str, &str) {
     text.split_at(text.find(|char: char| !char.is_ascii_graphic() || is_special(char)).unwrap_or(text.len()))
 }

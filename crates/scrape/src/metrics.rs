@@ -1,6 +1,5 @@
-//! The metrics of a scrape job, under the names that Prometheus registers (`scrape/metrics.go`) and Alloy
-//! adds. Which component they belong to is said by the registry that they are given to. Counted per scrape,
-//! never per sample.
+//! The metrics of a scrape job, with the names used by Prometheus (`scrape/metrics.go`) and Alloy. The
+//! registry identifies the component. They are updated per scrape, never per sample.
 
 mod summary;
 
@@ -12,7 +11,7 @@ use prometheus::{
 use crate::series::{Counts, Dropped};
 pub use summary::Summaries;
 
-/// Buckets of Prometheus' classic histograms of lengths.
+/// The buckets of Prometheus' classic `*_length_histogram_seconds` metrics.
 const LENGTHS: [f64; 4] = [0.01, 0.1, 1.0, 10.0];
 /// Buckets for whole scrapes; Prometheus has a native histogram only.
 const DURATIONS: [f64; 9] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.5, 1.0, 5.0, 10.0];
@@ -60,7 +59,7 @@ impl Metrics {
     /// Registers the metrics.
     ///
     /// # Errors
-    /// The registry has one of these names already.
+    /// Fails if the registry already has one of the names.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let add = Register(registry);
         Ok(Self {
@@ -150,7 +149,7 @@ impl Metrics {
         ]);
     }
 
-    /// Adds what a good scrape did not hand on.
+    /// Adds the histograms and exemplars that a successful scrape dropped.
     pub(crate) fn count_dropped(&self, dropped: &Dropped) {
         add([
             (&self.not_converted, dropped.not_converted),
@@ -168,7 +167,7 @@ fn add<const N: usize>(counts: [(&IntCounter, usize); N]) {
     }
 }
 
-/// Makes metrics and registers them.
+/// Creates and registers metrics.
 struct Register<'a>(&'a Registry);
 
 impl Register<'_> {

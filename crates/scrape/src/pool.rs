@@ -1,5 +1,5 @@
-//! Memory that is passed from scrape to scrape, so that there is as much of it as scrapes are reading bodies,
-//! not as there are targets.
+//! Buffers that scrapes reuse, so that memory use scales with concurrent reads and not with the number of
+//! targets.
 
 use net::Decoder;
 use parking_lot::Mutex;
@@ -7,34 +7,35 @@ use parking_lot::Mutex;
 use crate::fetch::{OUTPUT, Whole};
 use crate::series::Scratch;
 
-/// What reading one body needs. Taken when the head of an answer has come.
+/// The buffers for reading one body. A scrape takes them when the response head arrives.
 #[derive(Default)]
 pub(crate) struct Workbench {
     pub(crate) scratch: Scratch,
     pub(crate) inflaters: Inflaters,
 }
 
-/// What compressed bodies need. Made when one first does.
+/// The decompression state, allocated on first use.
 #[derive(Default)]
 pub(crate) struct Inflaters {
     pub(crate) whole: Option<Whole>,
     pub(crate) gunzip: Option<Box<Decoder>>,
-    /// A short body as it comes, at most 64 KiB.
+    /// Buffers a compressed body of up to 64 KiB.
     pub(crate) collected: Vec<u8>,
 }
 
-/// Idle workbenches. Taking never waits: a slow target keeps its own, and others get new ones.
+/// A pool of idle workbenches. It never blocks: if slow targets hold all of them, it allocates more.
 pub(crate) struct Pool {
     #[allow(clippy::vec_box)]
-    // boxed where they are used: scrapes in flight keep a pointer instead of the whole
+    // Boxed, so that running scrapes hold only a pointer.
     idle: Mutex<Vec<Box<Workbench>>>,
-    /// Output buffers of inflaters. A scrape has one only while it decompresses, not while it waits for more.
+    /// Decompression output buffers. A scrape holds one only while it decompresses, not while it waits for
+    /// data.
     outputs: Mutex<Vec<Box<[u8]>>>,
     max_idle: usize,
 }
 
 impl Pool {
-    /// A pool that keeps at most `max_idle` workbenches (each up to about 2 MiB) while nobody uses them.
+    /// Creates a pool that keeps at most `max_idle` idle workbenches, each of up to about 2 MiB.
     pub(crate) fn new(max_idle: usize) -> Self {
         Self { idle: Mutex::default(), outputs: Mutex::default(), max_idle }
     }

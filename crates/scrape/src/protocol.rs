@@ -1,4 +1,4 @@
-//! Exposition formats as HTTP names them: what is asked for, and what an answer says it is.
+//! Content negotiation for exposition formats: the `Accept` header and the response's `Content-Type`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -6,9 +6,9 @@ use std::str::FromStr;
 use crate::media_type;
 use crate::series::Format;
 
-/// A format that a target can be asked for. Named as in `scrape_protocols`.
+/// A format that can be requested from a target. The names match `scrape_protocols`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)] // the names say it
+#[allow(missing_docs)] // the names are self-explanatory
 pub enum ScrapeProtocol {
     PrometheusProto,
     OpenMetricsText1_0_0,
@@ -47,7 +47,7 @@ impl ScrapeProtocol {
         Self::PrometheusText0_0_4,
     ];
 
-    /// How its bodies are read.
+    /// Returns the parser format for this protocol.
     #[must_use]
     pub fn format(self) -> Format {
         match self {
@@ -73,7 +73,7 @@ impl fmt::Display for ScrapeProtocol {
     }
 }
 
-/// A name that no format has.
+/// An unknown protocol name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "unknown scrape protocol {0:?}, supported: OpenMetricsText0.0.1, OpenMetricsText1.0.0, PrometheusProto, PrometheusText0.0.4, PrometheusText1.0.0"
@@ -92,10 +92,9 @@ impl FromStr for ScrapeProtocol {
     }
 }
 
-/// How names that are not valid in the legacy scheme are to be written, as `metric_name_escaping_scheme`
-/// names it.
+/// The escaping of names that are invalid in the legacy scheme, as set by `metric_name_escaping_scheme`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // the names say it
+#[allow(missing_docs)] // the names are self-explanatory
 pub enum Escaping {
     AllowUtf8,
     #[default]
@@ -120,7 +119,7 @@ impl Escaping {
     }
 }
 
-/// The `Accept` header: the formats with falling weights, and at last anything, as Prometheus writes it.
+/// Builds the `Accept` header as Prometheus does: the formats with decreasing weights, followed by `*/*`.
 pub(crate) fn accept(protocols: &[ScrapeProtocol], escaping: Escaping) -> String {
     let mut weight = PROTOCOLS.len() + 1;
     let mut header = String::new();
@@ -138,26 +137,26 @@ pub(crate) fn accept(protocols: &[ScrapeProtocol], escaping: Escaping) -> String
     header
 }
 
-/// Why an answer's format can't be read.
+/// The reason why the format of a response cannot be determined.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ContentTypeError {
-    /// No content type, and nothing to fall back to.
+    /// The content type is missing, and there is no fallback.
     #[error(
         "non-compliant scrape target sending blank Content-Type and no fallback_scrape_protocol specified for target"
     )]
     Blank,
-    /// A content type that is not written as one, and nothing to fall back to.
+    /// The content type is malformed, and there is no fallback.
     #[error("cannot parse Content-Type {0:?} and no fallback_scrape_protocol for target")]
     Invalid(Box<str>),
-    /// A content type that is no exposition format, and nothing to fall back to.
+    /// The content type is not an exposition format, and there is no fallback.
     #[error("received unsupported Content-Type {0:?} and no fallback_scrape_protocol specified for target")]
     Unsupported(Box<str>),
 }
 
-/// How the body of an answer with this `Content-Type` is to be read.
+/// Returns the format of a response with this `Content-Type`.
 ///
 /// # Errors
-/// [`ContentTypeError`] if it can't be: matters only if there is a body.
+/// Returns [`ContentTypeError`] if no format applies. The error matters only if the response has a body.
 pub(crate) fn check_content_type(
     header: Option<&str>,
     fallback: Option<ScrapeProtocol>,

@@ -1,11 +1,9 @@
-//! What is known about the series of one target, and how a body is turned into batches over it. No I/O, no
-//! clock: bytes and times come in, batches go out. Fetching the body and deciding when belong to `fetch` and
-//! the engine.
+//! The series state of one target, and the conversion of a body into batches. This module does no I/O and
+//! reads no clock. `fetch` retrieves the body, and the engine schedules it.
 //!
-//! Per series there are 10 bytes next to its labels in the layout: the hash of its text as the target writes
-//! it (8) and the length of that text (2), which recognise a line at its expected place without lexing it.
-//! Only while series come and go, lines change their order, or where a target gives timestamps, there are
-//! some more.
+//! Each series needs 10 bytes in addition to its labels: the hash (8) and the length (2) of its exposed text.
+//! They identify a line at its expected position without lexing it. More memory is needed only while series
+//! change, lines are reordered, or the target exposes timestamps.
 
 mod appender;
 mod bad;

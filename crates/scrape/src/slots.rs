@@ -1,5 +1,5 @@
-//! Time as the engine sees it: nominal instants φ + k·interval on the wall clock, and who may scrape at one.
-//! What φ is and who may is the caller's: the cluster's arithmetic and ownership, or [`Solo`].
+//! Scrape slots: the nominal times φ + k·interval on the wall clock, and the permission to scrape in them.
+//! The caller provides the phase φ and the permission, through the cluster or [`Solo`].
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -9,14 +9,14 @@ use tokio::time::Instant;
 
 use crate::key::{Alias, KeyHint};
 
-/// The wall clock that slots are cut from.
+/// The wall clock that defines the slots.
 pub trait Clock: Send + Sync {
     /// Milliseconds since the epoch. Small corrections should be slewed. If it goes back, the engine
     /// reschedules all targets.
     fn now_ms(&self) -> i64;
 }
 
-/// The system's wall clock; while it goes back, time stands still.
+/// The system wall clock. If it goes back, this clock stands still until it has caught up.
 #[derive(Debug, Default)]
 pub struct SystemClock {
     latest: AtomicI64,
@@ -36,8 +36,8 @@ pub trait Slots: Send + Sync {
     /// The offset of a key's slots within its interval, in milliseconds. Must be the same on every node.
     fn phase_ms(&self, key: u64, interval_ms: u64) -> u64;
 
-    /// Asked right before each scrape, by each target of the key for itself and by none of them twice for a
-    /// slot. If not, the slot passes without one.
+    /// Returns whether this node may scrape in a slot. Each target of the key calls it just before its
+    /// scrape, at most once per slot. If it returns false, the slot is skipped.
     fn begin(&self, key: u64, slot: u64) -> bool;
 
     /// Returns the targets that use an inherited identity, by their own key. The engine calls it whenever
@@ -69,7 +69,7 @@ pub enum Network {
     Restored,
 }
 
-/// A node that shares with nobody: all targets, all slots, phases spread by the key.
+/// The slots of a standalone node, which scrapes in every slot. Phases are derived from the key.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Solo;
 

@@ -1,5 +1,4 @@
-//! From a discovered label set to a target that can be scraped, as Prometheus populates it; and what is known
-//! of its scrapes.
+//! Builds a target from a discovered label set, as Prometheus does, and holds its scrape status.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,24 +26,24 @@ const TIMEOUT: &str = "__scrape_timeout__";
 const SCRAPE_NATIVE: &str = "__scrape_native_histograms__";
 const SCRAPE_CLASSIC: &str = "__always_scrape_classic_histograms__";
 const CONVERT_CLASSIC: &str = "__convert_classic_histograms_to_nhcb__";
-/// Labels that begin like this are for the collector, not for series.
+/// The prefix of internal labels, which are not added to series.
 const RESERVED: &str = "__";
 pub(crate) const JOB: &str = "job";
 const INSTANCE: &str = "instance";
 
-/// More labels than any target has, and few enough for every series.
+/// The maximum number of target labels. It is far above real use, and fits into every series.
 pub(crate) const MAX_LABELS: usize = 1000;
 
-/// Why a discovered label set is no target.
+/// The reason why a discovered label set is not a valid target.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// There is nothing to connect to.
+    /// The address is missing.
     #[error("no address (label __address__)")]
     NoAddress,
     /// The address is a URL or a path.
     #[error("{0:?} is not a valid hostname (label __address__): a host with a port, without scheme and path")]
     Address(Box<str>),
-    /// A label that is no duration.
+    /// A label value is not a duration.
     #[error("{value:?} in label {label} is not a duration like 30s")]
     Duration {
         /// The label.
@@ -60,10 +59,10 @@ pub enum TargetError {
         /// Its value.
         value: Box<str>,
     },
-    /// A duration of nothing.
+    /// A duration is zero.
     #[error("{0} cannot be 0")]
     Zero(&'static str),
-    /// A timeout beyond the interval.
+    /// The timeout is longer than the interval.
     #[error("scrape timeout cannot be greater than scrape interval ({timeout:?} > {interval:?})")]
     Timeout {
         /// The timeout.
@@ -71,21 +70,21 @@ pub enum TargetError {
         /// The interval.
         interval: Duration,
     },
-    /// Scheme, address and path make no URL.
+    /// The scheme, address and path do not form a valid URL.
     #[error("{0:?} is not a valid URL to scrape: scheme http or https, a host, a port up to 65535, a path")]
     Url(Box<str>),
-    /// More labels than a target may have.
+    /// The target has too many labels.
     #[error("{0} labels, at most 1000 are possible")]
     Labels(usize),
 }
 
-/// What the last scrapes of a target showed.
+/// The health of a target, based on its last scrape.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Health {
     /// It has not been scraped here.
     #[default]
     Unknown,
-    /// The last scrape was good.
+    /// The last scrape succeeded.
     Up,
     /// The last scrape failed.
     Down,
@@ -103,20 +102,21 @@ impl Health {
     }
 }
 
-/// What is known of a target's scrapes on this node.
+/// The scrape status of a target on this node.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Status {
-    /// What the last scrape showed.
+    /// The result of the last scrape.
     pub health: Health,
-    /// Since when that holds on this node, in milliseconds since the epoch; 0 if it was not scraped yet.
+    /// When the health last changed on this node, in milliseconds since the epoch, or 0 before the first
+    /// scrape.
     pub since: i64,
     /// Why the last scrape failed, empty if it didn't.
     pub last_error: Box<str>,
-    /// Which samples of the last scrape were dropped, though it was good; empty if none was.
+    /// Describes the samples that the last successful scrape dropped. Empty if there were none.
     pub warning: Box<str>,
     /// When the last scrape began, in milliseconds since the epoch; 0 if there was none.
     pub last_scrape: i64,
-    /// How long it took.
+    /// The duration of the last scrape.
     pub last_duration: Duration,
     /// Samples in its body. After a handover, the previous owner's count until the first scrape here.
     pub samples: usize,
@@ -126,11 +126,11 @@ pub struct Status {
     pub owned: bool,
     /// Whether the target is moving to another node, which takes it when the running scrape has finished.
     pub is_releasing: bool,
-    /// Why the receivers refused a part of the last scrape, if they did.
+    /// The downstream state, if the queues had no capacity for the last scrape.
     pub refused: Option<Room>,
 }
 
-/// What a scrape costs besides its samples, as so many samples: request, answer and bookkeeping.
+/// The fixed cost of a scrape (request, response and bookkeeping), expressed in samples.
 const SCRAPE_IN_SAMPLES: u64 = 100;
 
 impl Status {
@@ -141,8 +141,8 @@ impl Status {
         if self.owned || self.is_releasing { self.samples } else { 0 }
     }
 
-    /// What the target costs at this interval, in samples a minute; `None` before its first good scrape here.
-    /// By this a cluster shares targets out.
+    /// Returns the target's load at this interval in samples per minute, or `None` unless its last scrape
+    /// here succeeded. A cluster uses it to balance targets.
     #[must_use]
     pub fn work_per_minute(&self, interval: Duration) -> Option<u64> {
         let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
@@ -153,30 +153,30 @@ impl Status {
 /// A target that can be scraped.
 #[derive(Debug)]
 pub struct Target {
-    /// Stable hash of what is scraped, see [`crate::KeyLabels`]: the same on every node that discovers it,
-    /// whatever its other labels are. It is the name in the cluster of all targets that have it, and the
-    /// routing key of their batches.
+    /// A stable hash of what is scraped; see [`crate::KeyLabels`]. It is the same on every node, regardless
+    /// of other labels. It identifies the key's targets in the cluster, and is the routing key of their
+    /// batches.
     pub key: u64,
     /// The ID of the component whose claim domain it has inherited, if that is not its own component.
     pub domain: Option<Arc<str>>,
-    /// Its name within the job: a stable hash of the labels of its series. Of several with the same labels,
-    /// all but the first have numbers mixed in.
+    /// The ID within the job: a stable hash of the series labels. If targets have the same labels, a counter
+    /// is mixed in for all but the first.
     pub(crate) id: u64,
     /// The labels of its series.
     pub labels: Labels,
-    /// Which labels its series don't get, as their names are not valid.
+    /// A warning about the labels that are omitted from its series because their names are invalid.
     pub left_out: Option<Box<str>>,
-    /// As it was discovered.
+    /// The labels as discovered.
     pub discovered: Labels,
-    /// What is scraped, as it is shown: without passwords.
+    /// The URL for display, with secrets redacted.
     pub url: Box<str>,
-    /// The URL with them, if it may have some.
+    /// The unredacted URL, if it may contain secrets.
     secret_url: Option<Secret>,
-    /// From scrape to scrape.
+    /// The scrape interval.
     pub interval: Duration,
-    /// How long a scrape may take.
+    /// The scrape timeout.
     pub timeout: Duration,
-    /// Which forms of histograms are taken.
+    /// The histogram forms to ingest.
     pub histograms: HistogramForms,
     /// Shared by the versions of a target.
     pub(crate) status: Arc<Mutex<Status>>,
@@ -186,7 +186,7 @@ impl Target {
     /// Builds a target.
     ///
     /// # Errors
-    /// [`TargetError`] names the label.
+    /// Returns a [`TargetError`] that names the invalid label.
     pub fn new(discovered: &Labels, config: &Config) -> Result<Self, TargetError> {
         let address = discovered.get(ADDRESS).ok_or(TargetError::NoAddress)?;
         if address.contains('/') {
@@ -197,7 +197,7 @@ impl Target {
         let path = discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path);
         let params = params(discovered, config);
         let url = url(scheme, address, path, &params);
-        // With a port that is none the URL would lead to the scheme's own.
+        // With an invalid port, the request would go to the scheme's default port.
         let has_port = |uri: &Uri| {
             uri.port_u16().is_some()
                 || !uri.authority().is_some_and(|authority| names_port(authority.as_str()))
@@ -246,36 +246,36 @@ impl Target {
         })
     }
 
-    /// Whether this is its URL, as it is shown or with its secrets.
+    /// Returns whether `url` is the target's redacted or unredacted URL.
     #[must_use]
     pub fn has_url(&self, url: &str) -> bool {
         &*self.url == url || self.asked_url() == url
     }
 
-    /// What is asked for.
+    /// Returns the URL to request.
     pub(crate) fn asked_url(&self) -> &str {
         self.secret_url.as_ref().map_or(&*self.url, Secret::expose)
     }
 
-    /// The target with another past: for tests of whoever shows targets.
+    /// Replaces the status, for tests of code that displays targets.
     #[must_use]
     pub fn with_status(self, status: Status) -> Self {
         Self { status: Arc::new(Mutex::new(status)), ..self }
     }
 
-    /// What is known of its scrapes.
+    /// Returns the scrape status.
     #[must_use]
     pub fn status(&self) -> Status {
         self.status.lock().clone()
     }
 
-    /// From scrape to scrape in milliseconds.
+    /// Returns the scrape interval in milliseconds.
     #[must_use]
     pub fn interval_ms(&self) -> u64 {
         u64::try_from(self.interval.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Whether the other one is this one in everything but its status.
+    /// Returns whether the targets are equal apart from their status.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let Self {
             key,
@@ -298,7 +298,7 @@ impl Target {
     }
 }
 
-/// Whether there is a port, or something in its place.
+/// Returns whether the authority has a port part, valid or not.
 fn names_port(authority: &str) -> bool {
     authority.rsplit_once(':').is_some_and(|(_, port)| !port.is_empty() && !port.ends_with(']'))
 }
@@ -323,7 +323,7 @@ fn times(discovered: &Labels, config: &Config) -> Result<(Duration, Duration), T
 fn histograms(discovered: &Labels, config: &Config) -> Result<HistogramForms, TargetError> {
     let of = |label: &'static str, default: bool| match discovered.get(label) {
         None => Ok(default),
-        // What Go's strconv.ParseBool takes.
+        // These are the values that Go's `strconv.ParseBool` accepts.
         Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
         Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
         Some(value) => Err(TargetError::Bool { label, value: value.into() }),
@@ -352,8 +352,8 @@ fn params<'a>(discovered: &'a Labels, config: &'a Config) -> BTreeMap<&'a str, V
     params
 }
 
-/// The labels of the target's series, and what is to be said of those that they can't have: a rule that gives
-/// one target a wrong label must not cost its samples.
+/// Returns the labels for the target's series, and a warning about invalid labels that were omitted. A rule
+/// that gives a target an invalid label must not cause the loss of its samples.
 fn public_labels(discovered: &Labels, config: &Config, address: &str) -> (Labels, Option<Box<str>>) {
     let mut labels = discovered.to_builder();
     let names =

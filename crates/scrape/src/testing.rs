@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 
 use crate::fetch::{Send, Transport, TransportError};
 
-/// What a body does when its pieces are sent.
+/// The behaviour of a body after its last piece.
 #[derive(Clone)]
 pub(crate) enum Then {
     End,
@@ -61,7 +61,7 @@ impl Body for Pieces {
     }
 }
 
-/// A target's answer: 200, text, this body.
+/// Returns a text response with status 200 and this body.
 pub(crate) fn text(body: impl Into<Bytes>) -> Response<Pieces> {
     let mut response = Response::new(Pieces::new([body.into()], Then::End));
     response
@@ -77,7 +77,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// A target that answers every request with what `answer` gives.
+    /// Starts a target that responds to every request with the result of `answer`.
     pub(crate) async fn start(
         answer: impl Fn(Request<Incoming>) -> Response<Pieces> + std::marker::Send + Sync + 'static,
     ) -> Self {
@@ -97,7 +97,7 @@ impl Server {
         .await
     }
 
-    /// A target that answers whatever it is asked with these bytes, and closes.
+    /// Starts a target that responds to every request with these raw bytes, and closes the connection.
     pub(crate) async fn raw(bytes: &'static [u8]) -> Self {
         Self::accept(move |mut stream| async move {
             let _ = stream.read(&mut [0; 4096]).await;
@@ -106,7 +106,7 @@ impl Server {
         .await
     }
 
-    /// Closes the port; only then it comes back.
+    /// Stops the server, and waits until the port is closed.
     pub(crate) async fn stop(&self) {
         self.task.abort();
         while !self.task.is_finished() {
@@ -136,7 +136,7 @@ impl Drop for Server {
     }
 }
 
-/// A transport without anything: one connection per request.
+/// A minimal transport that uses one connection per request.
 pub(crate) struct Plain;
 
 impl Transport for Plain {

@@ -1,4 +1,4 @@
-//! In which zone a target is, by its labels: it prefers a node with that `--cluster.zone`.
+//! Determines a target's zone from its labels. The cluster prefers a node with the same `--cluster.zone`.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use model::Labels;
 
 use crate::{Engine, Target};
 
-/// The first of these that a target has counts: the user's word, what discoveries call it (Prometheus'
-/// configuration reference), and the names that relabelling usually gives it.
+/// The zone labels in order of precedence: the explicit label, discovery labels (see Prometheus'
+/// configuration reference), and common relabelled names.
 const LABELS: [&str; 12] = [
     "__zone__",
     "__meta_kubernetes_endpointslice_endpoint_zone",
@@ -34,7 +34,7 @@ impl Engine {
 }
 
 impl Target {
-    /// Where it is, if its labels say so.
+    /// Returns the target's zone, if its labels specify one.
     #[must_use]
     pub fn zone(&self) -> Option<&str> {
         zone(&self.discovered)

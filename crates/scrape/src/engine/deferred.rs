@@ -14,7 +14,7 @@ use crate::engine::Shared;
 use crate::engine::work::consume;
 use crate::slots::Network;
 
-/// The most failures that are held per key. Beyond that, the oldest one is forwarded.
+/// The maximum number of failures held per key. Beyond that, the oldest one is forwarded.
 const MAX_FAILURES: usize = 256;
 
 /// A scrape that got no response.

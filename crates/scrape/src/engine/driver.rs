@@ -1,5 +1,5 @@
-//! The task that holds the schedule: takes commands, starts scrapes when their slots begin, and takes
-//! targets' states back.
+//! The scheduler task. It processes commands, starts scrapes when their slots begin, and collects the target
+//! state from finished scrapes.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -23,17 +23,17 @@ use crate::engine::{Ending, Ownership, Shared};
 use crate::handover::Handover;
 use crate::target::Target;
 
-/// Samples of scrapes that begin at most this late have their slot's nominal time (Prometheus:
-/// `ScrapeTimestampTolerance`) …
+/// A scrape that starts at most this late uses its slot's nominal timestamp, like `ScrapeTimestampTolerance`
+/// in Prometheus.
 const TOLERANCE_MS: i64 = 2;
-/// … unless this part of the interval is less.
+/// The tolerance is at most the interval divided by this.
 const TOLERANCE_DIVISOR: i64 = 100;
 
 /// The longest sleep: the wall clock may be slewed meanwhile, or jump.
 const MAX_SLEEP_MS: i64 = 1000;
 
-/// Targets that have left the set end their series at their next slot, but not later than this; in a cluster
-/// once nobody has taken them.
+/// The maximum delay of the staleness markers for a removed target. In a cluster, it is also how long another
+/// node has to take the target over.
 const MAX_LEAVING_MS: i64 = 60_000;
 
 /// A target whose last samples are at most this far in the future skips slots until the clock has caught up,
@@ -46,22 +46,22 @@ const REVIEW_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct Driver {
     shared: Arc<Shared>,
     job: Arc<Job>,
-    /// The set, by key; entries that are leaving are not in it.
+    /// The target set, sorted by key. It excludes leaving targets.
     targets: Arc<[Arc<Target>]>,
-    /// By the targets' names.
+    /// The entries by target ID.
     entries: HashMap<u64, Entry>,
-    /// The keys that are this node's, whether their targets are in the set or not, with the first slot that
-    /// none of these has begun.
+    /// The keys that this node owns, even those without targets in the set, each with its first unscraped
+    /// slot.
     held: HashMap<u64, u64>,
     owned: OwnedTargets,
     leaving: Leaving,
     releases: Releases,
     schedule: Schedule,
     running: JoinSet<Box<Active>>,
-    /// Names and keys of the targets that are being scraped.
+    /// The IDs and keys of the targets that are being scraped.
     tasks: HashMap<Id, (u64, u64)>,
     syncs: u64,
-    /// The last generation that any entry got: none comes twice, though entries with the same name do.
+    /// The last generation assigned. Generations are unique, although a target ID can recur.
     generations: u64,
     stopping: Option<Ending>,
     /// The latest reading of the clock.
@@ -94,7 +94,7 @@ impl Driver {
         }
     }
 
-    /// Runs until it is told to stop and all scrapes have come to an end.
+    /// Runs until a stop command has arrived and all scrapes have finished.
     pub(super) async fn run(mut self) {
         let shared = self.shared.clone();
         while self.stopping.is_none() || !self.running.is_empty() {
@@ -187,7 +187,7 @@ impl Driver {
         let lost = targets.iter().filter(|target| self.add(target)).count();
         self.flush_after(lost);
         for key in self.leaving.orphaned_keys() {
-            // What has come back goes on with what it had.
+            // A target that has returned continues with its previous state.
             if let known @ [_, ..] = of_key(&targets, key) {
                 adopt(
                     self.leaving.take_orphans(key),
@@ -206,7 +206,7 @@ impl Driver {
         });
     }
 
-    /// Adds a target of the set, or takes over its new version. Whether it was given up for that.
+    /// Adds or updates a target. Returns whether this node stopped scraping it as a result.
     fn add(&mut self, target: &Arc<Target>) -> bool {
         let id = target.id;
         let slots = &*self.shared.parts.slots;
@@ -225,14 +225,14 @@ impl Driver {
             (true, true) => target.status.lock().owned = true,
             (false, true) => self.begin(id, held),
             (true, false) => return self.give_up(id),
-            // Whoever has it goes on with its series.
+            // The new owner continues its series.
             (false, false) if returned => entry.forget(),
             (false, false) => {}
         }
         false
     }
 
-    /// Takes a target out that has left the set.
+    /// Removes a target that has left the set.
     fn remove(&mut self, id: u64) {
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
@@ -240,7 +240,7 @@ impl Driver {
             return;
         }
         if !entry.owned {
-            // What a scrape may still bring belongs to whoever took it over.
+            // The new owner is responsible for the series of any scrape that is still running.
             self.entries.remove(&id);
             return;
         }
@@ -255,7 +255,7 @@ impl Driver {
         let key = entry.target.key;
         let latest = now + MAX_LEAVING_MS;
         let timestamp = entry.table.instant(entry.table.next_after(now)).min(latest);
-        // Of a key that stays, nobody else gets what this node no longer knows.
+        // If the key remains, no other node will take over the removed target.
         let waits = self.job.config.ownership == Ownership::Assigned && of_key(&self.targets, key).is_empty();
         if waits {
             self.leaving.add(key, id);
@@ -271,7 +271,7 @@ impl Driver {
         self.schedule.add(leave.due, id, entry.generation);
     }
 
-    /// Begins to scrape a target, at a slot or at the next one.
+    /// Starts scraping a target at the slot `first`, or at the next slot.
     fn begin(&mut self, id: u64, first: Option<u64>) {
         let now = self.now();
         let Some(entry) = self.entries.get_mut(&id) else { return };
@@ -281,12 +281,12 @@ impl Driver {
         }
         entry.target.status.lock().owned = true;
         let next = match first {
-            // A first slot that has begun is the current one: at once.
+            // If the first slot has already begun, scrape the current slot immediately.
             Some(first) if entry.table.instant(first) <= now => entry.table.slot_at(now),
             Some(first) => first,
             None => entry.table.next_after(now),
         };
-        // No slot twice, however often a target comes and goes.
+        // Never scrape a slot twice, even if the target is removed and added again.
         entry.next = entry.begun.map_or(next, |begun| next.max(begun + 1));
         self.generations += 1;
         entry.generation = self.generations;
@@ -318,7 +318,7 @@ impl Driver {
         }
     }
 
-    /// Nobody has taken a key over that has left the set.
+    /// Ends a key that has left the set and that no other node has taken over.
     fn retire(&mut self, key: u64) {
         self.shared.deferred.settle(&self.shared, key);
         let leaving = self.leaving.take(key);
@@ -343,7 +343,7 @@ impl Driver {
         self.flush_after(lost);
     }
 
-    /// Stops scraping a target without a word about its series, if it is scraped here. To be followed by
+    /// Stops scraping an owned target without staleness markers. The caller must then call
     /// [`Self::flush_after`].
     fn give_up(&mut self, id: u64) -> bool {
         let Some(entry) = self.entries.get_mut(&id).filter(|entry| entry.owned) else { return false };
@@ -355,7 +355,7 @@ impl Driver {
         true
     }
 
-    /// Sends on what targets that were given up have brought.
+    /// Flushes the downstream queues if any targets were given up.
     fn flush_after(&self, lost: usize) {
         if lost > 0 {
             self.shared.parts.sink.each((), |queue| queue.flush());
@@ -366,7 +366,7 @@ impl Driver {
         self.held.remove(&key);
         self.shared.deferred.settle(&self.shared, key);
         let mut release = Release::new(asked);
-        // Where all targets are this node's, none is given to another.
+        // A node that owns all targets releases none.
         let assigned = self.job.config.ownership == Ownership::Assigned;
         if assigned {
             for mut entry in self.leaving.take_entries(key, &mut self.entries) {
@@ -413,7 +413,7 @@ impl Driver {
         self.entries.remove(&id);
     }
 
-    /// A slot has begun.
+    /// Handles the start of a slot.
     fn slot(&mut self, id: u64, now: i64) {
         let Some(entry) = self.entries.get_mut(&id) else { return };
         let slot = entry.table.slot_at(now).max(entry.next);
@@ -486,20 +486,20 @@ impl Driver {
         };
         entry.running = None;
         if !entry.owned && entry.leaving.is_none() {
-            // Given up meanwhile. What the scrape brought has been handed on after the flush.
+            // The target was given up during the scrape, so its batches were forwarded after the flush.
             return self.flush_after(1);
         }
         entry.active = active;
         let waiting = entry.waiting.take();
         if entry.leaving.is_some_and(|leave| leave.due <= now) {
-            // Its instant came while it was being scraped.
+            // Its staleness markers became due during the scrape.
             self.end(id);
         } else if let Some(slot) = waiting {
             self.late(id, slot, now);
         }
     }
 
-    /// A slot that had to wait for the scrape before: better late than never, as long as it lasts.
+    /// Scrapes a slot that was delayed by the previous scrape, unless the slot has ended.
     fn late(&mut self, id: u64, slot: u64, now: i64) {
         let lasts = self.entries.get(&id).is_some_and(|entry| now < entry.table.instant(slot + 1));
         if lasts && self.stopping.is_none() {
@@ -509,14 +509,14 @@ impl Driver {
         }
     }
 
-    /// The end of the engine.
+    /// Finishes the shutdown of the engine.
     fn finish(mut self) {
         self.shared.inbox.close();
         self.shared.deferred.settle_all(&self.shared);
         if self.stopping == Some(Ending::Removed) {
             let now = self.now();
             for entry in self.entries.values_mut() {
-                // One that had left before was missed then.
+                // A target that left earlier is marked stale at its missed slot.
                 let at = entry.leaving.map_or(now, |leave| leave.timestamp.min(now));
                 consume(&self.shared, entry.end(at, &self.job));
             }

@@ -1,4 +1,4 @@
-//! One target in the schedule: whose it is, when it is due, and the state that its scrapes share.
+//! The schedule entry of one target: its ownership, its next slot, and the state that its scrapes share.
 
 use std::sync::Arc;
 
@@ -20,34 +20,34 @@ use crate::target::Target;
 pub(super) struct Entry {
     pub(super) target: Arc<Target>,
     pub(super) table: Timetable,
-    /// This node scrapes it.
+    /// Whether this node scrapes the target.
     pub(super) owned: bool,
-    /// It has left the set.
+    /// Set if the target has left the set.
     pub(super) leaving: Option<Leave>,
-    /// Instants of other generations are void; of 0 there are none.
+    /// Schedule items of other generations are ignored. Generation 0 has no items.
     pub(super) generation: u64,
     /// The next slot.
     pub(super) next: u64,
-    /// The last slot that a scrape was begun in, by this timetable.
+    /// The last slot of this timetable in which a scrape started.
     pub(super) begun: Option<u64>,
-    /// There if it has been scraped here and no scrape is under way.
+    /// Present if this node has scraped the target and no scrape is running.
     pub(super) active: Option<Box<Active>>,
-    /// The scrape that is under way.
+    /// The running scrape.
     pub(super) running: Option<Id>,
-    /// A slot that began while a scrape was under way.
+    /// A slot that began during a running scrape.
     pub(super) waiting: Option<u64>,
-    /// What another node left, until the first scrape.
+    /// The state from the previous owner, kept until the first scrape.
     pub(super) handover: Option<Handover>,
-    /// The sync that last saw it.
+    /// The last sync that included the target.
     pub(super) sync: u64,
 }
 
-/// How a target that has left the set ends its series. Both in milliseconds since the epoch.
+/// The timing of a removed target's staleness markers, in milliseconds since the epoch.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Leave {
-    /// The time of the staleness markers: when it would have been scraped next.
+    /// The timestamp of the markers, which is when the target would have been scraped next.
     pub(super) timestamp: i64,
-    /// When they are sent, unless another node has taken the target.
+    /// When the markers are sent, unless another node has taken the target over.
     pub(super) due: i64,
 }
 
@@ -69,7 +69,7 @@ impl Entry {
         }
     }
 
-    /// Takes over another version of the target. Whether its slots are others now.
+    /// Updates the target. Returns whether its slots changed.
     pub(super) fn update(&mut self, target: Arc<Target>, slots: &dyn Slots) -> bool {
         let table = table(&target, slots);
         self.target = target;
@@ -80,18 +80,17 @@ impl Entry {
         moved
     }
 
-    /// Nothing was scraped here that a scrape would have to end or go on with.
+    /// Returns whether the target has no local scrape state.
     pub(super) fn is_fresh(&self) -> bool {
         self.active.is_none() && self.running.is_none()
     }
 
-    /// Nobody has to end anything of it here.
+    /// Returns whether the target has no series that need staleness markers.
     pub(super) fn has_nothing_to_end(&self) -> bool {
         self.is_fresh() && self.handover.is_none()
     }
 
-    /// Staleness markers for all series, also for those that another node has left and that were not scraped
-    /// here.
+    /// Returns staleness markers for all series, including inherited ones that were never scraped here.
     pub(super) fn end(&mut self, timestamp: i64, job: &Arc<Job>) -> Vec<Batch> {
         let inherited = self.handover.take().map(|left| left.end(self.target.key, timestamp, job));
         let own = self
@@ -101,7 +100,7 @@ impl Entry {
         own.or(inherited).unwrap_or_default()
     }
 
-    /// Forgets everything but the target itself.
+    /// Clears all state except the target.
     pub(super) fn forget(&mut self) {
         self.generation = 0;
         (self.owned, self.waiting, self.active, self.handover) = (false, None, None, None);
@@ -113,21 +112,21 @@ fn table(target: &Target, slots: &dyn Slots) -> Timetable {
     Timetable::new(slots.phase_ms(target.key, interval), interval)
 }
 
-/// What the scrapes of a target share.
+/// The state that the scrapes of a target share.
 pub(super) struct Active {
     pub(super) target: Arc<Target>,
     pub(super) job: Arc<Job>,
     pub(super) series: TargetSeries,
     pub(super) report: ReportSeries,
     pub(super) request: RequestParts,
-    /// Of the last scrape's samples.
+    /// The timestamp of the last scrape's samples.
     pub(super) last_timestamp: i64,
     pub(super) last_start: Option<Instant>,
     /// Whether the engine stopped during the last scrape.
     pub(super) is_interrupted: bool,
     /// Whether the result of the last scrape may still be deferred.
     pub(super) has_deferred: bool,
-    /// The interval as it is shown, and where its actual length is told; from the second scrape on.
+    /// The formatted interval and the histogram of its actual length. Set from the second scrape on.
     pub(super) interval_length: Option<(Box<str>, Histogram)>,
 }
 
@@ -155,8 +154,8 @@ impl Active {
         }
     }
 
-    /// Adapts to a target or job that has changed since the last scrape. Series that will be others are ended
-    /// by the next scrape.
+    /// Applies changes to the target or job since the last scrape. The next scrape marks the replaced series
+    /// as stale.
     pub(super) fn refit(&mut self, target: &Arc<Target>, job: &Arc<Job>) {
         if Arc::ptr_eq(&self.target, target) && Arc::ptr_eq(&self.job, job) {
             return;
@@ -192,7 +191,7 @@ impl Active {
         batches
     }
 
-    /// What another node needs to go on.
+    /// Returns the state that another node needs to continue the target.
     pub(super) fn handover(&self) -> Handover {
         let Target { id, labels, .. } = &*self.target;
         Handover {
@@ -206,9 +205,9 @@ impl Active {
     }
 }
 
-/// Gives the targets of a key what another node left of them, unless they have been scraped here since. What
-/// it left of targets that are not known here, because their labels differ, is ended by one that is: nobody
-/// else would.
+/// Passes the state from the previous owner to the targets of a key, unless they were already scraped here. A
+/// known target also inherits the series of targets whose labels are unknown here, because nothing else would
+/// mark them as stale.
 pub(super) fn adopt(
     left: Vec<Handover>,
     targets: &[Arc<Target>],
@@ -248,7 +247,7 @@ pub(super) fn adopt(
 }
 
 impl Handover {
-    /// Staleness markers for all series of what nobody scrapes any more, those of the report included.
+    /// Returns staleness markers for all series of an abandoned target, including its report series.
     pub(super) fn end(&self, key: u64, timestamp: i64, job: &Job) -> Vec<Batch> {
         let all = Self { live: Arc::default(), ..self.clone() }.with_orphan(self, job.config.extra_metrics);
         let mut series = TargetSeries::new(key, self.labels.clone(), job.rules.clone());
@@ -256,7 +255,7 @@ impl Handover {
         series.end(timestamp.max(self.last_timestamp.saturating_add(1)))
     }
 
-    /// This target's state with the series of another one, to be ended by its next scrape.
+    /// Adds the series of `orphan` to this state, so that the next scrape marks them as stale.
     fn with_orphan(self, orphan: &Self, extra_metrics: bool) -> Self {
         let report = ReportSeries::new(0, &orphan.labels, extra_metrics, false);
         let layouts = [&*self.live, &*orphan.live, &**report.layout()];
@@ -269,7 +268,7 @@ impl Handover {
     }
 }
 
-/// The job's rules, unless the target wants other forms of histograms.
+/// Returns the job's rules, with the target's histogram settings.
 fn rules(target: &Target, job: &Job) -> Arc<Rules> {
     if target.histograms == job.rules.histograms {
         return job.rules.clone();

@@ -1,5 +1,5 @@
-//! What the driver is told to do. Not a queue but a state: what is told twice before the driver looks is done
-//! once, so it can't grow beyond the number of keys.
+//! The driver's pending commands. Repeated commands for a key are coalesced, so the number of keys bounds
+//! their size.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::engine::job::Job;
 use crate::engine::{Ending, Released as State};
 use crate::target::Target;
 
-/// What becomes of a key.
+/// An ownership change for a key.
 #[derive(Debug)]
 pub(super) enum Command {
     Own { first_slot: u64, state: Option<Bytes> },
@@ -20,7 +20,7 @@ pub(super) enum Command {
     Retire,
 }
 
-/// Who waits for a key's release.
+/// A pending request to release a key.
 #[derive(Debug)]
 pub(super) struct Released {
     pub(super) max_state: usize,
@@ -36,15 +36,16 @@ pub(super) struct Set {
 #[derive(Default)]
 pub(super) struct PendingCommands {
     pub(super) set: Option<Set>,
-    /// Before [`PendingCommands::commands`].
+    /// Applied before [`PendingCommands::commands`].
     pub(super) disown_all: bool,
     pub(super) commands: HashMap<u64, Command>,
-    /// Told before a command for the same key came: to be done before [`PendingCommands::commands`].
+    /// Releases that preceded a command for the same key. They are applied before
+    /// [`PendingCommands::commands`].
     pub(super) releases_before: Vec<(u64, Released)>,
-    /// After [`PendingCommands::commands`].
+    /// Applied after [`PendingCommands::commands`].
     pub(super) releases: Vec<(u64, Released)>,
     pub(super) stop: Option<Ending>,
-    /// Nobody takes commands any more.
+    /// Whether the driver has stopped.
     closed: bool,
 }
 
@@ -78,20 +79,20 @@ impl Inbox {
 
     pub(super) fn release(&self, key: u64, released: Released) {
         self.tell(|told| {
-            // Dropped, it is answered with nothing.
+            // Dropping the request resolves it with an empty result.
             if !told.closed {
                 told.releases.push((key, released));
             }
         });
     }
 
-    /// Answers what is not answered yet with nothing, and what comes from now on.
+    /// Resolves all pending and future releases with an empty result.
     pub(super) fn close(&self) {
         let mut told = self.told.lock();
         *told = PendingCommands { closed: true, ..PendingCommands::default() };
     }
 
-    /// The first ending counts.
+    /// Requests a stop. The first `ending` takes precedence.
     pub(super) fn stop(&self, ending: Ending) {
         self.tell(|told| told.stop = told.stop.or(Some(ending)));
     }
@@ -101,7 +102,7 @@ impl Inbox {
         self.news.notify_one();
     }
 
-    /// Waits until there is something new.
+    /// Waits for new commands.
     pub(super) async fn news(&self) {
         self.news.notified().await;
     }

@@ -1,4 +1,4 @@
-//! A job's arguments and what follows from them, shared by all of its targets.
+//! A job's configuration and the values derived from it, shared by all of its targets.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +22,10 @@ pub(super) struct Job {
 }
 
 impl Job {
-    /// A job that takes the place of `before`, if there was one.
+    /// Creates a job that replaces `before`, if given.
     ///
     /// # Errors
-    /// [`ConfigError`] if it can't work.
+    /// Returns [`ConfigError`] if the configuration is invalid.
     pub(super) fn new(
         config: Config,
         transport: Arc<dyn Transport>,
@@ -43,7 +43,7 @@ impl Job {
         Ok(Self { config, transport, headers, rules, failures })
     }
 
-    /// What scrapes of a target may take.
+    /// Returns the limits for the scrapes of a target.
     pub(super) fn terms(&self, target: &Target) -> Terms {
         Terms {
             timeout: target.timeout,

@@ -1,5 +1,5 @@
-//! Targets that have left the set and whose keys are still this node's: another node may have discovered them
-//! later, and go on with them.
+//! Targets that have left the set while this node still owns their keys. Another node may have discovered
+//! them more recently and may continue them.
 
 use hashbrown::HashMap;
 
@@ -8,9 +8,9 @@ use crate::handover::Handover;
 
 #[derive(Default)]
 pub(super) struct Leaving {
-    /// Names of targets, by key.
+    /// The target IDs by key.
     targets: HashMap<u64, Vec<u64>>,
-    /// What other nodes left of targets that are not in the set, by key.
+    /// The inherited state of targets that are not in the set, by key.
     orphans: HashMap<u64, Vec<Handover>>,
 }
 
@@ -25,17 +25,17 @@ impl Leaving {
         }
     }
 
-    /// What others left of a key, which from now on is the caller's.
+    /// Removes and returns the inherited state of a key.
     pub(super) fn take_orphans(&mut self, key: u64) -> Vec<Handover> {
         self.orphans.remove(&key).unwrap_or_default()
     }
 
-    /// The keys of which others have left something.
+    /// Returns the keys that have inherited state.
     pub(super) fn orphaned_keys(&self) -> Vec<u64> {
         self.orphans.keys().copied().collect()
     }
 
-    /// A target has come back, or has ended.
+    /// Removes a target that has returned or ended.
     pub(super) fn remove(&mut self, key: u64, id: u64) {
         if let Some(ids) = self.targets.get_mut(&key) {
             ids.retain(|leaving| *leaving != id);
@@ -45,12 +45,12 @@ impl Leaving {
         }
     }
 
-    /// The targets of a key: what becomes of them has been decided.
+    /// Removes and returns the targets of a key.
     pub(super) fn take(&mut self, key: u64) -> Vec<u64> {
         self.targets.remove(&key).unwrap_or_default()
     }
 
-    /// The same, out of the schedule too.
+    /// Removes the targets of a key, and also takes their schedule entries.
     pub(super) fn take_entries(&mut self, key: u64, entries: &mut HashMap<u64, Entry>) -> Vec<Entry> {
         self.take(key).into_iter().filter_map(|id| entries.remove(&id)).collect()
     }

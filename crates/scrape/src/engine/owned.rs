@@ -6,7 +6,7 @@ use prometheus::Gauge;
 use crate::engine::job::Job;
 use crate::metrics::Metrics;
 
-/// See the module.
+/// The number of owned targets and its metrics.
 #[derive(Default)]
 pub(super) struct OwnedTargets {
     pub(super) count: usize,

@@ -1,4 +1,4 @@
-//! Keys on their way to another node: what their targets leave is gathered until the last scrape is done.
+//! Collects the state of keys that move to another node, until their last scrape has finished.
 
 use hashbrown::HashMap;
 use tokio::task::Id;
@@ -8,12 +8,12 @@ use crate::engine::entry::{Active, Entry};
 use crate::engine::inbox::Released;
 use crate::handover::Handover;
 
-/// What the targets of a key leave.
+/// The state collected from the targets of a key.
 pub(super) struct Release {
     asked: Released,
     last_slot: Option<u64>,
     pub(super) left: Vec<Handover>,
-    /// Scrapes that are under way.
+    /// The running scrapes.
     running: Vec<Id>,
     is_interrupted: bool,
 }
@@ -23,7 +23,7 @@ impl Release {
         Self { asked, last_slot: None, left: Vec::new(), running: Vec::new(), is_interrupted: false }
     }
 
-    /// Takes what a target leaves, now or when its scrape is done.
+    /// Collects the state of a target, immediately or after its running scrape.
     pub(super) fn add(&mut self, entry: &mut Entry) {
         self.last_slot = self.last_slot.max(entry.begun);
         match entry.running {
@@ -37,7 +37,7 @@ impl Release {
         }
     }
 
-    /// Takes what the end of a scrape left. Whether all are done.
+    /// Collects the state from a finished scrape. Returns whether all scrapes have finished.
     fn finished(&mut self, task: Id, active: Option<&Active>) -> bool {
         if let Some(at) = self.running.iter().position(|running| *running == task) {
             self.running.swap_remove(at);
@@ -50,7 +50,7 @@ impl Release {
     fn answer(self) {
         let state =
             if self.left.is_empty() { None } else { Handover::encode(&self.left, self.asked.max_state) };
-        // Who asked may have gone.
+        // The caller may have stopped waiting.
         let _ = self.asked.reply.send(State {
             last_slot: self.last_slot,
             state,
@@ -64,7 +64,7 @@ impl Release {
 pub(super) struct Releases(HashMap<u64, Vec<Release>>);
 
 impl Releases {
-    /// Answers a release, or keeps it until its last scrape is done.
+    /// Completes a release, or keeps it until its last scrape has finished.
     pub(super) fn take(&mut self, key: u64, release: Release) {
         if release.running.is_empty() {
             release.answer();
@@ -78,7 +78,7 @@ impl Releases {
         self.0.contains_key(&key)
     }
 
-    /// A scrape of a target of the key has come to its end; `None` if it ended abnormally.
+    /// Handles a finished scrape of the key. `active` is `None` if the scrape ended abnormally.
     pub(super) fn finished(&mut self, key: u64, task: Id, active: Option<&Active>) {
         let Some(waiting) = self.0.get_mut(&key) else { return };
         waiting.extract_if(.., |release| release.finished(task, active)).for_each(Release::answer);

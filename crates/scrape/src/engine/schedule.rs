@@ -1,16 +1,16 @@
-//! Which target is due next.
+//! The schedule of due targets.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// A heap of instants. Instants are not taken out when they become void: the entry's generation tells.
+/// A min-heap of due times. Obsolete items stay in the heap and are recognized by their generation.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     heap: BinaryHeap<Reverse<(i64, u64, u64)>>,
 }
 
 impl Schedule {
-    /// Adds an instant (milliseconds since the epoch) of a key's generation.
+    /// Adds a due time, in milliseconds since the epoch, for a key and generation.
     pub(super) fn add(&mut self, due: i64, key: u64, generation: u64) {
         self.heap.push(Reverse((due, key, generation)));
     }
@@ -26,7 +26,7 @@ impl Schedule {
         self.heap.pop().map(|Reverse((_, key, generation))| (key, generation))
     }
 
-    /// Drops void instants if they are many.
+    /// Removes obsolete items once they are numerous.
     pub(super) fn tidy(&mut self, entries: usize, is_valid: impl Fn(u64, u64) -> bool) {
         if self.heap.len() > 2 * entries + 1024 {
             self.heap.retain(|Reverse((_, key, generation))| is_valid(*key, *generation));

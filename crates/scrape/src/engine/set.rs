@@ -1,4 +1,4 @@
-//! From a list of discovered label sets to the targets of a job: each once, in key order.
+//! Builds the deduplicated targets of a job from discovered label sets, in key order.
 
 use std::sync::Arc;
 
@@ -13,11 +13,11 @@ use crate::key::apply_aliases;
 use crate::slots::Slots;
 use crate::target::Target;
 
-/// Label sets that are not scraped are counted, and so many of them shown.
+/// The maximum number of dropped label sets to keep for display. All are counted.
 const MAX_DROPPED: usize = 1000;
 
 pub(super) struct TargetSet {
-    /// By key, and by name within a key.
+    /// Sorted by key, then by ID.
     pub(super) targets: Arc<[Arc<Target>]>,
     pub(super) dropped: Vec<Dropped>,
     /// Targets with the same labels.
@@ -25,7 +25,7 @@ pub(super) struct TargetSet {
     pub(super) synced: Synced,
 }
 
-/// Builds the targets. What is known of the scrapes of those that were there before stays with them.
+/// Builds the targets. Existing targets keep their scrape status.
 pub(super) fn build(
     discovered: &[Labels],
     config: &Config,
@@ -50,8 +50,8 @@ pub(super) fn build(
         }
     }
     apply_aliases(&mut built, config, slots);
-    // Of targets that are the same, the one with the smallest key stays: so all nodes choose the same,
-    // whatever the order.
+    // Among duplicates, keep the target with the smallest key, so that all nodes choose the same one
+    // regardless of discovery order.
     built.sort_by(|one, other| {
         (one.key, one.id, one.asked_url()).cmp(&(other.key, other.id, other.asked_url()))
     });
@@ -80,7 +80,7 @@ pub(super) fn build(
     }
 }
 
-/// The target as it was before, if it is the same; else it takes over what was known of its scrapes.
+/// Returns the existing target if it is unchanged. A changed target inherits the scrape status.
 fn known(mut target: Target, before: &[Arc<Target>]) -> Arc<Target> {
     let place = (target.key, target.id);
     if let Ok(at) = before.binary_search_by_key(&place, |known| (known.key, known.id)) {
@@ -99,13 +99,13 @@ pub(super) fn of_key(targets: &[Arc<Target>], key: u64) -> &[Arc<Target>] {
     &targets[from..from + count]
 }
 
-/// Tells targets apart whose series have the same labels.
+/// Assigns distinct IDs to targets whose series have the same labels.
 struct Names {
-    /// Labels with URLs.
+    /// The hashes of labels and URL.
     seen: HashSet<u64>,
-    /// Targets by their labels.
+    /// The number of targets per label hash.
     namesakes: HashMap<u64, u64>,
-    /// How many have labels that one before them has.
+    /// The number of targets that repeat the labels of an earlier target.
     repeated: usize,
 }
 
@@ -118,7 +118,7 @@ impl Names {
         }
     }
 
-    /// The name of a target with these (hashed) labels, unless there was one with the same labels and URL.
+    /// Returns the ID for a target with this label hash, or `None` if its labels and URL are a duplicate.
     fn name(&mut self, labels: u64, url: &str) -> Option<u64> {
         if !self.seen.insert(xxh3_64_with_seed(url.as_bytes(), labels)) {
             return None;
@@ -129,12 +129,12 @@ impl Names {
         Some(if *number == 1 { labels } else { xxh3_64_with_seed(&number.to_le_bytes(), labels) })
     }
 
-    /// What there is to say of targets that have the same labels: the first two by their labels.
+    /// Describes the targets with identical labels, using the first two in label order as examples.
     fn clash(&self, targets: &[Target]) -> Option<Clash> {
         if self.repeated == 0 {
             return None;
         }
-        // The first of several is named by its labels.
+        // The first target of each group has the label hash as its ID.
         let shares = |target: &&Target| self.namesakes.get(&target.id).is_some_and(|count| *count > 1);
         let labels =
             &targets.iter().filter(shares).min_by(|one, other| one.labels.cmp(&other.labels))?.labels;

@@ -1,4 +1,4 @@
-//! The engine in virtual time, over HTTP in memory; and a little over real sockets.
+//! Engine tests in virtual time with in-memory HTTP, and a few tests over real sockets.
 
 mod clock;
 mod formats;
@@ -40,7 +40,7 @@ const EPOCH: i64 = 1_700_000_000_000;
 /// Makes the transport panic.
 const PANIC: u16 = 599;
 
-/// What a target does when it is asked.
+/// How a target responds to a request.
 #[derive(Clone)]
 enum Act {
     Answer(String),
@@ -56,7 +56,7 @@ fn answer(body: &str) -> Act {
     Act::Answer(body.to_owned())
 }
 
-/// Targets in memory: each request gets a connection of its own, without a socket.
+/// In-memory targets. Each request gets its own connection, without a socket.
 struct Memory(Mutex<Answers>);
 
 type Answers = Box<dyn FnMut(&Request<Incoming>) -> Act + std::marker::Send>;
@@ -148,7 +148,7 @@ impl Slots for Quarter {
     }
 }
 
-/// A job with what surrounds it.
+/// A job with its test dependencies.
 struct Bench {
     engine: Engine,
     sink: Arc<Collected>,
@@ -181,20 +181,20 @@ impl Bench {
         Self { engine: Engine::start(config, parts.clone()).unwrap(), sink, clock, slots, parts }
     }
 
-    /// A job with one target that always answers the same.
+    /// Creates a job with one target that always returns the same body.
     fn with_target(body: &'static str) -> Self {
         let bench = Self::new(config(), move |_| answer(body));
         bench.engine.set_targets(vec![target("t")]);
         bench
     }
 
-    /// Lets time pass, up to so many seconds after the beginning.
+    /// Advances the time to this many seconds after the start.
     async fn until(&self, seconds: f64) {
         tokio::time::sleep_until(self.clock.began + Duration::from_secs_f64(seconds)).await;
     }
 
-    /// What has come since the last look, one line per sample: name, labels but `instance` and `job`, time in
-    /// seconds after the epoch, value. Of the report only `up` is shown.
+    /// Returns the samples since the last call, one per line: name, labels except `instance` and `job`,
+    /// seconds after the epoch, and value. Of the report series, only `up` is included.
     fn take(&self) -> Vec<String> {
         let batches = self.sink.take();
         let mut lines = Vec::new();

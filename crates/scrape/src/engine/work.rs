@@ -1,4 +1,4 @@
-//! One scrape from its beginning to its last batch, in a task of its own.
+//! Runs one scrape in its own task, from the request to the last batch.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,19 +16,19 @@ use crate::series::{Counts, Report, SeriesError};
 use crate::target::Health;
 use model::duration;
 
-/// What a scrape is to do.
+/// The inputs of a scrape.
 pub(super) struct Work {
     pub(super) shared: Arc<Shared>,
     pub(super) active: Box<Active>,
     /// The time of its samples, in milliseconds since the epoch.
     pub(super) timestamp: i64,
-    /// The scrape fails with this error, and nobody is asked.
+    /// If set, the scrape fails with this error without sending a request.
     pub(super) forced: Option<ScrapeError>,
 }
 
 impl Work {
-    /// Scrapes, and gives the target's state back. If the engine ends meanwhile, it is as if the scrape had
-    /// not been.
+    /// Runs the scrape and returns the target's state. If the engine stops meanwhile, the scrape produces no
+    /// output.
     pub(super) async fn run(mut self) -> Box<Active> {
         let began = Instant::now();
         let shared = self.shared.clone();
@@ -166,7 +166,7 @@ fn may_be_network_failure(error: &ScrapeError) -> bool {
     matches!(error, ScrapeError::Timeout { .. } | ScrapeError::Transport(_) | ScrapeError::Broken(_))
 }
 
-/// Tells the staleness markers of a scrape which series it has samples of.
+/// Attaches the layouts of the scrape's live series to its batches of staleness markers.
 fn tell_living(batches: &mut [Batch]) {
     // No sample of a scrape has the bits of a marker, and markers have batches of their own.
     let is_markers = |batch: &Batch| batch.values.first().copied().is_some_and(is_stale);
@@ -180,8 +180,8 @@ fn tell_living(batches: &mut [Batch]) {
     }
 }
 
-/// Hands batches on in their order. Why there is no room for them further down, if so: then queues may drop
-/// them.
+/// Forwards batches in order. Returns the downstream state if it has no capacity, in which case queues may
+/// drop the batches.
 pub(super) fn consume(shared: &Shared, batches: Vec<Batch>) -> Option<Room> {
     let room = Some(shared.parts.sink.room(())).filter(|room| *room != Room::Free);
     if room.is_some() {

@@ -10,13 +10,13 @@ use http_body_util::Full;
 use crate::config::Config;
 use crate::protocol::accept;
 
-/// Tells the target how long it may take, in seconds.
+/// The header that passes the scrape timeout to the target, in seconds.
 const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("x-prometheus-scrape-timeout-seconds");
 
 /// The headers that all requests of a job have.
 pub(crate) fn shared_headers(config: &Config) -> HeaderMap {
     let mut headers = HeaderMap::new();
-    // Formats and schemes are known texts, so they are always valid in a header.
+    // The formats and schemes are constants, so the header value is always valid.
     if let Ok(value) = HeaderValue::try_from(accept(&config.scrape_protocols, config.escaping)) {
         headers.insert(header::ACCEPT, value);
     }
@@ -25,7 +25,7 @@ pub(crate) fn shared_headers(config: &Config) -> HeaderMap {
     headers
 }
 
-/// What the requests of one target are made of.
+/// The reusable parts of a target's requests.
 #[derive(Debug, Clone)]
 pub(crate) struct RequestParts {
     uri: Uri,

@@ -1,4 +1,4 @@
-//! One scrape over real HTTP on loopback: answers good and bad, limits, deadlines.
+//! Tests single scrapes over loopback HTTP: valid and invalid responses, limits and timeouts.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::testing::{Pieces, Plain, Server, Then, text};
 
 const LIMIT: u64 = 128 << 10;
 
-/// A target's state and what it is scraped with.
+/// A target's state and scrape settings.
 struct Scraper {
     series: TargetSeries,
     pool: Pool,
@@ -258,7 +258,7 @@ async fn endless_bodies_and_bombs_end_at_the_limit() {
     let one_line =
         Server::start(|_| text("").map(|_| Pieces::new([], Then::Repeat(Bytes::from(vec![b'x'; 10_000])))))
             .await;
-    // Empty deflate blocks for ever: input without output.
+    // Endless empty deflate blocks are input that produces no output.
     let start = Bytes::from_static(&[0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0]);
     let nothing = Bytes::from([0, 0, 0, 0xff, 0xff].repeat(1000));
     let hollow =
@@ -282,7 +282,7 @@ async fn the_timeout_covers_the_whole_scrape() {
         assert_eq!(scraper.error(&server).await, "scrape timed out after 40ms (scrape_timeout)");
         assert!(began.elapsed() >= Duration::from_millis(40));
     }
-    // A slow answer that never stops is no excuse.
+    // The timeout also applies to a response that never ends.
     let drip =
         Server::start(|_| text("").map(|_| Pieces::new([], Then::Repeat(Bytes::from_static(b"#\n"))))).await;
     scraper.terms.limit = BodyLimit::new(0, u64::MAX);

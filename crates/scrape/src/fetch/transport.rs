@@ -1,4 +1,4 @@
-//! What sends a scrape's request. The engine knows no TLS, credentials or proxies: that is `net`'s.
+//! The transport for scrape requests. TLS, credentials and proxies are handled by `net`, not by the engine.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,25 +8,25 @@ use http::{Request, Response};
 use http_body_util::Full;
 use net::AnswerBody;
 
-/// No answer came.
+/// The request got no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct TransportError(Box<str>);
 
 impl TransportError {
-    /// An error with this text, which must hold no secret.
+    /// Creates an error from a message, which must not contain secrets.
     #[must_use]
     pub fn new(text: &str) -> Self {
         Self(text.into())
     }
 }
 
-/// The head of an answer that is under way, with its body still to be read.
+/// A future that resolves to the response head, with the body still unread.
 pub type Send<'a> =
     Pin<Box<dyn Future<Output = Result<Response<AnswerBody>, TransportError>> + std::marker::Send + 'a>>;
 
-/// Sends requests with absolute URLs. Adds what HTTP needs (`Host`), credentials and `User-Agent`. Dropping
-/// the future gives up.
+/// Sends requests with absolute URLs, and adds `Host`, credentials and `User-Agent`. Dropping the future
+/// cancels the request.
 pub trait Transport: std::marker::Send + Sync {
     /// Sends a request.
     fn send(&self, request: Request<Full<Bytes>>) -> Send<'_>;

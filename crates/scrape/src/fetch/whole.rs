@@ -1,16 +1,15 @@
-//! Inflates a short body in one step, which costs half of what it costs piece by piece. Whatever is unusual
-//! about a body (several members, damage, a wrong length) is left to [`net::Decoder`], which says what is
-//! wrong.
+//! Inflates a short body in one step, at half the cost of streaming. Unusual bodies (several members,
+//! corruption, a wrong length) fall back to [`net::Decoder`], which reports the error.
 
 use libdeflater::Decompressor;
 
-/// Magic number, and the one compression method that there is.
+/// The gzip magic number and its only compression method.
 const MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
 const FLAG_HEADER_CRC: u8 = 2;
 const FLAG_EXTRA: u8 = 4;
 const FLAG_NAME: u8 = 8;
 const FLAG_COMMENT: u8 = 16;
-/// Bodies of more compressed bytes are not waited for.
+/// The maximum compressed size to buffer. Larger bodies are streamed.
 pub(super) const MAX_COMPRESSED: usize = 64 * 1024;
 
 const FIXED: usize = 10;
@@ -24,9 +23,9 @@ impl Whole {
         Self(Decompressor::new())
     }
 
-    /// The content of a body that is one gzip member and fits into `output`. Where the member ends is not
-    /// told, so there must be nothing in it that looks like the beginning of another, which by chance is so
-    /// in one body of a thousand.
+    /// Inflates a body that is a single gzip member and fits into `output`. The decompressor does not report
+    /// where the member ends, so a body that contains another gzip header returns `None`. That occurs by
+    /// chance in one of a thousand bodies.
     pub(super) fn inflate<'a>(&mut self, body: &[u8], output: &'a mut [u8]) -> Option<&'a [u8]> {
         let (rest, trailer) = body.split_last_chunk::<TRAILER>()?;
         let [c0, c1, c2, c3, l0, l1, l2, l3] = *trailer;
@@ -42,7 +41,7 @@ impl Whole {
     }
 }
 
-/// Where the data of a member begins (RFC 1952, 2.3).
+/// Returns the offset of a member's data (RFC 1952, 2.3).
 fn header_len(body: &[u8]) -> Option<usize> {
     let flags = *body.strip_prefix(&MAGIC)?.first()?;
     let mut at = FIXED;
@@ -129,7 +128,7 @@ mod tests {
         assert_eq!(Whole::new().inflate(&plain(b"a 1\n"), &mut output), None);
     }
 
-    /// What the other way makes of a body.
+    /// Decodes a body with the streaming decoder.
     fn streamed(body: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let mut gunzip = Decoder::new(Encoding::Gzip);
         let mut output = vec![0; 4096];

@@ -1,5 +1,5 @@
-//! Summaries, which the metrics library doesn't have: quantiles of the latest observations, so that
-//! dashboards made for Prometheus' summaries go on working.
+//! Summaries, which the metrics library lacks. They report quantiles of the latest observations, for
+//! compatibility with dashboards built for Prometheus.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,12 +10,12 @@ use prometheus::proto::{LabelPair, Metric, MetricFamily, MetricType, Quantile, S
 
 /// The quantiles that Prometheus has in these summaries.
 const QUANTILES: [f64; 5] = [0.01, 0.05, 0.5, 0.9, 0.99];
-/// Quantiles are of at most so many observations, the latest.
+/// The number of latest observations that the quantiles cover.
 const WINDOW: usize = 512;
-/// Label values beyond this many are counted together: intervals come from targets' labels, which may be
-/// anything.
+/// The maximum number of label values. Further values are aggregated, because intervals come from arbitrary
+/// target labels.
 const MAX_VALUES: usize = 64;
-/// The label value of those.
+/// The label value for the aggregated values.
 const OTHERS: &str = "other";
 
 #[derive(Default)]
@@ -36,10 +36,10 @@ pub struct Summaries {
 }
 
 impl Summaries {
-    /// Summaries by the values of `label`.
+    /// Creates summaries partitioned by `label`.
     ///
     /// # Errors
-    /// A name is not valid.
+    /// Fails if a name is invalid.
     pub fn new(name: &str, help: &str, label: &str) -> Result<Self, prometheus::Error> {
         let desc = Desc::new(name.to_owned(), help.to_owned(), vec![label.to_owned()], Default::default())?;
         Ok(Self {

@@ -1,5 +1,4 @@
-//! What the parser finds, line by line, on its way into the columns. The cost of a sample is what stands
-//! here.
+//! Writes the parser's output into the columns, line by line. This is the per-sample hot path.
 
 use std::borrow::Cow;
 
@@ -21,18 +20,18 @@ use super::session::{Counts, Dropped};
 use super::stamps;
 use super::state::TargetSeries;
 
-/// The row of all series beyond the sample limit: they are only counted.
+/// The pseudo-row of series beyond the sample limit, which are only counted.
 const OVER: u32 = u32::MAX;
-/// The row of all series that can't be taken.
+/// The pseudo-row of rejected series.
 pub(super) const REFUSED: u32 = OVER - 1;
-/// The row of all series that relabelling leaves out.
+/// The pseudo-row of series that relabelling drops.
 pub(super) const LEFT_OUT: u32 = REFUSED - 1;
 
-/// This many rows after the expected one are looked at before all rows are: so a few vanished series cost
-/// nothing.
+/// The number of rows after the expected one that are checked before a full search. It makes a few vanished
+/// series cheap.
 const LOOK_AHEAD: usize = 8;
 
-/// What the parser talks to.
+/// The visitor that receives the parser's output.
 pub(super) struct Appender<'a> {
     pub(super) target: &'a mut TargetSeries,
     pub(super) columns: &'a mut Columns,
@@ -42,9 +41,9 @@ pub(super) struct Appender<'a> {
     /// The row that is expected next.
     pub(super) next: usize,
     next_run: usize,
-    /// What is told about families matters.
+    /// Whether family metadata is needed.
     families: bool,
-    /// How many samples there were when something was told last.
+    /// The sample count at the last metadata line.
     told_at: usize,
     /// Rows of the layout that have a value.
     pub(super) seen: usize,
@@ -54,7 +53,7 @@ pub(super) struct Appender<'a> {
     pub(super) max_memory: usize,
     /// The first breach of the bucket limit.
     pub(super) bucket_limit: Option<SeriesError>,
-    /// The row of the first sample that was dropped, and why.
+    /// The row of the first dropped sample, and the reason.
     pub(super) first_bad: Option<(u32, Cow<'static, str>)>,
 }
 
@@ -94,7 +93,7 @@ impl Visitor for Appender<'_> {
         self.families
     }
 
-    // Always: there are several parsers, so that the compiler would call these two, which costs a tenth of an
+    // With several parsers, the compiler would not inline these two functions, which costs 10% on an
     // unchanged body.
     #[inline(always)]
     fn expected_len(&self) -> usize {
@@ -126,7 +125,7 @@ impl Visitor for Appender<'_> {
 
     fn learn(&mut self, series: Series<'_>) -> Result<u32, SeriesError> {
         let Rules { sample_limit, relabelling, .. } = &*self.target.rules;
-        // One that relabelling leaves out does not count.
+        // A series that relabelling drops does not count towards the limit.
         if *sample_limit > 0 && self.counts.taken >= *sample_limit && relabelling.is_empty() {
             return Ok(OVER);
         }
@@ -149,7 +148,7 @@ impl Visitor for Appender<'_> {
         timestamp: Option<i64>,
     ) -> Result<(), SeriesError> {
         if histogram.sum.is_nan() {
-            // Neither a staleness marker nor the mark of a place that is empty.
+            // Normalize the NaN, so that it is neither a staleness marker nor the unseen marker.
             histogram.sum = f64::from_bits(NORMAL_NAN_BITS);
         }
         if row == REFUSED || row == LEFT_OUT {
@@ -178,7 +177,7 @@ impl Visitor for Appender<'_> {
         if !exemplars::is_valid(&exemplar) {
             self.dropped.exemplars_refused += 1;
         } else if exemplar.timestamp.is_some() || !self.columns.is_histogram(row) {
-            // As in Prometheus: exemplars of native histograms need a time.
+            // As in Prometheus, exemplars of native histograms need a timestamp.
             self.columns.details.push_exemplar(row, exemplar);
         }
     }
@@ -200,7 +199,7 @@ impl Visitor for Appender<'_> {
         if !self.families {
             return self.target.runs.expect(self.next as u32, rest, &mut self.next_run);
         }
-        // The end of a run of which the beginning was read is part of what was told.
+        // The rest of a partly parsed run belongs to the same metadata, so it must be parsed too.
         let whole = self.told_at != self.counts.scraped;
         let known =
             whole.then(|| self.target.runs.expect(self.next as u32, rest, &mut self.next_run)).flatten()?;
@@ -212,7 +211,7 @@ impl Visitor for Appender<'_> {
     }
 
     fn learn_comments(&mut self, text: &[u8], comments: Comments) {
-        // Where lines change their order, comments come anywhere too.
+        // If lines are being reordered, comments have no stable position either.
         if self.rows == 0 || self.target.elsewhere.is_indexed() {
             return;
         }
@@ -226,7 +225,7 @@ impl Visitor for Appender<'_> {
 }
 
 impl Appender<'_> {
-    /// Puts a value into its place. `bits` tell it from other values of its series.
+    /// Stores a value in its row. `bits` distinguishes it from other values of the series.
     #[inline]
     fn put(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         self.counts.scraped += 1;
@@ -254,7 +253,7 @@ impl Appender<'_> {
         }
     }
 
-    /// A series of the layout that perhaps was not the expected one.
+    /// Moves to a row of the layout that may differ from the expected one.
     fn jump(&mut self, row: u32) -> u32 {
         if self.families && row as usize != self.next {
             self.columns.families.jump(&self.target.layout, self.next, row as usize);
@@ -262,9 +261,8 @@ impl Appender<'_> {
         row
     }
 
-    /// Makes a histogram as coarse as the rules want it; whether it is right and keeps to the bucket limit
-    /// then. If it doesn't, the body is still read to its end, as in Prometheus, so that all of its samples
-    /// are counted.
+    /// Reduces a histogram's resolution as the rules require. Returns whether it is then valid and within the
+    /// bucket limit. As in Prometheus, parsing continues after a breach, so that all samples are counted.
     fn judge(&mut self, row: u32, histogram: &mut Histogram) -> bool {
         let rules = &self.target.rules;
         let mut judged = histogram.limit_schema(rules.max_schema).map_err(BucketLimit::Invalid);
@@ -288,7 +286,7 @@ impl Appender<'_> {
         }
     }
 
-    /// A histogram that can't be right: its series goes on without this sample.
+    /// Drops an invalid histogram sample, but keeps its series.
     #[cold]
     fn leave_out(&mut self, row: u32, sum: f64, reason: &InvalidHistogram) {
         let is_first =
@@ -305,7 +303,8 @@ impl Appender<'_> {
         }
     }
 
-    /// How the series of a row begins, for errors: a known one, or the one that was learnt last.
+    /// Returns the abbreviated series of a row, for errors. A new row is taken to be the most recently added
+    /// series.
     fn shown(&self, row: u32) -> Box<str> {
         if (row as usize) < self.rows {
             let series = Finder::new(&self.target.layout).series(row as usize);
@@ -314,13 +313,13 @@ impl Appender<'_> {
         labels::shown(self.columns.merged.iter())
     }
 
-    /// Whether something may be added to a row: it is not beyond the sample limit, and there is memory for
-    /// it. Who goes beyond that is told at the end of the body, if not before.
+    /// Returns whether details may be added to a row, which requires it to be within the sample and memory
+    /// limits. A breach is reported at the end of the body at the latest.
     fn has_place(&self, row: u32) -> bool {
         (row as usize) < self.columns.values.len() && self.check_memory().is_ok()
     }
 
-    /// Whether what the scrape has brought so far keeps to the bound of memory.
+    /// Checks that the scrape is within its memory limit.
     pub(super) fn check_memory(&self) -> Result<(), SeriesError> {
         let bytes = self.columns.new_series.bytes() + self.columns.details.bytes;
         if bytes > self.max_memory { Err(SeriesError::Memory { limit: self.max_memory }) } else { Ok(()) }
@@ -358,7 +357,7 @@ impl Appender<'_> {
         let wanted = rules.honor_metadata.then(|| merged.get(METRIC_NAME)).flatten();
         let metadata = wanted.and_then(|name| families.of(name, &self.target.layout));
         let text = series.text();
-        // Parsers of lines want no expectation of texts over several of them.
+        // Line-based parsers cannot match an expected text that spans several lines.
         let expectable = self.target.format == Format::Protobuf || !text.contains(&b'\n');
         let len = u16::try_from(text.len()).ok().filter(|_| expectable).unwrap_or(0);
         new_series.push((text, len), merged, self.next as u32, metadata.as_ref())?;

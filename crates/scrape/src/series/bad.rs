@@ -1,4 +1,5 @@
-//! Series of which a good scrape drops samples. Each costs only its own, and the first of a scrape is named.
+//! Samples that a successful scrape drops. An invalid series affects only its own samples, and the first one
+//! of each scrape is reported.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -10,15 +11,15 @@ use super::error::SeriesError;
 use super::labels;
 use super::layouts::Finder;
 
-/// So many texts of refused series are recognised without reading them again.
+/// The maximum number of rejected series texts that are recognized without parsing them again.
 const MAX_KNOWN: usize = 4096;
 
-/// Samples of a good scrape that were dropped.
+/// The samples that a successful scrape dropped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadSamples {
-    /// How many.
+    /// The number of dropped samples.
     pub count: usize,
-    /// The series of the first one, and what is wrong with it.
+    /// The series of the first sample, and the reason.
     pub first: Box<str>,
 }
 
@@ -40,7 +41,7 @@ impl Appender<'_> {
         }
     }
 
-    /// Refuses a new series, and remembers its text. The row stands for all refused series.
+    /// Rejects a new series and remembers its text. Returns the pseudo-row of rejected series.
     #[cold]
     pub(super) fn refuse(&mut self, text: &[u8], error: &SeriesError) -> u32 {
         let known = self.target.aliases.get_or_insert_default();
@@ -53,7 +54,7 @@ impl Appender<'_> {
         REFUSED
     }
 
-    /// What was dropped. To be asked before the layout changes.
+    /// Summarizes the dropped samples. It must be called before the layout changes.
     pub(super) fn bad_samples(&mut self) -> Option<BadSamples> {
         let counts = &self.counts;
         let count = counts.duplicates + counts.out_of_order + counts.out_of_bounds + counts.invalid;

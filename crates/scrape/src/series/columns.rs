@@ -1,5 +1,5 @@
-//! The columns of a scrape under way: what its body has brought so far, by rows. First come the rows of the
-//! target's layout, then new series.
+//! The columns of a running scrape, which hold the parsed data by row. The rows of the target's layout come
+//! first, followed by new series.
 
 use exposition::LabelBuffer;
 use hashbrown::HashMap;
@@ -12,37 +12,37 @@ use super::format::Format;
 use super::new_series::NewSeries;
 use super::stamps::Stamp;
 
-/// The bits of a value that is not there yet: a NaN that no parser gives, as all scraped NaNs have the same
-/// bits.
+/// The bit pattern of a missing value. Parsers never produce this NaN, because they normalize all scraped
+/// NaNs.
 pub(super) const UNSEEN_BITS: u64 = 0x7ff8_dead_dead_dead;
 pub(super) const UNSEEN: f64 = f64::from_bits(UNSEEN_BITS);
 
-/// Column capacities beyond this are given back after a scrape, so that one large target doesn't leave its
-/// size in every scratch.
+/// Columns with a larger capacity are freed before reuse, so that one large target does not inflate every
+/// scratch buffer.
 const MAX_KEPT_ROWS: usize = 1 << 16;
 
-/// A further sample of a row, with a time of its own.
+/// An additional sample of a row, with an explicit timestamp.
 #[derive(Debug)]
 pub(super) struct Extra {
     pub(super) row: u32,
     pub(super) stamp: Stamp,
     pub(super) value: f64,
-    /// What the sample is instead of its value.
+    /// The histogram, if the sample is not a float.
     pub(super) histogram: Option<Box<Histogram>>,
 }
 
 #[derive(Default)]
 pub(super) struct Columns {
     pub(super) values: Vec<f64>,
-    /// The timestamps that the target gave, [`Stamp::NONE`] where it gave none; empty if it gave none at all.
+    /// The explicit timestamps, with [`Stamp::NONE`] for rows without one. Empty if no row has one.
     pub(super) stamps: Vec<Stamp>,
     pub(super) new_series: NewSeries,
     pub(super) details: DetailColumns,
     pub(super) families: Families,
-    /// Rows whose sample is not to be handed on.
+    /// The rows whose sample is not forwarded.
     pub(super) omitted: Vec<u32>,
     pub(super) extras: Vec<Extra>,
-    /// The last one of rows with further samples.
+    /// The last timestamp of each row with additional samples.
     pub(super) last: HashMap<u32, Stamp>,
     pub(super) runs: Vec<Run>,
     pub(super) exposed: LabelBuffer,
@@ -50,8 +50,8 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    /// Makes the columns ready for a body of a format over a layout of so many rows, whose series keep what
-    /// is told of their families or don't.
+    /// Prepares the columns for a body in `format` and a layout of `rows` rows. `keep_families` selects
+    /// whether series keep their metadata.
     pub(super) fn reset(&mut self, rows: usize, keep_families: bool, format: Format) {
         if self.values.capacity() > MAX_KEPT_ROWS {
             *self = Self::default();

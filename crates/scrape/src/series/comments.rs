@@ -1,5 +1,5 @@
-//! Remembers the runs of HELP, TYPE and other comments between a target's series by their hashes, so that an
-//! unchanged run is skipped instead of read: exporters write about as many of these lines as samples.
+//! Caches the hashes of the comment runs (HELP, TYPE and others) between a target's series, so that an
+//! unchanged run is skipped without parsing. Exporters write about as many comment lines as samples.
 
 use exposition::Comments;
 use model::MetricType;
@@ -23,7 +23,8 @@ pub(super) struct Runs {
 }
 
 impl Runs {
-    /// The run before `row`, if `rest` begins with it. `next` is where to look first, and is moved on.
+    /// Returns the run before `row` if `rest` starts with it. `next` is a search hint, which this method
+    /// advances.
     #[inline]
     pub(super) fn expect(&self, row: u32, rest: &[u8], next: &mut usize) -> Option<Comments> {
         let mut run = self.runs.get(*next)?;
@@ -39,22 +40,22 @@ impl Runs {
         Some(Comments { len, lines: u64::from(run.lines), kind: run.kind })
     }
 
-    /// Takes over runs that were read in the order of a body.
+    /// Adds the runs that were parsed in a body.
     pub(super) fn learn(&mut self, learnt: &mut Vec<Run>) {
         if learnt.is_empty() {
             return;
         }
         let known = std::mem::take(&mut self.runs);
         self.runs = learnt.drain(..).chain(known).collect();
-        // Stable: what was learnt now stands before what was known of the same row.
+        // The sort is stable, so a new run replaces a known run of the same row.
         self.runs.sort_by_key(|run| run.row);
         self.runs.dedup_by_key(|run| run.row);
         self.runs.shrink_to_fit();
     }
 
-    /// Follows the rows to another layout: `place` says, for each of its `rows`, the row of the old one that
-    /// it is, or before which it was found; it never falls. A run goes to the first row that may follow it.
-    /// If that is wrong, the run is not recognised there, and read.
+    /// Renumbers the runs for a new layout of `rows` rows. `place` is non-decreasing, and maps each new row
+    /// to its old row, or to the old row before which it was found. A run moves to the first row that may
+    /// follow it. If that guess is wrong, the run is simply parsed again.
     pub(super) fn renumber(&mut self, rows: usize, place: impl Fn(usize) -> u32) {
         let mut at = 0;
         self.runs.retain_mut(|run| {
@@ -64,7 +65,7 @@ impl Runs {
             run.row = at as u32;
             at < rows
         });
-        // Of several the last: those before it belonged to series that are gone.
+        // Keep the last run of each row. Earlier ones belonged to removed series.
         self.runs.reverse();
         self.runs.dedup_by_key(|run| run.row);
         self.runs.reverse();
@@ -80,7 +81,7 @@ impl Runs {
 }
 
 impl Run {
-    /// `None` if the run is too long to be worth it.
+    /// Returns `None` if the run is too long to cache.
     pub(super) fn new(row: u32, text: &[u8], comments: Comments) -> Option<Self> {
         let len = u16::try_from(comments.len).ok()?;
         let lines = u8::try_from(comments.lines).ok()?;
@@ -124,7 +125,7 @@ mod tests {
             run(4, "# d\n"),
             run(5, "# e\n"),
         ]);
-        // Row 1 is another one, a new one is before row 2, and rows 3 and 5 are gone.
+        // Row 1 is replaced, a new row precedes row 2, and rows 3 and 5 are removed.
         let places = [0, 1, 2, 2, 4];
         runs.renumber(places.len(), |row| places[row]);
         let mut next = 0;

@@ -1,5 +1,5 @@
-//! The end of a good scrape: columns become batches, and where series came or went, the layout gets the
-//! chunks it needs.
+//! Commits a successful scrape: converts the columns into batches, and updates the layout if series were
+//! added or removed.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::session::Scraped;
 use super::stamps::{self, MAX_AGE_MS, Stamp};
 use super::state::Rows;
 
-/// Takes over what a scrape brought.
+/// Applies a scrape to the target's state, and returns its batches.
 pub(super) fn commit(mut visit: Appender<'_>) -> Scraped {
     let mut stale = LayoutBuilder::default();
     let mut scraped = Scraped::default();
@@ -59,7 +59,7 @@ pub(super) fn commit(mut visit: Appender<'_>) -> Scraped {
 }
 
 impl Appender<'_> {
-    /// A series of the layout or a new one, by its number in the columns.
+    /// Returns a known or new series by its row in the columns.
     pub(super) fn series<'a>(&'a self, finder: &Finder<'a>, row: u32) -> SeriesRef<'a> {
         match (row as usize).checked_sub(self.rows) {
             Some(number) => self.columns.new_series.series(number as u32),
@@ -67,22 +67,22 @@ impl Appender<'_> {
         }
     }
 
-    /// Known series of whose families something else was told: their chunks are replaced.
+    /// Replaces the chunks of known series whose metadata has changed.
     fn retell(&mut self) {
         let changed = &mut self.columns.families.changed;
         if changed.is_empty() {
             return;
         }
-        // Stable: what was told last of a row stands first, and stays.
+        // The sort is stable, so the latest metadata of each row is kept.
         changed.reverse();
         changed.sort_by_key(|(row, _)| *row);
         changed.dedup_by_key(|(row, _)| *row);
         self.target.layout = Arc::new(layouts::retold(&self.target.layout, changed));
-        // Runs that said something else must not be recognised any more.
+        // Invalidate the cached runs, which contain the old metadata.
         self.target.runs.clear();
     }
 
-    /// Rows whose series didn't come. Each gets a marker, unless it has had one or must have none.
+    /// Adds a staleness marker for each missing series, unless it already has one or is not tracked.
     fn mark_vanished(&self, stale: &mut LayoutBuilder) {
         if !self.target.alive {
             return;
@@ -98,7 +98,7 @@ impl Appender<'_> {
         }
     }
 
-    /// Makes the planned layout the target's, and puts the columns into its order.
+    /// Installs the planned layout, and reorders the columns to match it.
     fn apply(&mut self, plan: Plan) {
         let (known, new_series) = (&self.target.rows, &self.columns.new_series);
         let mut rows = Rows::with_capacity(plan.order.len());
@@ -143,7 +143,7 @@ impl Appender<'_> {
             columns.omitted = columns.omitted.iter().filter_map(|from| at.get(from).copied()).collect();
             columns.extras.retain_mut(|extra| at.get(&extra.row).map(|row| extra.row = *row).is_some());
             columns.details.renumber(|row| at.get(&row).copied());
-            // Series that vanished have no exemplars to come.
+            // Forget the exemplars of vanished series.
             let kept = memory.take().map(|memory| {
                 memory.iter().filter_map(|(row, latest)| Some((*at.get(row)?, *latest))).collect()
             });
@@ -154,8 +154,8 @@ impl Appender<'_> {
         self.target.layout = Arc::new(plan.layout);
         self.target.rows = rows;
         self.target.elsewhere = SeriesIndex::default();
-        // What relabelling leaves out is the same with any layout; but texts that don't come any more must
-        // not pile up.
+        // Relabelling results are independent of the layout, but the entries of vanished series must not
+        // accumulate.
         let most = 2 * self.counts.left_out + 1000;
         self.target.aliases = self.target.aliases.take().filter(|known| known.len() <= most);
         if let Some(known) = &mut self.target.aliases {
@@ -163,11 +163,12 @@ impl Appender<'_> {
         }
     }
 
-    /// Takes the runs of comments along to the new order of the rows.
+    /// Renumbers the comment runs for the new row order.
     fn follow_runs(&mut self, order: &[u32]) {
         let Self { target, columns, rows, .. } = self;
         if target.rules.wants_families() {
-            // Where runs stand for what is known of a row, they must stand before that row.
+            // A run that implies a row's metadata must precede exactly that row, so it cannot be moved by
+            // guessing.
             target.runs.clear();
             return;
         }
@@ -179,7 +180,7 @@ impl Appender<'_> {
         target.runs.renumber(order.len(), place);
     }
 
-    /// Inherited series that the scrape didn't bring.
+    /// Marks the inherited series that the scrape did not contain as stale.
     fn settle_inheritance(&mut self, stale: &mut LayoutBuilder) {
         let Some(inherited) = self.target.inherited.take() else { return };
         let mut by_id: HashMap<u32, Vec<SeriesRef<'_>>> = HashMap::with_capacity(self.rows);
@@ -206,7 +207,7 @@ impl Appender<'_> {
         }
     }
 
-    /// What rows have beside their values, and the batch of zero samples at the start times that are news.
+    /// Returns the details of the rows, and the batch of zero samples for new start times.
     fn details(&mut self, forwarded_until: Option<i64>) -> (Details, Option<Batch>) {
         let Self { target, columns, timestamp, .. } = self;
         columns.omitted.sort_unstable();
@@ -273,7 +274,7 @@ impl Appender<'_> {
         batch
     }
 
-    /// Keeps the last timestamps that the target gave, for the next scrape to compare.
+    /// Stores the latest explicit timestamps for comparison in the next scrape.
     fn remember_stamps(&mut self) {
         let columns = &mut *self.columns;
         for extra in &columns.extras {
@@ -285,7 +286,7 @@ impl Appender<'_> {
         self.target.stamps = given.then(|| columns.stamps.as_slice().into());
     }
 
-    /// Further samples of series, in the body's order: one batch in which a series may come more than once.
+    /// Returns the additional samples in body order, as one batch in which a series may repeat.
     fn extras(&mut self) -> Option<Batch> {
         if self.columns.extras.is_empty() {
             return None;

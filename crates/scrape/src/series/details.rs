@@ -1,4 +1,4 @@
-//! What few samples of a scrape have beside a value, by rows: on its way from the body into the batch's
+//! Collects the sparse per-row data of a scrape (histograms, exemplars and start times) for the batch's
 //! details.
 
 use std::sync::Arc;
@@ -7,16 +7,16 @@ use model::{Batch, Counts, Details, Exemplar, Histogram, Layout, LayoutBuilder, 
 
 use super::layouts::Finder;
 
-/// What a label takes beside its texts.
+/// The overhead of a label in addition to its strings.
 const LABEL_BYTES: usize = 16;
 
-/// In the order of the body, so rows may come in any order, and more than once.
+/// The details in body order. Rows may be unordered and repeated.
 #[derive(Debug, Default)]
 pub(super) struct DetailColumns {
     pub(super) histograms: Vec<(u32, Histogram)>,
     pub(super) exemplars: Vec<(u32, Exemplar)>,
     pub(super) created: Vec<(u32, i64)>,
-    /// Bytes that everything together takes, roughly.
+    /// The approximate total size in bytes.
     pub(super) bytes: usize,
 }
 
@@ -42,7 +42,7 @@ impl DetailColumns {
     }
 
     pub(super) fn clear(&mut self) {
-        // Not kept for the next target: most have none.
+        // The buffers are not reused, because most targets have no details.
         *self = Self::default();
     }
 
@@ -50,14 +50,14 @@ impl DetailColumns {
         self.histograms.is_empty() && self.exemplars.is_empty() && self.created.is_empty()
     }
 
-    /// Gives rows other numbers; those that get none are dropped.
+    /// Renumbers the rows, and drops those that map to `None`.
     pub(super) fn renumber(&mut self, new_row: impl Fn(u32) -> Option<u32>) {
         renumber(&mut self.histograms, &new_row);
         renumber(&mut self.exemplars, &new_row);
         renumber(&mut self.created, &new_row);
     }
 
-    /// Puts everything into row order. Of several histograms or start times of a row the first one stays.
+    /// Sorts by row, and keeps only the first histogram and start time of each row.
     pub(super) fn sort(&mut self) {
         self.histograms.sort_by_key(|(row, _)| *row);
         self.histograms.dedup_by_key(|(row, _)| *row);
@@ -66,7 +66,7 @@ impl DetailColumns {
         self.exemplars.sort_by_key(|(row, _)| *row);
     }
 
-    /// The details of a batch; only after [`DetailColumns::sort`].
+    /// Takes the details for a batch. [`DetailColumns::sort`] must be called first.
     pub(super) fn take(&mut self) -> Details {
         let Self { histograms, exemplars, created, bytes: _ } = std::mem::take(self);
         Details { histograms: histograms.into(), exemplars: exemplars.into(), created: created.into() }
@@ -77,8 +77,8 @@ fn renumber<T>(rows: &mut Vec<(u32, T)>, new_row: impl Fn(u32) -> Option<u32>) {
     rows.retain_mut(|(row, _)| new_row(*row).map(|new| *row = new).is_some());
 }
 
-/// Zero samples at the start times of rows: (row, start time). A histogram's is an empty one of its form that
-/// counts as a reset.
+/// Builds zero samples for `starts`, which are pairs of row and start time. A histogram row gets an empty
+/// histogram with a reset hint.
 pub(super) fn zeros(
     source: u64,
     layout: &Layout,

@@ -1,5 +1,5 @@
-//! Why a body or a series can't be taken. Most of these fail the scrape: nothing of it is kept, and the
-//! previous series go stale.
+//! Errors in a body or a series. Most fail the scrape, which discards its samples and marks the previous
+//! series as stale.
 
 use exposition::{ProtobufError, SyntaxError};
 
@@ -8,16 +8,16 @@ use super::labels::MAX_LABELS;
 /// Why a scrape failed although its body arrived.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum SeriesError {
-    /// The body is not in the format.
+    /// The body has a syntax error.
     #[error("the target's answer can't be parsed: {0}")]
     Syntax(#[from] SyntaxError),
     /// The body is not in the protobuf format.
     #[error("the target's answer can't be parsed: {0}")]
     Protobuf(#[from] ProtobufError),
-    /// A label twice in one series.
+    /// A series has a duplicate label.
     #[error("series {series}: label {name:?} occurs twice")]
     DuplicateLabel {
-        /// How the series begins.
+        /// The abbreviated series.
         series: Box<str>,
         /// The label.
         name: Box<str>,
@@ -28,7 +28,7 @@ pub enum SeriesError {
     /// A name that `metric_name_validation_scheme` doesn't allow.
     #[error("invalid metric name or label names: {series}")]
     InvalidName {
-        /// How the series begins.
+        /// The abbreviated series.
         series: Box<str>,
     },
     /// An exposed series equals one that the scrape generates, such as `up`.
@@ -47,10 +47,10 @@ pub enum SeriesError {
         /// The limit.
         limit: usize,
     },
-    /// `native_histogram_bucket_limit` is breached by a histogram that can't be made coarser.
+    /// A histogram exceeds `native_histogram_bucket_limit` at its lowest resolution.
     #[error("native_histogram_bucket_limit exceeded (series: {series}, buckets: {buckets}, limit: {limit})")]
     BucketLimit {
-        /// How the series begins.
+        /// The abbreviated series.
         series: Box<str>,
         /// Its buckets, at the lowest resolution.
         buckets: usize,
@@ -60,9 +60,9 @@ pub enum SeriesError {
     /// `label_limit` is breached.
     #[error("label_limit exceeded (metric: {metric}, number of labels: {labels}, limit: {limit})")]
     LabelLimit {
-        /// How the metric's name begins.
+        /// The abbreviated metric name.
         metric: Box<str>,
-        /// The series' labels.
+        /// The number of labels.
         labels: usize,
         /// The limit.
         limit: usize,
@@ -72,9 +72,9 @@ pub enum SeriesError {
         "label_name_length_limit exceeded (metric: {metric}, label name: {name}, length: {length}, limit: {limit})"
     )]
     LabelNameLength {
-        /// How the metric's name begins.
+        /// The abbreviated metric name.
         metric: Box<str>,
-        /// How the label's name begins.
+        /// The abbreviated label name.
         name: Box<str>,
         /// Bytes of the name.
         length: usize,
@@ -86,26 +86,26 @@ pub enum SeriesError {
         "label_value_length_limit exceeded (metric: {metric}, label name: {name}, value: {value:?}, length: {length}, limit: {limit})"
     )]
     LabelValueLength {
-        /// How the metric's name begins.
+        /// The abbreviated metric name.
         metric: Box<str>,
-        /// How the label's name begins.
+        /// The abbreviated label name.
         name: Box<str>,
-        /// How the value begins.
+        /// The abbreviated label value.
         value: Box<str>,
         /// Bytes of the value.
         length: usize,
         /// The limit in bytes.
         limit: usize,
     },
-    /// A series that no chunk can hold.
+    /// A series has more labels than a chunk can hold.
     #[error("series {series}: {labels} labels, at most {} are possible", MAX_LABELS)]
     TooManyLabels {
-        /// How the series begins.
+        /// The abbreviated series.
         series: Box<str>,
-        /// The series' labels.
+        /// The number of labels.
         labels: usize,
     },
-    /// New series, histograms and exemplars for which the process has no memory.
+    /// New series, histograms and exemplars exceed the memory limit.
     #[error(
         "new series, histograms and exemplars take more than {limit} bytes of memory (--scrape.max-body-size)"
     )]
@@ -113,13 +113,13 @@ pub enum SeriesError {
         /// The bound in bytes.
         limit: usize,
     },
-    /// More series than rows can be numbered.
+    /// The number of series exceeds the range of row numbers.
     #[error("the target exposes more than 4 294 967 294 series")]
     TooManySeries,
 }
 
 impl SeriesError {
-    /// Whether only the series itself is wrong: it is left out, and the scrape goes on.
+    /// Returns whether the error affects only one series, which is dropped while the scrape continues.
     #[must_use]
     pub fn is_of_series(&self) -> bool {
         matches!(
@@ -132,7 +132,7 @@ impl SeriesError {
         )
     }
 
-    /// Whether a sample is the cause, which then is one that was scraped and not taken.
+    /// Returns whether a sample caused the error. That sample counts as scraped but not accepted.
     #[must_use]
     pub fn is_of_sample(&self) -> bool {
         matches!(self, Self::TooManySeries | Self::Memory { .. })
@@ -147,7 +147,7 @@ impl SeriesError {
     }
 }
 
-/// At most the first 50 characters, as much as Prometheus shows of a text in these errors.
+/// Truncates a text to 50 characters, as Prometheus does in these errors.
 pub(super) fn beginning(text: &str) -> Box<str> {
     text.chars().take(50).collect()
 }

@@ -1,6 +1,6 @@
-//! Which exemplars of a scrape are new. Targets expose an exemplar until there is another one, so most of
-//! what comes was there before; what is known of each series' latest one decides, as in Prometheus' exemplar
-//! storage (`tsdb/exemplar.go`).
+//! Deduplicates exemplars. Targets expose an exemplar until a new one replaces it, so most scraped exemplars
+//! are repeats. Each is compared with the latest exemplar of its series, as in Prometheus' exemplar storage
+//! (`tsdb/exemplar.go`).
 
 use std::cmp::Ordering;
 
@@ -8,13 +8,13 @@ use exposition::MAX_EXEMPLAR_CHARS;
 use hashbrown::HashMap;
 use model::{Exemplar, Layout};
 
-/// The latest exemplar of a series, as far as it has to be recognised.
+/// The identifying fields of a series' latest exemplar.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Latest {
     labels: u64,
     value: f64,
     timestamp: i64,
-    /// The target gave the timestamp.
+    /// Whether the timestamp is explicit.
     given: bool,
 }
 
@@ -83,13 +83,13 @@ pub(super) fn is_valid(exemplar: &Exemplar) -> bool {
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Sorted {
     pub(super) new: Vec<(u32, Exemplar)>,
-    /// Those that are older than the latest one of their series. As in Prometheus, only of series that
-    /// brought no other.
+    /// The number of exemplars older than the latest one of their series. As in Prometheus, they count only
+    /// if all exemplars of the series in this scrape are that old.
     pub(super) out_of_order: usize,
 }
 
-/// Takes the new ones out of the exemplars of a scrape, and remembers them. `time_of` is the time of a row's
-/// sample, which is that of exemplars without one.
+/// Selects and remembers the new exemplars of a scrape. `time_of` returns the time of a row's sample, which
+/// applies to exemplars without a timestamp.
 pub(super) fn sort_out(
     memory: &mut Memory,
     exemplars: Vec<(u32, Exemplar)>,
@@ -136,7 +136,8 @@ impl Latest {
         }
     }
 
-    /// Without times of their own, the time makes no difference: it is that of the scrape.
+    /// Compares two exemplars. The time is ignored if neither has an explicit timestamp, because it is then
+    /// the scrape time.
     fn is_same(&self, other: &Self) -> bool {
         let timed = self.given || other.given;
         self.labels == other.labels
@@ -144,8 +145,8 @@ impl Latest {
             && (!timed || self.timestamp == other.timestamp)
     }
 
-    /// By time, then by value. That labels decide last only keeps sets of one time from coming again and
-    /// again.
+    /// Orders by time, then by value. Labels break ties, so that exemplars with the same time are not
+    /// forwarded repeatedly.
     fn cmp(&self, other: &Self) -> Ordering {
         let values = self.value.partial_cmp(&other.value).unwrap_or(Ordering::Equal);
         self.timestamp.cmp(&other.timestamp).then(values).then(self.labels.cmp(&other.labels))

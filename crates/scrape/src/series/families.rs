@@ -1,9 +1,9 @@
-//! What a target says about metric families while its body comes in: which family new series belong to, and
-//! which known series have to hear something new about theirs.
+//! Tracks family metadata while a body is parsed: the family of each new series, and the known series whose
+//! metadata changed.
 //!
-//! As in Prometheus, what was told last holds for the series that follow, as long as their names belong to
-//! that family (`scrape/scrape.go`: `isSeriesPartOfFamily`). Comments that are recognised are not told again:
-//! what follows them is what it was, so a steady target costs nothing here.
+//! As in Prometheus, the latest metadata applies to the following series whose names belong to that family
+//! (`isSeriesPartOfFamily` in `scrape/scrape.go`). Cached comment runs are skipped, because they imply
+//! unchanged metadata. A stable target therefore costs nothing here.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,41 +14,42 @@ use model::{Layout, Metadata, MetricType};
 use super::format::Format;
 use super::layouts::Cursor;
 
-/// What holds for the series to come.
+/// The source of the metadata for the following series.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Source {
-    /// Nothing was told yet.
+    /// No metadata has been seen yet.
     #[default]
     Nothing,
-    /// What was told last in this body.
+    /// The metadata that was parsed last in this body.
     Told,
-    /// Comments were recognised: what is known of this row.
+    /// A cached comment run matched, so the metadata of this row applies.
     Row(u32),
 }
 
-/// What was told in one scrape. The texts' memory is used again.
+/// The metadata state of one scrape. Its string buffers are reused.
 #[derive(Debug, Default)]
 pub(super) struct Families {
     kept: bool,
     format: Format,
     source: Source,
-    /// What was told last began before series that came in between: the comments behind them say only a part.
+    /// Whether series interrupted the current family's metadata, so that the latest comments are only part of
+    /// it.
     parted: bool,
     family: String,
     kind: MetricType,
     help: String,
     unit: String,
-    /// The one shared value that says what was told last, once somebody needed it.
+    /// The current metadata as a shared value, created on demand.
     shared: Option<Arc<Metadata>>,
-    /// The first row behind what was told last that was not compared with it.
+    /// The first row that has not been compared with the current metadata.
     since: usize,
     cursor: Cursor,
-    /// Known series of whose families something new was told.
+    /// The known series whose metadata has changed.
     pub(super) changed: Vec<(u32, Arc<Metadata>)>,
 }
 
 impl Families {
-    /// Makes it ready for a body of a format. `kept`: series keep what is told of their families.
+    /// Prepares for a body in `format`. `kept` selects whether series keep their metadata.
     pub(super) fn reset(&mut self, kept: bool, format: Format) {
         (self.kept, self.format) = (kept, format);
         (self.source, self.parted, self.shared, self.since) = (Source::Nothing, false, None, 0);
@@ -56,8 +57,8 @@ impl Families {
         self.changed.clear();
     }
 
-    /// Takes a line about a family. `next` is the row that is expected after it; `is_first`: no other line
-    /// was read since the last series.
+    /// Processes a metadata line. `next` is the row expected after it, and `is_first` indicates that it is
+    /// the first such line since the last series.
     pub(super) fn tell(&mut self, entry: Entry<'_>, layout: &Layout, next: usize, is_first: bool) {
         self.compare(layout, next);
         let (Entry::Help { family, .. } | Entry::Type { family, .. } | Entry::Unit { family, .. }) = entry;
@@ -77,7 +78,7 @@ impl Families {
         }
     }
 
-    /// Goes over to a family, unless it is the one that was told of last. Whether it is.
+    /// Switches to `family` unless it is the current family. Returns whether it already was.
     fn begin(&mut self, family: &str, layout: &Layout) -> bool {
         let known = match self.source {
             Source::Row(row) => {
@@ -100,8 +101,8 @@ impl Families {
         false
     }
 
-    /// Whether comments before `row` would add to what was told of the same family earlier in this body,
-    /// other series in between. They have to be read then, even if they are known.
+    /// Returns whether the comments before `row` continue a family that appeared earlier in this body, with
+    /// series in between. They must then be parsed even if they are cached.
     pub(super) fn goes_on(&mut self, layout: &Layout, row: usize) -> bool {
         self.source == Source::Told
             && self
@@ -111,24 +112,24 @@ impl Families {
                 .is_some_and(|known| *known.family == *self.family)
     }
 
-    /// Comments before `row` were recognised: of what follows is known what there is to say.
+    /// Records that a cached run matched before `row`, so the known metadata of that row applies.
     pub(super) fn recognised(&mut self, layout: &Layout, row: usize) {
         self.compare(layout, row);
         self.source = Source::Row(row as u32);
     }
 
-    /// The series that comes next is that of `row` instead of `next`.
+    /// Records that the next series is at `row` instead of `next`.
     pub(super) fn jump(&mut self, layout: &Layout, next: usize, row: usize) {
         self.compare(layout, next);
         self.since = row;
     }
 
-    /// A series has come that does not move the expected row, which is `next`.
+    /// Records a series that does not advance the expected row, `next`.
     pub(super) fn stay(&mut self, next: usize) {
         self.since = self.since.min(next);
     }
 
-    /// Compares the rows up to `next` with what was told before them.
+    /// Compares the rows up to `next` with the metadata that preceded them.
     pub(super) fn compare(&mut self, layout: &Layout, next: usize) {
         let rows = std::mem::replace(&mut self.since, next)..next;
         if self.kept && self.source == Source::Told {
@@ -147,7 +148,7 @@ impl Families {
         }
     }
 
-    /// As [`Families::says`]. What was found to say the same is kept: the series behind it have the same one.
+    /// Like [`Families::says`], but caches a match, because the following series share the same value.
     fn says_anew(&mut self, known: &Arc<Metadata>) -> bool {
         if self.shared.as_ref().is_some_and(|shared| Arc::ptr_eq(shared, known)) {
             return true;
@@ -171,7 +172,8 @@ impl Families {
         shared.get_or_insert_with(|| told().shared()).clone()
     }
 
-    /// Whether what holds is what is known of a row, and was told as a whole since the last series.
+    /// Returns whether the current metadata equals that of `row` and was declared completely since the last
+    /// series.
     pub(super) fn hold_of(&mut self, layout: &Layout, row: usize) -> bool {
         let known = self.cursor.series(layout, row).and_then(|series| series.metadata());
         match self.source {
@@ -181,12 +183,12 @@ impl Families {
         }
     }
 
-    /// What is known of the family that a new series of this name belongs to, if anything was said of it.
+    /// Returns the metadata for a new series with this name, if its family has any.
     pub(super) fn of(&mut self, name: &str, layout: &Layout) -> Option<Arc<Metadata>> {
         self.holding(layout).filter(|metadata| belongs(name, &metadata.family, metadata.kind))
     }
 
-    /// What holds for the series to come.
+    /// Returns the metadata for the following series.
     fn holding(&mut self, layout: &Layout) -> Option<Arc<Metadata>> {
         match self.source {
             Source::Nothing => None,
@@ -195,7 +197,7 @@ impl Families {
         }
     }
 
-    /// The unit that was told last.
+    /// Returns the most recently parsed unit.
     pub(super) fn unit(&self) -> &str {
         if self.source == Source::Told { &self.unit } else { "" }
     }

@@ -1,4 +1,4 @@
-//! The formats that bodies come in, each with its parser. The only place that knows how many there are.
+//! The body formats and their parsers. This is the only module that dispatches on the format.
 
 use std::borrow::Cow;
 
@@ -25,13 +25,13 @@ impl Format {
     pub(super) fn unescape_help(self, text: &str) -> Cow<'_, str> {
         match self {
             Self::OpenMetrics => exposition::Format::OpenMetrics { skip_created: false }.unescape_help(text),
-            // Protobuf has no escapes; its parser writes help as text does.
+            // Protobuf has no escapes, but its parser escapes help like the text format.
             Self::PrometheusText | Self::Protobuf => exposition::unescape_help(text),
         }
     }
 }
 
-/// A parser per format, made ready when it is needed.
+/// One parser per format, reset on demand.
 #[derive(Default)]
 pub(super) struct Parsers {
     format: Format,
@@ -40,12 +40,12 @@ pub(super) struct Parsers {
 }
 
 impl Parsers {
-    /// Makes the parser of a format ready for a body that is read by these rules.
+    /// Prepares the parser of `format` for a new body under `rules`.
     pub(super) fn reset(&mut self, format: Format, rules: &Rules) {
         self.format = format;
         match format {
             Format::PrometheusText => self.text.reset(),
-            // As in Prometheus: only who makes something else of them loses the series of start times.
+            // As in Prometheus, `_created` series are dropped only if they are converted to zero samples.
             Format::OpenMetrics => {
                 self.text.reset_for(exposition::Format::OpenMetrics { skip_created: rules.start_zeros })
             }
@@ -59,7 +59,7 @@ impl Parsers {
     /// Parses the next bytes of the body.
     ///
     /// # Errors
-    /// [`SeriesError`]: the scrape has failed.
+    /// Returns [`SeriesError`] if the scrape has failed.
     pub(super) fn feed(&mut self, bytes: &[u8], visit: &mut Appender<'_>) -> Result<(), SeriesError> {
         self.parse(visit, Piece::Bytes(bytes))
     }
@@ -80,7 +80,8 @@ impl Parsers {
 
     fn parse(&mut self, visit: &mut Appender<'_>, piece: Piece<'_>) -> Result<(), SeriesError> {
         let keep = visit.target.rules.histograms.keep_classic;
-        // What converts is between parser and visitor, and belongs to the target.
+        // The histogram converter sits between the parser and the visitor, and its state belongs to the
+        // target.
         let Some(mut classic) = visit.target.classic.take() else {
             return self.tell(visit, piece).map_err(flat);
         };

@@ -1,20 +1,20 @@
-//! Finds the row of a text that is not at its expected place. Built when a target first needs it, dropped
-//! when it hasn't for a while: most targets write their series in one order for ever.
+//! Finds the row of a series text that is not at its expected position. The index is built on demand and
+//! dropped when idle, because most targets never change their series order.
 
 use hashbrown::HashTable;
 
 /// Scrapes in a row without a miss after which the index is dropped.
 const MAX_IDLE: u8 = 8;
 
-/// So many times per scrape all rows are looked through before an index is built, which costs about twenty
-/// looks: most targets that change do so by a few series.
+/// The number of linear searches per scrape before an index is built, which costs about twenty searches. Most
+/// changes affect only a few series.
 const MAX_LOOKS: u8 = 8;
 
 /// Finds rows that are not where they are expected.
 #[derive(Debug, Default)]
 pub(super) struct SeriesIndex {
     index: Option<Index>,
-    /// Times that all rows were looked through in this scrape.
+    /// The number of linear searches in this scrape.
     looks: u8,
 }
 
@@ -28,7 +28,7 @@ impl SeriesIndex {
         self.index.get_or_insert_with(|| Index::new(texts)).find(text, texts)
     }
 
-    /// Whether so much was looked for that an index was built.
+    /// Returns whether an index has been built.
     pub(super) fn is_indexed(&self) -> bool {
         self.index.is_some()
     }
@@ -50,7 +50,7 @@ impl SeriesIndex {
     }
 }
 
-/// Blocks are compared without a branch per text, which the compiler makes vector instructions of.
+/// Searches linearly. Blocks are compared without branches, so that the compiler can vectorize the loop.
 fn look_through(text: u64, texts: &[u64]) -> Option<u32> {
     const BLOCK: usize = 64;
     let has = |block: &&[u64]| block.iter().fold(false, |found, other| found | (*other == text));
@@ -80,7 +80,7 @@ impl Index {
         self.rows.find(text, |row| texts[*row as usize] == text).copied()
     }
 
-    /// Counts a scrape; whether the index is still worth its memory.
+    /// Counts a scrape, and returns whether the index was used recently enough to keep.
     fn keep(&mut self) -> bool {
         self.idle += 1;
         self.idle <= MAX_IDLE

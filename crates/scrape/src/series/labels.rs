@@ -1,5 +1,5 @@
-//! From the labels that a target exposes to the labels of the series: the target's own labels are added,
-//! conflicts resolved, and the result judged.
+//! Builds the labels of a series from its exposed labels: adds the target's labels, resolves conflicts and
+//! validates the result.
 
 use exposition::LabelBuffer;
 use model::{Labels, MetricType, labels::METRIC_NAME, relabel};
@@ -7,13 +7,13 @@ use model::{Labels, MetricType, labels::METRIC_NAME, relabel};
 use super::error::{SeriesError, beginning};
 use super::rules::{NameValidation, Rules};
 
-/// More labels than any series needs, and safely below what a chunk can hold (32 767).
+/// The maximum number of labels per series, safely below the chunk limit of 32,767.
 pub(super) const MAX_LABELS: usize = 30_000;
 
-/// What a conflicting exposed label's name is prefixed with, as often as it takes to be unique.
+/// The prefix for a conflicting exposed label. It is repeated until the name is unique.
 const EXPORTED: &str = "exported_";
 
-/// What is said of a series in labels, with `enable_type_and_unit_labels`.
+/// The type and unit labels of a series, for `enable_type_and_unit_labels`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Schema<'a> {
     /// Empty for none.
@@ -35,8 +35,8 @@ impl<'a> Schema<'a> {
     }
 }
 
-/// Puts `exposed`, its schema and the target's labels together, in name order and without empty values. The
-/// schema wins over exposed labels of its names.
+/// Merges `exposed`, the schema and the target's labels, in name order and without empty values. The schema
+/// overrides exposed labels of the same names.
 pub(super) fn merge(
     exposed: &LabelBuffer,
     schema: Schema<'_>,
@@ -50,7 +50,7 @@ pub(super) fn merge(
     let exposed_labels = || exposed.iter().filter(|(name, value)| !value.is_empty() && !said(name));
     schema.labels().for_each(|(name, value)| into.push(name, value));
     if honor {
-        // An exposed label counts even if it is empty: so a target can keep a label away.
+        // An empty exposed label also takes precedence, which lets a target suppress a label.
         target
             .iter()
             .filter(|(name, _)| exposed.get(name).is_none())
@@ -66,8 +66,8 @@ pub(super) fn merge(
     let _ = into.sort();
 }
 
-/// Adds the exposed labels whose names are the target's, under other names. Shorter names first, so that
-/// chains of `exported_` come out as in Prometheus.
+/// Renames and adds the exposed labels that conflict with target labels. Shorter names go first, so that
+/// `exported_` chains match those of Prometheus.
 fn export_conflicts(exposed: &LabelBuffer, target: &Labels, into: &mut LabelBuffer) {
     let mut conflicts: Vec<(&str, &str)> =
         exposed.iter().filter(|(name, value)| !value.is_empty() && target.get(name).is_some()).collect();
@@ -81,7 +81,7 @@ fn export_conflicts(exposed: &LabelBuffer, target: &Labels, into: &mut LabelBuff
     }
 }
 
-/// Edits the labels of a series; false if the rules leave it out.
+/// Relabels a series. Returns false if the rules drop it.
 pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules) -> bool {
     let mut edited = labels.iter().collect::<Labels>().to_builder();
     let stays = rules.apply(&mut edited);
@@ -90,7 +90,7 @@ pub(super) fn relabel(labels: &mut LabelBuffer, rules: &relabel::Rules) -> bool 
     stays
 }
 
-/// Judges the labels of a series in name order.
+/// Validates the labels of a series, which must be in name order.
 pub(super) fn check(labels: &LabelBuffer, rules: &Rules) -> Result<(), SeriesError> {
     let metric = labels.get(METRIC_NAME).ok_or(SeriesError::NoName)?;
     let valid = labels.iter().all(|(name, _)| is_valid(name, false, rules.names))
@@ -154,7 +154,7 @@ fn is_valid(name: &str, metric: bool, scheme: NameValidation) -> bool {
     !name.is_empty() && name.bytes().enumerate().all(|(at, byte)| allowed(byte, at == 0))
 }
 
-/// How a series begins, for errors.
+/// Returns an abbreviated and redacted series, for errors.
 pub(super) fn shown<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Box<str> {
     let set: Labels = labels.take(8).collect();
     crate::shown_labels(&set).to_string().chars().take(200).collect()

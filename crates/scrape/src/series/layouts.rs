@@ -1,4 +1,4 @@
-//! Layouts made of other layouts' series, sharing the chunks that come out as they were.
+//! Derives layouts from existing ones, and shares the unchanged chunks.
 
 use std::sync::Arc;
 
@@ -28,17 +28,17 @@ impl<'a> Finder<'a> {
     }
 }
 
-/// Finds series of one layout by rows that mostly ascend. What it keeps is only good for that layout.
+/// Finds series by row, optimized for ascending access. Its state is valid for only one layout.
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
     /// The first row of each chunk; empty before the first use.
     starts: Vec<usize>,
-    /// The chunk that was looked into last.
+    /// The most recently accessed chunk.
     chunk: usize,
 }
 
 impl Cursor {
-    /// Makes it ready for another layout.
+    /// Resets the cursor for another layout.
     pub(super) fn reset(&mut self) {
         self.starts.clear();
         self.chunk = 0;
@@ -67,8 +67,8 @@ impl Cursor {
     }
 }
 
-/// The layout with something else said about the families of some rows (ascending, each once). Chunks without
-/// such a row are shared.
+/// Returns the layout with new metadata for the `changed` rows, which must be ascending and unique. Other
+/// chunks are shared.
 pub(super) fn retold(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -> Layout {
     let mut builder = LayoutBuilder::default();
     let mut start = 0;
@@ -95,11 +95,11 @@ pub(super) fn retold(layout: &Layout, changed: &[(u32, Arc<Metadata>)]) -> Layou
     builder.finish()
 }
 
-/// Neighbours are put together up to this many series.
+/// Adjacent chunks are merged up to this number of series.
 const MERGED_SERIES: usize = 256;
 
-/// The layout itself, or one in which small neighbours are put together if it has come to be made of too
-/// many: there are fewer than half as many then, so that this happens seldom.
+/// Merges small adjacent chunks if the layout has too many. That more than halves their number, so repacking
+/// is rare.
 pub(super) fn repacked(layout: Layout) -> Layout {
     let needed = layout.len().div_ceil(MAX_CHUNK_SERIES);
     if layout.chunks().len() <= 8 * needed + 8 {
@@ -120,7 +120,7 @@ pub(super) fn repacked(layout: Layout) -> Layout {
     builder.finish()
 }
 
-/// Adds the series of chunks as one. A single one is shared.
+/// Merges a group of chunks into one. A single chunk is shared.
 fn merge(builder: &mut LayoutBuilder, group: &mut Vec<&Arc<Chunk>>) {
     match group.as_slice() {
         [chunk] => builder.push_chunk((*chunk).clone()),

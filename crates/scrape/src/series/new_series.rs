@@ -1,4 +1,4 @@
-//! Series that a scrape brings and the target's state doesn't know yet, in the order of the body.
+//! The series of a scrape that are not yet in the target's state, in body order.
 
 use std::sync::Arc;
 
@@ -9,10 +9,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::error::SeriesError;
 
-/// What a series takes beside its labels: 18 bytes in columns and 5 in a table, with room to grow.
+/// The memory per series in addition to its labels: 18 bytes in columns and 5 in a table, plus spare
+/// capacity.
 const SERIES_BYTES: usize = 40;
 
-/// Series in chunks of their own, so that the first scrape of a target takes them over as they are.
+/// New series, stored in chunks so that the first scrape of a target can use those chunks directly.
 #[derive(Default)]
 pub(super) struct NewSeries {
     open: ChunkBuilder,
@@ -43,8 +44,8 @@ impl NewSeries {
         self.known.find(text, |number| self.texts[*number as usize] == text).copied()
     }
 
-    /// Adds a series that was found before row `before`, with what is known of its family. `len` is the
-    /// length by which its text may be expected, 0 if it can't be.
+    /// Adds a series that was found before row `before`, with its family's metadata. `len` is the text length
+    /// for matching at the expected position, or 0 to disable that.
     pub(super) fn push(
         &mut self,
         (text, len): (&[u8], u16),
@@ -55,7 +56,7 @@ impl NewSeries {
         let number = self.len() as u32;
         if self.open.push_with(labels.iter(), family).is_err() {
             self.cut();
-            // Label counts are bounded, so an empty chunk has room for any series.
+            // Label counts are bounded, so any series fits into an empty chunk.
             self.open.push_with(labels.iter(), family).map_err(|_| SeriesError::TooManySeries)?;
         }
         let hash = xxh3_64(text);
@@ -105,15 +106,14 @@ impl NewSeries {
         }
     }
 
-    /// Bytes that the series take, roughly, but for the labels of the chunk that is not finished. Memory that
-    /// was there before them is theirs as far as they use it.
+    /// Returns the approximate memory use, excluding the labels of the open chunk. Reused buffers count only
+    /// as far as they are filled.
     pub(super) fn bytes(&self) -> usize {
         self.chunk_bytes + SERIES_BYTES * self.len()
     }
 }
 
-/// A short hash of a series' labels: equal labels have equal ones, and the few others that share it are told
-/// apart by comparing.
+/// Returns a short hash of a series' labels. Callers resolve collisions by comparing the labels.
 pub(super) fn id<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> u32 {
     hash_pairs(labels) as u32
 }

@@ -1,9 +1,8 @@
-//! The layout after a change: what did not change stays in chunks of its own.
+//! Plans the layout after a change, so that unchanged series stay in their own chunks.
 //!
-//! Whatever depends on labels is paid once per chunk, so what counts is how many series get into new chunks.
-//! Targets mostly change at the same places again and again (the pods of one deployment, the sessions of one
-//! server): a chunk that changes is cut there, so that the next change finds a small chunk and leaves its
-//! neighbours alone.
+//! Label-dependent work is done once per chunk, so the goal is to put few series into new chunks. Targets
+//! tend to change at the same positions repeatedly, such as the pods of one deployment. A changed chunk is
+//! therefore split at the change, so that the next change affects only a small chunk.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,21 +12,20 @@ use model::{Chunk, Layout, LayoutBuilder, MAX_CHUNK_SERIES};
 use super::appender::Appender;
 use super::layouts::{self, Finder};
 
-/// So many series in a row that did not change become a chunk of their own, or stay one. Fewer go with the
-/// change next to them: a chunk costs about as much as thirty samples with every scrape, and its symbols once
-/// more.
+/// The minimum run of unchanged series that forms its own chunk. Shorter runs join the adjacent change,
+/// because a chunk costs as much as thirty samples per scrape and duplicates symbols.
 const MIN_STABLE: usize = 64;
 
 /// The new layout, and where its rows come from.
 pub(super) struct Plan {
     pub(super) layout: Layout,
-    /// Numbers in the columns, in the new order.
+    /// The rows in the columns, in the new order.
     pub(super) order: Vec<u32>,
 }
 
 impl Plan {
-    /// The layout without what vanished and with what is new, each new series where it was found. `settled`:
-    /// which of the new series, by number, are none.
+    /// Plans a layout without the vanished series, and with each new series at the position where it was
+    /// found. `settled` marks the new series that turned out to be known.
     pub(super) fn new(visit: &Appender<'_>, settled: &[bool]) -> Self {
         let new_series = &visit.columns.new_series;
         let mut inserted: Vec<u32> =
@@ -35,7 +33,7 @@ impl Plan {
         if visit.rows == 0 && inserted.len() == settled.len() {
             return Self { layout: Layout::new(new_series.chunks().to_vec()), order: inserted };
         }
-        // Stable: series that were found before the same row stay in the body's order.
+        // The sort is stable, so series found before the same row keep their body order.
         inserted.sort_by_key(|number| new_series.before[*number as usize]);
         let mut draft = Draft::new(visit, &inserted);
         let mut start = 0;
@@ -48,17 +46,17 @@ impl Plan {
     }
 }
 
-/// A plan in the making.
+/// A plan under construction.
 struct Draft<'a, 'b> {
     visit: &'a Appender<'b>,
     finder: Finder<'a>,
     builder: LayoutBuilder,
     order: Vec<u32>,
-    /// New series that have not found their place yet, in order.
+    /// The new series that are not yet placed, in order.
     inserted: &'a [u32],
-    /// Numbers of the series since the last stretch that was long enough.
+    /// The rows since the last stable run.
     short: Vec<u32>,
-    /// The chunks that they are, as long as nothing changed among them.
+    /// The original chunks of those rows, which are reused if nothing changed.
     chunks: Vec<Arc<Chunk>>,
     changed: bool,
 }
@@ -77,7 +75,7 @@ impl<'a, 'b> Draft<'a, 'b> {
         }
     }
 
-    /// Takes the stretches of a chunk, and what is new before each of its rows.
+    /// Processes the unchanged runs of a chunk, and the new series before each of its rows.
     fn chunk(&mut self, chunk: &Arc<Chunk>, rows: Range<usize>) {
         self.insert_before(rows.start);
         let mut from = rows.start;
@@ -98,7 +96,7 @@ impl<'a, 'b> Draft<'a, 'b> {
         }
     }
 
-    /// Where the rows from `from` on that came without anything new between them end.
+    /// Returns the end of the run of unchanged rows that starts at `from`.
     fn stretch_end(&self, from: usize, end: usize) -> usize {
         let next = self.inserted.first().map_or(usize::MAX, |number| self.place(*number));
         (from..end.min(next)).find(|row| !self.visit.columns.is_seen(*row)).unwrap_or(end.min(next))
@@ -141,8 +139,8 @@ impl<'a, 'b> Draft<'a, 'b> {
         }
     }
 
-    /// Writes the series since the last stretch: their chunks if they did not change, else new ones of about
-    /// equal size.
+    /// Emits the series since the last stable run: their original chunks if unchanged, otherwise new chunks
+    /// of similar size.
     fn flush(&mut self) {
         if std::mem::take(&mut self.changed) {
             let total = self.short.len();

@@ -1,5 +1,4 @@
-//! Finds series that came under a new text but with labels that are known: the same series written in another
-//! way.
+//! Detects known series that appear with a different text but the same labels.
 
 use hashbrown::hash_table::Entry;
 use hashbrown::{HashMap, HashTable};
@@ -11,7 +10,7 @@ use super::index::SeriesIndex;
 use super::new_series::NewSeries;
 use super::stamps::Stamp;
 
-/// New series by their labels: of several with the same ones the first.
+/// An index of new series by labels. It keeps the first of several with the same labels.
 struct ByLabels<'a> {
     new_series: &'a NewSeries,
     numbers: HashTable<u32>,
@@ -23,7 +22,7 @@ impl<'a> ByLabels<'a> {
         Self { new_series, numbers: HashTable::with_capacity(new_series.len()), filter: 0 }
     }
 
-    /// Adds a series, unless there is one with its labels already: that one's number.
+    /// Adds a series. If one with the same labels exists, returns its number instead.
     fn add(&mut self, number: u32) -> Option<u32> {
         let Self { new_series, numbers, filter } = self;
         let (id, labels) = (new_series.ids[number as usize], new_series.series(number));
@@ -40,10 +39,10 @@ impl<'a> ByLabels<'a> {
         }
     }
 
-    /// The series with the labels of a chunk's row, whose hash this is.
+    /// Finds the new series with the same labels as a chunk's row. `id` is the hash of those labels.
     fn find(&self, id: u32, chunk: &Chunk, row: usize) -> Option<u32> {
         let Self { new_series, numbers, filter } = self;
-        // One bit for each of 64 groups of hashes: next to a few new series most rows need no look-up.
+        // A 64-bit filter avoids the lookup for most rows when there are few new series.
         if filter & (1 << (id % 64)) == 0 {
             return None;
         }
@@ -55,30 +54,30 @@ impl<'a> ByLabels<'a> {
     }
 }
 
-/// A table looks at the highest bits first, which ids don't have.
+/// Spreads a 32-bit ID over 64 bits, because the hash table uses the highest bits.
 fn spread(id: u32) -> u64 {
     u64::from(id).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-/// Numbers of new series with the labels of others, and the rows of those.
+/// Pairs of a new series and the row that has the same labels.
 struct SameLabels {
-    /// With those of an earlier new series.
+    /// The matches with an earlier new series.
     seconds: Vec<(u32, u32)>,
-    /// With those of a row of the layout.
+    /// The matches with a row of the layout.
     rows: Vec<(u32, u32)>,
 }
 
-/// Which new series are none.
+/// The new series that turned out to be known.
 struct Settled {
-    /// By number.
+    /// A flag for each new series.
     all: Vec<bool>,
-    /// Those of a row whose old text didn't come, by their number in the columns: that row.
+    /// Maps the column row of a respelled series to its layout row.
     anew: HashMap<u32, u32>,
 }
 
 impl Appender<'_> {
-    /// Settles new texts of known labels. A series whose old text didn't come is the same one, spelt anew; of
-    /// one that came in two spellings the first counts. Returns which new series are none, by number.
+    /// Matches new texts with known labels. If the old text is absent, the new text replaces it. If both are
+    /// present, the first one counts. Returns, for each new series, whether it was already known.
     pub(super) fn reconcile(&mut self) -> Vec<bool> {
         let mut settled = Settled { all: vec![false; self.columns.new_series.len()], anew: HashMap::new() };
         let same = self.same_labels();
@@ -99,8 +98,7 @@ impl Appender<'_> {
         settled.all
     }
 
-    /// New series with the labels of others. What is told of their families is told of the rows that they
-    /// are.
+    /// Finds the new series whose labels are known. Their metadata is applied to the matching rows.
     fn same_labels(&mut self) -> SameLabels {
         self.target.rows.need_ids(&self.target.layout);
         let (new_series, rows) = (&self.columns.new_series, self.rows as u32);
@@ -125,11 +123,11 @@ impl Appender<'_> {
         same
     }
 
-    /// A new series is one that also came under another text, as `row`.
+    /// Handles a new series that duplicates `row` under another text.
     fn second_spelling(&mut self, number: u32, row: u32) {
         self.counts.duplicates += 1;
         self.note_bad(row, "the target exposes it more than once");
-        // Rows beyond the layout will be others after the commit: such a text is learnt again in the next
+        // Rows beyond the layout are renumbered at the commit, so their aliases are learned again in the next
         // scrape.
         if (row as usize) < self.rows {
             let text = self.columns.new_series.texts[number as usize];
@@ -137,7 +135,7 @@ impl Appender<'_> {
         }
     }
 
-    /// A new series is the one of `row`, whose old text didn't come.
+    /// Handles a new text for the series of `row`, whose old text is absent.
     fn spelt_anew(&mut self, number: u32, row: u32) {
         let own = self.rows + number as usize;
         let at = row as usize;
@@ -154,7 +152,7 @@ impl Appender<'_> {
         self.target.runs.clear();
     }
 
-    /// What is known of series beside their values goes where they went: of second spellings nowhere.
+    /// Moves the details of respelled series to their rows, and drops those of duplicates.
     fn follow(&mut self, settled: &Settled) {
         let rows = self.rows;
         let is_settled =

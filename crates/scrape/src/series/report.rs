@@ -1,4 +1,4 @@
-//! The series that a scrape reports about itself: `up` and its like.
+//! The report series that each scrape generates, such as `up`.
 
 use std::sync::Arc;
 
@@ -49,12 +49,12 @@ impl Generated {
     }
 }
 
-/// What is reported about one scrape.
+/// The values reported for one scrape.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Report {
-    /// The scrape was good.
+    /// Whether the scrape succeeded.
     pub up: bool,
-    /// Seconds from the beginning to the end.
+    /// The duration in seconds.
     pub duration: f64,
     /// Samples in the body.
     pub scraped: usize,
@@ -62,7 +62,7 @@ pub struct Report {
     pub post_relabeling: usize,
     /// Series that are new.
     pub added: usize,
-    /// Seconds that the scrape may take.
+    /// The timeout in seconds.
     pub timeout: f64,
     /// The sample limit, 0 if there is none.
     pub sample_limit: usize,
@@ -79,8 +79,8 @@ pub struct ReportSeries {
 }
 
 impl ReportSeries {
-    /// Report series with the target's labels; eight instead of five with `extra`. With `metadata` they have
-    /// their own.
+    /// Creates the report series with the target's labels: five, or eight with `extra`. With `metadata`, they
+    /// carry family metadata.
     #[must_use]
     pub fn new(source: u64, labels: &Labels, extra: bool, metadata: bool) -> Self {
         let mut builder = LayoutBuilder::default();
@@ -96,14 +96,14 @@ impl ReportSeries {
                 }
                 .shared()
             };
-            // A target with more labels than a chunk holds was refused when it was built.
+            // A target with more labels than a chunk can hold was rejected when it was built.
             let pushed = builder.push_with(set.iter(), metadata.then(said).as_ref());
             debug_assert!(pushed.is_ok());
         }
         Self { source, layout: Arc::new(builder.finish()), alive: false }
     }
 
-    /// The batch that tells a report.
+    /// Returns the batch for a report.
     pub fn batch(&mut self, timestamp: i64, report: &Report) -> Batch {
         let all = [
             f64::from(u8::from(report.up)),

@@ -1,10 +1,9 @@
-//! What a scrape may bring and how it is to be taken: the part of a scrape configuration that concerns
-//! series.
+//! The part of a scrape configuration that controls series: limits and ingestion options.
 
 use exposition::HistogramForms;
 use model::relabel;
 
-/// Which names are valid, as `metric_name_validation_scheme` says.
+/// The name validation scheme, as set by `metric_name_validation_scheme`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum NameValidation {
     /// `[a-zA-Z_:][a-zA-Z0-9_:]*` for metrics, the same without colons for labels.
@@ -17,41 +16,41 @@ pub enum NameValidation {
 /// Rules for the series of a target. A limit of 0 is no limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rules {
-    /// Exposed labels win over the target's; else they are renamed to `exported_…`.
+    /// Whether exposed labels override the target's. Otherwise they are renamed to `exported_…`.
     pub honor_labels: bool,
-    /// Take the timestamps that the target gives.
+    /// Whether to use the timestamps that the target exposes.
     pub honor_timestamps: bool,
-    /// Series with timestamps of their own get staleness markers too.
+    /// Whether series with explicit timestamps also get staleness markers.
     pub track_timestamps_staleness: bool,
     /// More samples fail the scrape.
     pub sample_limit: usize,
-    /// More labels at one series fail the scrape; the metric's name and the target's labels count.
+    /// More labels on one series fail the scrape. The metric name and the target's labels count.
     pub label_limit: usize,
     /// A longer label name (in bytes) fails the scrape.
     pub label_name_length_limit: usize,
     /// A longer label value (in bytes) fails the scrape.
     pub label_value_length_limit: usize,
-    /// Names that are not valid by this fail the scrape.
+    /// The name validation scheme. Series with invalid names are dropped.
     pub names: NameValidation,
-    /// Which forms of histograms are taken.
+    /// The histogram forms to ingest.
     pub histograms: HistogramForms,
-    /// Native histograms with more buckets are made coarser; those that can't be fail the scrape.
+    /// Native histograms with more buckets are reduced in resolution. If that is not enough, the scrape
+    /// fails.
     pub bucket_limit: usize,
-    /// Native histograms of a finer schema are made coarser, see [`model::max_schema`].
+    /// Native histograms with a finer schema are reduced to this one; see [`model::max_schema`].
     pub max_schema: i32,
-    /// Series keep what the target says about their families.
+    /// Whether series keep the family metadata that the target exposes.
     pub honor_metadata: bool,
     /// Series get their type and unit as labels `__type__` and `__unit__`.
     pub type_and_unit_labels: bool,
-    /// A sample of zero is written at the time at which a series says that its counting began.
+    /// Whether to write a zero sample at the start time of a series.
     pub start_zeros: bool,
-    /// Edits the labels of series, before the limits count, and leaves series out. What a scrape reports of
-    /// itself stays as it is.
+    /// Relabels and drops series before the limits apply. It does not affect the report series.
     pub relabelling: relabel::Rules,
 }
 
 impl Rules {
-    /// Whether it matters what the target says about families.
+    /// Returns whether family metadata is needed.
     pub(super) fn wants_families(&self) -> bool {
         self.honor_metadata || self.type_and_unit_labels
     }

@@ -1,5 +1,5 @@
-//! One scrape of a target while its body comes in: what the parser finds is put into columns, and nothing of
-//! the target's state changes before the body is complete and right.
+//! A streaming scrape of one target. Parsed data goes into columns, and the target's state changes only after
+//! the whole body has proved valid.
 
 use model::Batch;
 
@@ -20,19 +20,19 @@ pub struct Counts {
     pub added: usize,
     /// Samples that came after another one of the same series, without a later timestamp.
     pub duplicates: usize,
-    /// Samples whose own timestamp is before the last one of their series.
+    /// Samples with an explicit timestamp before the last one of their series.
     pub out_of_order: usize,
-    /// Samples whose own timestamp is more than ten minutes in the future or a year in the past.
+    /// Samples with an explicit timestamp more than ten minutes in the future or a year in the past.
     pub out_of_bounds: usize,
-    /// Samples of series that can't be taken, and histograms that contradict themselves.
+    /// Samples of rejected series, and inconsistent histograms.
     pub invalid: usize,
     /// Samples that count against the sample limit.
     pub taken: usize,
-    /// Samples that relabelling leaves out.
+    /// Samples that relabelling drops.
     pub left_out: usize,
 }
 
-/// What a good scrape brought and is not handed on, beside samples.
+/// The histograms and exemplars that a successful scrape dropped.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Dropped {
     /// Classic histograms that could not be converted.
@@ -43,29 +43,29 @@ pub struct Dropped {
     pub exemplars_out_of_order: usize,
 }
 
-/// What a scrape brought.
+/// The result of a successful scrape.
 #[derive(Debug, Default)]
 pub struct Scraped {
-    /// In the order in which they are to be handed on: zero samples at start times; the samples; further
-    /// samples of series that came more than once with different timestamps; staleness markers. Those that
-    /// would be empty are not there. Samples more than an hour old precede the rest in separate batches.
+    /// The non-empty batches in forwarding order: zero samples at start times, the samples, additional
+    /// samples of series that repeat with different timestamps, and staleness markers. Samples more than an
+    /// hour old precede the rest in separate batches.
     pub batches: Vec<Batch>,
-    /// What was counted.
+    /// The sample counts.
     pub counts: Counts,
-    /// What is not handed on.
+    /// The dropped histograms and exemplars.
     pub dropped: Dropped,
-    /// The samples that were dropped, if any was.
+    /// The dropped samples, if any.
     pub bad: Option<BadSamples>,
 }
 
-/// Memory that a scrape needs only while it goes on. To be used again for any target.
+/// Temporary buffers for a scrape. They can be reused for any target.
 #[derive(Default)]
 pub struct Scratch {
     parsers: Parsers,
     pub(super) columns: Columns,
 }
 
-/// A scrape that goes on. Dropping it leaves the target as it was.
+/// A running scrape. Dropping it leaves the target's state unchanged.
 pub struct Session<'a> {
     parsers: &'a mut Parsers,
     visit: Appender<'a>,
@@ -82,28 +82,27 @@ impl<'a> Session<'a> {
         Self { parsers: &mut scratch.parsers, visit: Appender::new(target, &mut scratch.columns, timestamp) }
     }
 
-    /// Bounds the memory of what the scrape brings beside values of series that are known, in bytes: short
-    /// lines of new series take several times their length, and so do histograms. What goes beyond fails the
-    /// scrape.
+    /// Limits the memory for new series, histograms and exemplars, in bytes. They can take several times
+    /// their size in the body. Exceeding the limit fails the scrape.
     #[must_use]
     pub fn with_max_memory(mut self, bytes: usize) -> Self {
         self.visit.max_memory = bytes;
         self
     }
 
-    /// Takes the next bytes of the body.
+    /// Parses the next bytes of the body.
     ///
     /// # Errors
-    /// [`SeriesError`]: the scrape has failed.
+    /// Returns [`SeriesError`] if the scrape has failed.
     pub fn feed(&mut self, bytes: &[u8]) -> Result<(), SeriesError> {
         self.parsers.feed(bytes, &mut self.visit)
     }
 
-    /// Takes over what the body brought. An empty body is a good one: all series have vanished then.
+    /// Commits the scrape. An empty body is valid, and means that all series have vanished.
     ///
     /// # Errors
-    /// [`SeriesError`] with what was counted so far: the scrape has failed, and the target is as it was
-    /// before it began. The caller then ends its series with [`TargetSeries::end`].
+    /// Returns a [`SeriesError`] with the counts so far. The target's state is then unchanged, and the caller
+    /// must end its series with [`TargetSeries::end`].
     pub fn finish(mut self) -> Result<Scraped, (SeriesError, Counts)> {
         let finished = self.parsers.finish(&mut self.visit);
         self.visit.end();
@@ -120,13 +119,13 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// What the parser talks to, for tests that tell what no text can say.
+    /// Returns the visitor, for tests that need input that no text format can express.
     #[cfg(test)]
     pub(super) fn visit(&mut self) -> &mut Appender<'a> {
         &mut self.visit
     }
 
-    /// What was counted so far.
+    /// Returns the counts so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.visit.counts

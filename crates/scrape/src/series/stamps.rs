@@ -1,14 +1,12 @@
-//! Samples whose time is not simply that of their scrape, and those that come more than once. Receivers
-//! refuse a whole request for one sample that goes back in its series' time or changes what was told of it,
-//! so such samples are dropped here.
+//! Handles samples with explicit timestamps, and repeated samples. Receivers reject a whole request for one
+//! out-of-order or conflicting sample, so such samples are dropped here.
 
 use model::{Batch, Counts, Histogram};
 
 use super::appender::Appender;
 use super::columns::Extra;
 
-/// Timestamps that are further in the future than this are refused, in milliseconds (Prometheus:
-/// `maxAheadTime`).
+/// Timestamps more than this many milliseconds in the future are rejected, like `maxAheadTime` in Prometheus.
 const MAX_AHEAD_MS: i64 = 10 * 60 * 1000;
 /// Older timestamps are dropped. They come from a wrong unit or an unset clock, whereas exporters for cloud
 /// services legitimately lag by days.
@@ -17,7 +15,7 @@ pub(super) const MAX_AGE_MS: i64 = 365 * 24 * 60 * 60 * 1000;
 /// `tsdb/head_append.go`), but other receivers accept them.
 const LATE_AFTER_MS: i64 = 60 * 60 * 1000;
 
-/// Why `timestamp` is not acceptable in a scrape at `now`, if it is not.
+/// Returns the reason if `timestamp` is out of bounds for a scrape at `now`.
 fn out_of_bounds(timestamp: i64, now: i64) -> Option<&'static str> {
     if timestamp > now.saturating_add(MAX_AHEAD_MS) {
         Some("its timestamp is more than 10 minutes in the future")
@@ -42,19 +40,19 @@ pub(super) fn separate_late(batch: Batch) -> impl Iterator<Item = Batch> {
     [without(&current), without(&late)].into_iter().flatten()
 }
 
-/// The last sample of a series to which the target gave a timestamp.
+/// The last sample of a series with an explicit timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Stamp {
     /// Milliseconds since the epoch.
     pub(super) at: i64,
-    /// What tells its value from others: see [`Appender::put`].
+    /// Identifies the value; see [`Appender::put`].
     pub(super) bits: u64,
 }
 
 impl Stamp {
-    /// The target gave none.
+    /// The series has no explicit timestamp.
     pub(super) const NONE: Self = Self { at: i64::MIN, bits: 0 };
-    /// It gave one that was refused, and none before.
+    /// The series has had only rejected timestamps.
     pub(super) const REFUSED: Self = Self { at: i64::MIN + 1, bits: 0 };
 
     pub(super) fn is_given(&self) -> bool {
@@ -62,7 +60,7 @@ impl Stamp {
     }
 }
 
-/// What tells a histogram from another one of its series: whatever is observed changes the sum or the count.
+/// Returns a fingerprint of a histogram. Every observation changes the sum or the count.
 pub(super) fn bits_of(histogram: &Histogram) -> u64 {
     let count = match &histogram.counts {
         Counts::Integer { count, .. } => *count,
@@ -72,7 +70,7 @@ pub(super) fn bits_of(histogram: &Histogram) -> u64 {
 }
 
 impl Appender<'_> {
-    /// A sample with a timestamp of its own, the first of its series in this scrape.
+    /// Handles the first sample of a series in this scrape, if it has an explicit timestamp.
     #[cold]
     pub(super) fn stamp(&mut self, row: u32, bits: u64, timestamp: i64) {
         let at = row as usize;
@@ -99,8 +97,8 @@ impl Appender<'_> {
         self.note_bad(row, why);
     }
 
-    /// The last sample of a row that had a timestamp of its own. A series that is known and had none was told
-    /// of at the time of a scrape.
+    /// Returns the last timestamp of a row. A known series without an explicit one has the time of the last
+    /// scrape.
     fn last_stamp(&self, at: usize) -> Stamp {
         let given =
             self.target.stamps.as_ref().and_then(|stamps| stamps.get(at)).copied().filter(Stamp::is_given);
@@ -109,8 +107,8 @@ impl Appender<'_> {
         given.unwrap_or_else(scraped)
     }
 
-    /// A further sample of a series. As in Prometheus the first one counts, unless the target gives a later
-    /// time.
+    /// Handles an additional sample of a series. As in Prometheus, it is kept only if it has a later
+    /// timestamp.
     #[cold]
     pub(super) fn again(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         self.columns.families.stay(self.next);
@@ -142,8 +140,8 @@ impl Appender<'_> {
         self.note_bad(row, why);
     }
 
-    /// Samples without a timestamp are of the time of the scrape: those whose series has had a later one are
-    /// dropped.
+    /// Drops the samples without an explicit timestamp whose series already has a sample at or after the
+    /// scrape time.
     pub(super) fn judge_unstamped(&mut self) {
         let Some(before) = self.target.stamps.take() else { return };
         let now = self.timestamp;

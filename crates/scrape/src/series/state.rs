@@ -1,4 +1,4 @@
-//! What stays of a target from scrape to scrape.
+//! The state of a target that persists between scrapes.
 
 use std::sync::Arc;
 
@@ -16,21 +16,21 @@ use super::rules::Rules;
 use super::session::{Scratch, Session};
 use super::stamps::Stamp;
 
-/// The rows of a layout as they are recognised: one entry per series in each column.
+/// The columns that identify the rows of a layout, with one entry per series.
 #[derive(Debug, Default)]
 pub(super) struct Rows {
     /// Hashes of the texts.
     pub(super) texts: Vec<u64>,
     /// Lengths of the texts; 0 if longer than 65 535 bytes or of several lines.
     pub(super) lens: Vec<u16>,
-    /// Hashes of the labels, see [`super::new_series::id`]. Only while series come and go: most targets need
-    /// them once.
+    /// Hashes of the labels; see [`super::new_series::id`]. They are kept only while series change, because
+    /// most targets need them just once.
     pub(super) ids: Option<Vec<u32>>,
-    /// Scrapes in a row that did not need them.
+    /// The number of consecutive scrapes that did not need `ids`.
     idle: u8,
 }
 
-/// Scrapes without a change after which hashes of labels are let go.
+/// The number of unchanged scrapes after which the label hashes are freed.
 const MAX_IDLE: u8 = 8;
 
 impl Rows {
@@ -43,7 +43,7 @@ impl Rows {
         self.lens.push(len);
     }
 
-    /// Sees to the hashes of the labels. `layout` is the rows' own.
+    /// Computes the label hashes if they are missing. `layout` must be the layout of these rows.
     pub(super) fn need_ids(&mut self, layout: &Layout) {
         self.idle = 0;
         if self.ids.is_none() && !self.texts.is_empty() {
@@ -53,7 +53,7 @@ impl Rows {
         }
     }
 
-    /// Notes a scrape that brought no change.
+    /// Records a scrape without changes.
     pub(super) fn unchanged(&mut self) {
         self.idle = self.idle.saturating_add(1);
         if self.idle > MAX_IDLE {
@@ -73,43 +73,43 @@ pub(super) struct Partial {
 pub struct TargetSeries {
     pub(super) source: u64,
     pub(super) rules: Arc<Rules>,
-    /// The target's labels that go to every series.
+    /// The target labels that every series gets.
     pub(super) labels: Labels,
     pub(super) generated: Generated,
     pub(super) layout: Arc<Layout>,
     pub(super) rows: Rows,
-    /// Per row the last timestamp that the target gave, or [`Stamp::NONE`]; only if any series has one.
+    /// The last explicit timestamp of each row, or [`Stamp::NONE`]. Present only if any series has one.
     pub(super) stamps: Option<Box<[Stamp]>>,
     /// The format of the last body.
     pub(super) format: Format,
     pub(super) elsewhere: SeriesIndex,
-    /// Other texts of series that a row already stands for, and those of series that can't be taken
-    /// ([`super::appender::REFUSED`]), by hash. Only valid with the layout they were found with.
+    /// Maps the hashes of alternative texts to their rows, and those of rejected series to
+    /// [`super::appender::REFUSED`]. It is valid only for the current layout.
     pub(super) aliases: Option<Box<HashMap<u64, u32>>>,
-    /// Why a series can't be taken, for one of them.
+    /// The reason for one of the rejected series.
     pub(super) refusal: Option<Box<str>>,
-    /// The layout without the rows that were left out last: with a series that is always bad, it is always
-    /// the same.
+    /// Caches the layout without the last omitted rows, because a persistently invalid series omits the same
+    /// rows each time.
     pub(super) partial: Option<Partial>,
     pub(super) runs: Runs,
-    /// What is remembered of classic histograms; only where they are converted outside of their parser.
+    /// The conversion state of classic histograms, if their parser does not convert them itself.
     pub(super) classic: Option<Box<ClassicHistograms>>,
-    /// The series have samples that no staleness marker has ended yet.
+    /// Whether the series have samples that no staleness marker has ended.
     pub(super) alive: bool,
     /// The latest exemplars; only if any series has one.
     pub(super) exemplars: Option<Box<Memory>>,
     pub(super) inherited_exemplars: Option<Box<Inherited>>,
-    /// The time of the latest samples or staleness markers that did not have their own, here or where the
-    /// series were inherited from.
+    /// The time of the latest scrape or staleness markers, on this node or the previous owner.
     pub(super) last_time: i64,
-    /// Series that somebody else scraped before, or this target under other rules: what of them doesn't come
-    /// again gets a marker.
+    /// Series from a previous owner, or from this target under other rules. Those that do not reappear get
+    /// staleness markers.
     pub(super) inherited: Option<Arc<Layout>>,
 }
 
 impl TargetSeries {
-    /// A target that has not been scraped. `source` is the routing key of its batches, `labels` are those of
-    /// every series (`job`, `instance` and the like, without names that begin with `__`).
+    /// Creates the state of a target that has not been scraped. `source` is the routing key of its batches.
+    /// `labels` are added to every series, such as `job` and `instance`, and exclude names that start with
+    /// `__`.
     #[must_use]
     pub fn new(source: u64, labels: Labels, rules: Arc<Rules>) -> Self {
         Self {
@@ -142,13 +142,13 @@ impl TargetSeries {
         Self { generated: Generated::new(extra), ..self }
     }
 
-    /// Takes other rules, which may differ from the last ones only in limits.
+    /// Replaces the rules. Only the limits may differ.
     pub fn set_rules(&mut self, rules: Arc<Rules>) {
         self.rules = rules;
     }
 
-    /// Takes over series that were scraped elsewhere up to `last_time`: those that the next scrape doesn't
-    /// bring get staleness markers.
+    /// Inherits series that were scraped elsewhere up to `last_time`. Those that the next scrape lacks get
+    /// staleness markers.
     pub fn inherit(&mut self, layout: Arc<Layout>, last_time: i64) {
         self.last_time = self.last_time.max(last_time);
         // Generated series continue, so a staleness marker would collide with their next value.
@@ -189,8 +189,8 @@ impl TargetSeries {
         self.inherited_exemplars = None;
     }
 
-    /// Begins a scrape whose samples are of `timestamp` (milliseconds since the epoch) unless they have their
-    /// own, and whose body comes in `format`.
+    /// Starts a scrape of a body in `format`. `timestamp`, in milliseconds since the epoch, applies to
+    /// samples without an explicit one.
     pub fn begin<'a>(&'a mut self, timestamp: i64, format: Format, scratch: &'a mut Scratch) -> Session<'a> {
         self.elsewhere.begin();
         if std::mem::replace(&mut self.format, format) != format {
@@ -204,11 +204,11 @@ impl TargetSeries {
         Session::new(self, timestamp, format, scratch)
     }
 
-    /// Forgets how series are written: in another format the same text may be wrong, or another series. The
-    /// series stay known by their labels.
+    /// Forgets the series texts, because in another format the same text may be invalid or denote another
+    /// series. The series remain known by their labels.
     fn forget_texts(&mut self) {
         let rows = &mut self.rows;
-        // Different numbers, as they may go into an index.
+        // Use distinct values, because they may be inserted into an index.
         (0..).zip(&mut rows.texts).for_each(|(row, text)| *text = row);
         rows.lens.fill(0);
         self.elsewhere = SeriesIndex::default();
@@ -216,8 +216,8 @@ impl TargetSeries {
         self.runs.clear();
     }
 
-    /// Notes that a scrape failed, or that there will be no other: staleness markers for all series that have
-    /// none yet. The series stay known, so that they are not new when they come again.
+    /// Returns staleness markers for all live series, after a failed or final scrape. The series remain
+    /// known, so they do not count as new if they return.
     pub fn end(&mut self, timestamp: i64) -> Vec<Batch> {
         let mut batches = Vec::new();
         let mut mark = |layout: Arc<Layout>| {
@@ -228,7 +228,7 @@ impl TargetSeries {
         if self.alive {
             mark(self.tracked());
             if self.rules.track_timestamps_staleness {
-                // What has a marker goes on after it.
+                // Later samples must follow the marker.
                 let given =
                     self.stamps.iter_mut().flatten().filter(|stamp| stamp.is_given() && stamp.at < timestamp);
                 given.for_each(|stamp| *stamp = Stamp { at: timestamp, bits: STALE_NAN_BITS });
@@ -241,13 +241,13 @@ impl TargetSeries {
         batches
     }
 
-    /// The series that have samples and no staleness marker yet: what someone who takes the target over has
-    /// to know to end them.
+    /// Returns the series that have samples and no staleness marker. A new owner needs them to mark them as
+    /// stale.
     #[must_use]
     pub fn live(&self) -> Arc<Layout> {
         match &self.inherited {
             Some(inherited) if !self.alive => inherited.clone(),
-            // Nobody inherits and then scrapes without settling the inheritance.
+            // A successful scrape always resolves the inherited series.
             _ if self.alive => self.tracked(),
             _ => Arc::default(),
         }
@@ -259,13 +259,13 @@ impl TargetSeries {
         &self.layout
     }
 
-    /// The rules that series are taken by.
+    /// Returns the ingestion rules.
     #[must_use]
     pub fn rules(&self) -> &Arc<Rules> {
         &self.rules
     }
 
-    /// Bytes of heap that the state holds beside the layout.
+    /// Returns the heap size of the state in bytes, excluding the layout.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         let rows = &self.rows;

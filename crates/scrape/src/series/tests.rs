@@ -1,4 +1,4 @@
-//! The series of a target through many scrapes, without I/O. What the tests share is here.
+//! Shared helpers for tests that follow a target's series through many scrapes, without I/O.
 
 mod changes;
 mod conversion;
@@ -18,7 +18,7 @@ use model::{Batch, Labels, stale::is_stale};
 
 use super::{Counts, Format, Rules, Scraped, Scratch, SeriesError, TargetSeries};
 
-/// A target with `job="j"` and whatever the last scrapes left in its scratch.
+/// A target with `job="j"`, and a scratch that is reused between scrapes.
 struct Target {
     series: TargetSeries,
     scratch: Scratch,
@@ -43,7 +43,7 @@ impl Target {
     fn try_read(&mut self, format: Format, body: &[u8]) -> Result<Scraped, (SeriesError, Counts)> {
         self.now += 1000;
         let mut session = self.series.begin(self.now, format, &mut self.scratch);
-        // In two pieces: nothing may depend on the whole body being there.
+        // Feed two pieces, so that nothing can depend on having the whole body.
         let (one, two) = body.split_at(body.len() / 2);
         for piece in [one, two] {
             if let Err(error) = session.feed(piece) {

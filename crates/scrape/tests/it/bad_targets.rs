@@ -1,6 +1,6 @@
-//! Targets that do harm, over real sockets and with the real client: their scrapes fail with a message that
-//! names the cause, or what is wrong is counted; and the other targets are scraped all the same. What bounds
-//! their memory is in `memory`.
+//! Tests misbehaving targets with the real client over real sockets. Their scrapes fail with a message that
+//! names the cause, or the invalid data is counted, and other targets are unaffected. `memory` tests the
+//! memory limits.
 
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ async fn no_number_that_a_target_gives_is_a_marker() {
         metric: vec![Metric { gauge: Some(Gauge { value: f64::from_bits(bits) }), ..Metric::default() }],
         ..MetricFamily::default()
     };
-    // The staleness marker, and other numbers that are none.
+    // The staleness marker and other NaNs.
     let odd = [0x7ff0_0000_0000_0002, 0x7ff8_dead_dead_dead, 0xffff_ffff_ffff_ffff, 0x7ff8_0000_0000_0000];
     let body: Vec<u8> = odd
         .iter()

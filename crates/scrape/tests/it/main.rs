@@ -1,6 +1,6 @@
 //! The engine against targets on loopback.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
 mod bad_targets;
 mod memory;

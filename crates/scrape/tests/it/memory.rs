@@ -1,5 +1,5 @@
-//! Bodies that are larger than they may be end at the bound, and cost no more memory than twice of it. Alone
-//! in its process, as it measures that.
+//! Tests that oversized bodies stop at the limit and use at most twice that much memory. The measurement runs
+//! in its own process.
 
 use scrape::Ending;
 use scrape::series::Rules;
@@ -13,11 +13,10 @@ fn peak() -> u64 {
     1024 * line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap()
 }
 
-/// What the rest of the process may take meanwhile: other targets, sockets, the allocator's own.
+/// The allowance for the rest of the process: other targets, sockets and allocator overhead.
 const OTHERS: u64 = 1 << 20;
 
-/// All bodies that are larger than they may be, one after the other, in a process in which little else
-/// happens: the bound of memory is that of the largest of them.
+/// Scrapes each oversized body in turn in an otherwise idle process, and checks the peak memory of each.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs alone, started by the test below"]
 async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
@@ -25,7 +24,7 @@ async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
     let bomb = gzip(&b"# a comment that is repeated again and again\n".repeat(80_000));
     let series: Vec<u8> = (0..120_000).flat_map(|n| format!("m{n} 1\n").into_bytes()).collect();
     let gzipped = "Content-Type: text/plain\r\nContent-Encoding: gzip";
-    // A message that says it has 200 MiB.
+    // A message that declares a length of 200 MiB.
     let message = vec![0x80, 0x80, 0x80, 0x64];
     let large = format!("body size limit exceeded: {LIMIT} bytes or more (--scrape.max-body-size)");
     let bad = [
@@ -45,7 +44,7 @@ async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
             "line is longer than".to_owned(),
         ),
     ];
-    // What has to be there in any case is there before it is measured.
+    // Warm up, so that fixed allocations are not measured.
     let warm = Bench::start(&fixed(TEXT, "a 1\n").await, Rules::default()).await;
     warm.others_go_on(2).await;
     warm.engine.stop(Ending::Continued).await;
@@ -67,7 +66,7 @@ async fn bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory() {
     }
 }
 
-/// Runs the test above in a process of its own: what other tests take meanwhile would be measured too.
+/// Runs the test above in its own process, so that the memory of other tests is not measured.
 #[test]
 fn memory_is_bounded() {
     let alone = ["--ignored", "--exact", "memory::bodies_beyond_the_bound_end_at_it_and_cost_no_more_memory"];

@@ -1,5 +1,5 @@
-//! The verdicts of a real Prometheus, as a table: what it scraped is scraped here, what it refused is
-//! refused, and as many samples are counted until then.
+//! Compares the parser with recorded results from a real Prometheus: the same bodies are accepted and
+//! rejected, with the same sample counts.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use scrape::series::{Counts, Format, Rules, Scratch, TargetSeries};
 
 const VERDICTS: &str = include_str!("../prometheus-2.42-verdicts.tsv");
 
-/// The bytes of a body as the table writes them.
+/// Decodes a body from the table's escaped form.
 fn body(text: &str) -> Vec<u8> {
     let mut parts = text.split("\\x");
     let mut bytes = parts.next().unwrap().as_bytes().to_vec();
@@ -19,7 +19,7 @@ fn body(text: &str) -> Vec<u8> {
     bytes
 }
 
-/// Whether a body is taken, and what is counted, when it comes in pieces of so many bytes.
+/// Feeds a body in pieces of `piece` bytes. Returns whether it was accepted, and the counts.
 fn scrape(target: &mut TargetSeries, scratch: &mut Scratch, body: &[u8], piece: usize) -> (bool, Counts) {
     let mut session = target.begin(1_795_180_000_000, Format::PrometheusText, scratch);
     for bytes in body.chunks(piece) {
@@ -50,8 +50,8 @@ fn bodies_get_the_verdict_of_prometheus() {
             if counts.invalid == 0 {
                 assert_eq!((taken, counts.scraped), (up, samples), "{line}");
             } else {
-                // Prometheus gives up at a series with a wrong name; here it is left out, and the rest is
-                // read.
+                // Prometheus aborts at a series with an invalid name. Here that series is dropped and parsing
+                // continues.
                 assert!(!up && counts.scraped >= samples, "{line}");
             }
         }

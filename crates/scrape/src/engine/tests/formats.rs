@@ -1,4 +1,4 @@
-//! What targets are asked for and answer, and what targets may say of their histograms.
+//! Tests format negotiation and per-target histogram settings.
 
 use prost::Message;
 use proto::client::{BucketSpan, Histogram, Metric, MetricFamily, MetricType};
@@ -11,7 +11,7 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 const PROTOBUF: &str =
     "application/vnd.google.protobuf; proto=io.prometheus.client.MetricFamily; encoding=delimited";
 
-/// A target as a client library makes it: answers in the best of the formats that it is asked for.
+/// Responds like a client library, in the most preferred format of the request.
 fn library(request: &Request<Incoming>) -> Act {
     let accept = request.headers()[header::ACCEPT].to_str().unwrap();
     let first = accept.split(',').next().unwrap();
@@ -45,7 +45,7 @@ fn histogram() -> Vec<u8> {
     family.encode_length_delimited_to_vec()
 }
 
-/// The names of a job's first batch, the number of native histograms among them.
+/// Returns the metric names in a job's first batch, and its number of native histograms.
 async fn first_batch(config: Config, labels: &[(&str, &str)]) -> (String, usize) {
     let bench = Bench::new(config, library);
     bench
@@ -143,7 +143,7 @@ async fn the_report_has_metadata_where_they_are_honoured() {
 async fn failed_scrapes_are_written_to_their_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("failures.log");
-    // No machine is too slow for this timeout; the first slot comes after a quarter of it.
+    // The timeout is generous enough for any machine. The first slot begins after a quarter of it.
     let config = Config {
         scrape_interval: Duration::from_secs(2),
         scrape_timeout: Duration::from_secs(2),

@@ -21,7 +21,7 @@ fn assigned(
     bench
 }
 
-/// Sorted: the order of targets with the same instant is nobody's business.
+/// Sorts the lines, because the order of targets that are due together is unspecified.
 fn sorted(mut lines: Vec<String>) -> Vec<String> {
     lines.sort();
     lines

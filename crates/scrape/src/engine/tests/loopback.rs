@@ -1,5 +1,5 @@
-//! The whole engine over real sockets, with the real client. Only the wall clock is the test's, so that no
-//! scrape is ever late.
+//! Tests the whole engine with the real client over real sockets. The wall clock is mocked, so that no scrape
+//! is late.
 
 use super::*;
 use crate::slots::Solo;
@@ -8,7 +8,7 @@ use crate::testing::Server;
 /// Also the timeout: far more than a scrape takes on any machine.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// A wall clock that goes on when it is told to.
+/// A manually advanced wall clock.
 struct Turned(AtomicI64);
 
 impl Clock for Turned {
@@ -46,7 +46,7 @@ impl Real {
         }
     }
 
-    /// Lets slots pass until `found` finds what it looks for among the batches.
+    /// Advances through slots until `found` returns a value for the batches.
     async fn until<T>(&self, found: impl Fn(&Self, &[Batch]) -> Option<T>) -> T {
         loop {
             let news = self.sink.news();
@@ -55,14 +55,14 @@ impl Real {
                 return found;
             }
             self.clock.0.fetch_add(INTERVAL.as_millis() as i64, Ordering::Relaxed);
-            // Makes the engine look at the clock.
+            // Wake the engine, so that it reads the clock.
             self.engine.set_targets(vec![self.target.clone()]);
-            // A slot that passes while a scrape is under way brings nothing.
+            // A slot that passes during a running scrape produces no batch.
             drop(tokio::time::timeout(Duration::from_millis(50), news).await);
         }
     }
 
-    /// The batches of good scrapes, reports apart, as soon as there are so many.
+    /// Waits for `count` batches other than reports, and returns them.
     async fn batches(&self, count: usize) -> Vec<Batch> {
         let is_report =
             |batch: &Batch| batch.layout.iter().next().is_some_and(|series| series.metric_name() == "up");
@@ -114,7 +114,7 @@ async fn one_series_more_or_less_replaces_one_chunk() {
     })
     .await;
     let job = Real::start(&server);
-    // The third scrape has the marker of the one more, too.
+    // The third scrape also has the staleness marker for the extra series.
     let found = job.batches(4).await;
     let lens: Vec<usize> = found[..4].iter().map(Batch::len).collect();
     assert_eq!(lens, [1500, 1501, 1500, 1]);

@@ -1,4 +1,4 @@
-//! What scrapes lead to: batches, markers, statuses, counters.
+//! Tests the results of scrapes: batches, markers, statuses and counters.
 
 use super::*;
 use crate::target::Health;

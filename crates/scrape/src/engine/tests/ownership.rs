@@ -1,4 +1,4 @@
-//! Targets that come from and go to other nodes.
+//! Tests targets that move between nodes.
 
 use super::*;
 use crate::Handover;
@@ -10,7 +10,7 @@ pub(super) fn assigned(act: impl FnMut(&Request<Incoming>) -> Act + std::marker:
     bench
 }
 
-/// The slot that begins so many seconds after the epoch (and a quarter of an interval).
+/// Returns the slot that begins a quarter of an interval after this many seconds from the epoch.
 pub(super) fn slot(seconds: i64) -> u64 {
     ((EPOCH + seconds * 1000) / 10_000) as u64
 }
@@ -163,7 +163,7 @@ async fn times_never_go_back_behind_those_of_the_node_before() {
     assert_eq!(bench.take(), ["a @22.5 1", "up @22.5 1"]);
 }
 
-/// A target that was scraped at 2.5 s and has left the set at 5 s; what it brought has been looked at.
+/// Returns a job whose target was scraped at 2.5 s and removed at 5 s. Its samples have been consumed.
 async fn left_the_set() -> Bench {
     let bench = assigned(|_| answer("a 1\n"));
     bench.engine.own(key("t"), slot(0), None);
@@ -203,7 +203,7 @@ async fn a_target_that_leaves_the_set_is_continued_by_a_node_that_still_knows_it
     assert_eq!(after.take(), ["b @12.5 2", "a @12.5 stale", "up @12.5 1"]);
 }
 
-/// What the targets of `t` leave after a scrape at 2.5 s.
+/// Returns the released state of `t` after a scrape at 2.5 s.
 async fn left() -> Option<Bytes> {
     let before = assigned(|_| answer("a 1\n"));
     before.engine.own(key("t"), slot(0), None);

@@ -1,4 +1,4 @@
-//! When targets are scraped.
+//! Tests the timing of scrapes.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! Series that come and go.
+//! Tests of added and removed series.
 
 use super::*;
 

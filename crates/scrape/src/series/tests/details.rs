@@ -1,4 +1,4 @@
-//! Native histograms, exemplars and start times on their way from a visitor's calls into batches.
+//! Tests that native histograms, exemplars and start times pass from visitor calls into batches.
 
 use exposition::Visitor;
 use model::{Details, Exemplar, Histogram, ResetHint, Span};
@@ -30,8 +30,8 @@ fn exemplar(trace: &str, timestamp: Option<i64>) -> Exemplar {
 }
 
 impl Target {
-    /// A scrape whose body is told by `tell`, which is given the row of each series of `body` in its order.
-    /// The samples of `body` are not taken.
+    /// Runs a scrape in which `tell` makes the visitor calls. It receives the rows of the series in `body`,
+    /// in order. The samples in `body` are ignored.
     fn tell(&mut self, body: &str, tell: impl FnOnce(&mut Teller<'_, '_>, &[u32])) -> Scraped {
         self.now += 1000;
         let mut session = self.series.begin(self.now, Format::PrometheusText, &mut self.scratch);
@@ -44,7 +44,7 @@ impl Target {
     }
 }
 
-/// Tells an appender what no text of the plain format can say.
+/// Passes data to an appender that the plain text format cannot express.
 struct Teller<'a, 'b>(&'a mut Appender<'b>);
 
 impl Teller<'_, '_> {
@@ -144,7 +144,7 @@ fn details_follow_series_that_are_found_among_others() {
     target.scrape("a 1\nb 1\nd 1\n");
     let scraped = target.tell("c 0\nb 0\nd 0\n", |visit, rows| {
         rows.iter().for_each(|row| visit.sample(*row, 1.0, None));
-        visit.histogram(3 + 1, histogram(9), None); // no such row: beyond all
+        visit.histogram(3 + 1, histogram(9), None); // a row beyond the layout
         for (row, trace) in rows.iter().zip(["c", "b", "d"]) {
             visit.exemplar(*row, exemplar(trace, Some(5)));
             visit.created(*row, 10 + i64::from(*row));

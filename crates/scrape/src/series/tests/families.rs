@@ -1,4 +1,4 @@
-//! What targets say about families: learnt with the series, kept in their chunks, replaced when it changes.
+//! Tests that family metadata is learned with the series, stored in their chunks and replaced on change.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ fn honouring() -> Target {
     Target::new(Rules { honor_metadata: true, ..Rules::default() })
 }
 
-/// What is known of each series: `name: family type unit "help"`, or only the name.
+/// Formats each series as `name: family type "help"`, or only its name if it has no metadata.
 fn told(target: &Target) -> Vec<String> {
     let of = |series: model::SeriesRef<'_>| match series.metadata() {
         None => series.metric_name().to_owned(),
@@ -66,7 +66,7 @@ fn what_changes_replaces_the_chunks_concerned_and_no_series() {
         format!("# HELP a Help a.\n# TYPE a gauge\n{series}# HELP b {help}\n# TYPE b gauge\nb 3\n")
     };
     let first = target.scrape(&body("Old.")).batches.remove(0);
-    // Whether the old text was recognised or read.
+    // Covers both a cached and a parsed old text.
     for (rounds, help) in [(0, "New."), (3, "Newer."), (3, "New.")] {
         (0..rounds).for_each(|_| drop(target.scrape(&body(told(&target)[1000].rsplit('"').nth(1).unwrap()))));
         let scraped = target.scrape(&body(help));
@@ -177,7 +177,7 @@ fn type_labels_follow_the_type_and_a_later_type_changes_no_series() {
         assert_eq!(lines(&target.scrape(body).batches), expected);
     }
     assert_eq!(told(&target), ["a", "b"], "and metadata are another matter");
-    // As in Prometheus, whose cache goes by the series' text.
+    // This matches Prometheus, whose cache is keyed by the series text.
     assert_eq!(lines(&target.scrape("a 1\n# TYPE b gauge\nb 2\n").batches)[1], "b __type__=counter @4000 2");
     let labels = lines(&target.scrape("a 1\n# TYPE b gauge\nb 2\nc 3\n").batches);
     assert_eq!(labels[2], "c __type__=gauge @5000 3", "whatever family the type was for");
@@ -191,10 +191,10 @@ enum Line {
     Series(u8),
 }
 
-/// What is told of a family: its name, its type, its help.
+/// The metadata of a family: its name, type and help.
 type Said = (u8, MetricType, String);
 
-/// What has to be known of the series after a body.
+/// Returns the metadata that each series should have after a body.
 fn expect(known: &BTreeMap<u8, Option<Said>>, body: &[Line]) -> BTreeMap<u8, Option<Said>> {
     let (mut said, mut after): (Option<Said>, BTreeMap<u8, Option<Said>>) = (None, BTreeMap::new());
     let about = |said: Option<Said>, family: u8| {
@@ -234,8 +234,8 @@ fn body() -> impl Strategy<Value = Vec<Line>> {
         (0_u8..12, 0_u8..3).prop_map(|(family, help)| Line::Help(family, help)),
         (0_u8..12, any::<bool>()).prop_map(|(family, counter)| Line::Type(family, counter)),
     ];
-    // Families in order, mostly, each with some lines before its series: much stays recognised from scrape to
-    // scrape.
+    // Families are mostly ordered, with a few lines before their series, so that many runs stay cached
+    // between scrapes.
     let family = (0_u8..12, prop::collection::vec(line, 0..2), 0_u8..4);
     prop::collection::vec(family, 0..9).prop_map(|families| {
         let mut names = std::collections::BTreeSet::new();

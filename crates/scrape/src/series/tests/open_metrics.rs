@@ -1,4 +1,4 @@
-//! Bodies in OpenMetrics: exemplars, start times, units, types that only it has.
+//! Tests of OpenMetrics bodies: exemplars, start times, units and its additional types.
 
 use model::MetricType;
 
@@ -93,7 +93,7 @@ fn type_and_unit_are_labels_if_they_are_wanted() {
     let body =
         "# TYPE c_seconds counter\n# UNIT c_seconds seconds\nc_seconds_total 1\n# TYPE b gauge\nb 2\n# EOF\n";
     for round in 1..4 {
-        // Prometheus' parser gives the unit to all that follows; here it is the family's.
+        // Prometheus' parser applies the unit to all following series. Here it applies only to the family.
         let expected = [
             format!("c_seconds_total __type__=counter __unit__=seconds @{round}000 1"),
             format!("b __type__=gauge @{round}000 2"),

@@ -1,4 +1,4 @@
-//! Random scrapes against a model that does what the rules say in the plainest way: maps instead of layouts.
+//! Compares random scrapes with a simple reference model that uses maps instead of layouts.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::*;
 /// Series names to values; the order is the body's.
 type Body = Vec<(u16, i32)>;
 
-/// What has to come out: samples and markers by name.
+/// The expected samples and markers by name.
 #[derive(Debug, Default, PartialEq)]
 struct Expected {
     samples: BTreeMap<u16, i32>,
@@ -46,7 +46,7 @@ fn got(scraped: &Scraped) -> Expected {
     got
 }
 
-/// The text of a series: three spellings, by turns.
+/// Formats a series in one of three spellings.
 fn line(name: u16, value: i32, spelling: u8) -> String {
     match spelling % 16 {
         0 => format!("s{name}{{}} {value}\n"),
@@ -56,7 +56,7 @@ fn line(name: u16, value: i32, spelling: u8) -> String {
 }
 
 fn body() -> impl Strategy<Value = Body> {
-    // Runs of neighbours in order, shuffled among each other: much stays in place and much doesn't.
+    // Shuffled runs of consecutive series keep some lines in position and move others.
     let run = (0_u16..60, 0_u16..20, any::<i16>()).prop_map(|(start, len, value)| {
         (start..start + len).map(|name| (name, i32::from(value) + i32::from(name))).collect::<Vec<_>>()
     });

@@ -1,4 +1,4 @@
-//! Scrapes that bring the same series again, in whatever form.
+//! Tests of scrapes that return the same series, in any order or spelling.
 
 use super::*;
 use model::stale::NORMAL_NAN_BITS;
@@ -35,7 +35,7 @@ fn another_order_makes_no_new_layout() {
     let first = target.scrape(&body.concat());
     let mut order: Vec<&String> = body.iter().collect();
     for round in 0..5_usize {
-        // Every second one from another place: no line where it is expected.
+        // Reorder the lines, so that none is at its expected position.
         order.rotate_left(7 * round + 1);
         order.reverse();
         let shuffled: String = order.iter().map(|line| line.as_str()).collect();

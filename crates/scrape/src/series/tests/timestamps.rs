@@ -1,4 +1,4 @@
-//! Samples with timestamps of their own.
+//! Tests of samples with explicit timestamps.
 
 use super::*;
 
@@ -55,7 +55,7 @@ fn samples_of_one_series_at_different_times_are_all_kept() {
     let scraped = target.scrape("a 1 100\nb 5\na 2 200\na 3 300\n");
     assert_eq!(scraped.batches.len(), 2);
     assert_eq!(lines(&scraped.batches), ["a @100 1", "b @1000 5", "a @200 2", "a @300 3"]);
-    // Those before the last one are too late the next time.
+    // In the next scrape, timestamps before the last one are out of order.
     let scraped = target.scrape("a 1 250\nb 5\na 4 400\n");
     assert_eq!(lines(&scraped.batches), ["b @2000 5", "a @400 4"]);
     assert_eq!(scraped.counts.out_of_order, 1);

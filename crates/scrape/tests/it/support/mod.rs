@@ -1,4 +1,4 @@
-//! Targets that do harm, and an engine that scrapes one of them beside some that are well.
+//! Misbehaving targets, and an engine that scrapes one of them alongside healthy targets.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -16,14 +16,14 @@ use scrape::{Config, Engine, Health, Metrics, Ownership, Parts, Solo, Status, Sy
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The bound of a body in these tests.
+/// The body size limit in these tests.
 pub const LIMIT: u64 = 2 << 20;
-/// Targets that are well, beside the bad one.
+/// The number of healthy targets.
 const GOOD: usize = 10;
-/// No test waits longer for what it waits for.
+/// The timeout for each wait.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A target that does with each connection what `serve` says. Lives as long as the test's runtime.
+/// Starts a target that handles each connection with `serve`. It runs as long as the test's runtime.
 pub async fn target<F>(serve: impl Fn(TcpStream) -> F + Send + 'static) -> String
 where
     F: Future<Output = Option<()>> + Send + 'static,
@@ -42,14 +42,14 @@ pub const TEXT: &str = "Content-Type: text/plain";
 pub const OPEN_METRICS: &str = "Content-Type: application/openmetrics-text";
 pub const PROTOBUF: &str = "Content-Type: application/vnd.google.protobuf; encoding=delimited";
 
-/// Answers a request with a head without a length, so that the body is what comes until the connection ends.
+/// Writes a response head without a length, so that the body extends until the connection closes.
 async fn answer(stream: &mut TcpStream, headers: &str) -> Option<()> {
     let mut request = [0; 4096];
     stream.read(&mut request).await.ok().filter(|read| *read > 0)?;
     stream.write_all(format!("HTTP/1.1 200 OK\r\n{headers}\r\n\r\n").as_bytes()).await.ok()
 }
 
-/// A target that answers with one body.
+/// Starts a target that responds with a fixed body.
 pub async fn fixed(headers: &'static str, body: impl Into<Vec<u8>>) -> String {
     let body: Arc<Vec<u8>> = Arc::new(body.into());
     target(move |mut stream| {
@@ -85,7 +85,7 @@ pub fn gzip(text: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
-/// Keeps the batches of the target that is looked at.
+/// Collects the batches of the target under test.
 #[derive(Default)]
 pub struct Sink(pub Mutex<Vec<Batch>>);
 
@@ -100,7 +100,7 @@ impl Consume<Samples> for Sink {
     fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
 }
 
-/// An engine with one bad target, which is scraped once, and some good ones, which are all the time.
+/// An engine with one bad target, which is scraped once, and healthy targets, which are scraped continuously.
 pub struct Bench {
     pub engine: Engine,
     pub sink: Arc<Sink>,
@@ -143,8 +143,8 @@ impl Bench {
         };
         let engine = Engine::start(config, parts).unwrap();
         let synced = engine.set_targets((0..GOOD).map(named).chain([bad]).collect());
-        // A first slot that has begun is scraped at once: the bad target need not wait for its next one, an
-        // hour from now.
+        // A first slot in the past triggers an immediate scrape, so the bad target does not wait an hour for
+        // its next slot.
         synced.keys.iter().for_each(|(key, _)| engine.own(*key, 0, None));
         Self { engine, sink, registry }
     }
@@ -157,7 +157,7 @@ impl Bench {
         (all.remove("bad").unwrap(), all)
     }
 
-    /// Waits for something.
+    /// Waits until `condition` holds.
     pub async fn until(
         &self,
         what: &str,
@@ -176,7 +176,7 @@ impl Bench {
         assert!(waited.is_ok(), "in vain for: {what}; the bad target: {:?}", self.statuses().0);
     }
 
-    /// Waits until each good target has had another good scrape, so often.
+    /// Waits until each healthy target has completed another successful scrape, `times` times.
     pub async fn others_go_on(&self, times: usize) {
         for _ in 0..times {
             let (_, mut waiting) = self.statuses();
@@ -185,7 +185,7 @@ impl Bench {
                     let now = &good[who];
                     now.health == Health::Up && now.last_scrape > before.last_scrape
                 };
-                // One after the other: on a busy machine not all may be well at the same time.
+                // Check each target separately, because on a busy machine they may not all be up at once.
                 waiting.retain(|who, before| !has_gone_on(who, before));
                 waiting.is_empty()
             })
