@@ -1,17 +1,17 @@
-//! Small pieces of many files go on together: to hand one on alone costs as much as a hundred lines.
+//! Combines small reads from many files, because forwarding one separately costs as much as a hundred lines.
 
 use model::flow::Consume;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 
-/// A larger piece goes on by itself.
+/// Larger pieces are forwarded separately.
 pub(crate) const SMALL: usize = 32 << 10;
-/// What is gathered before it goes on.
+/// The size in bytes at which a bundle is forwarded.
 const FULL: usize = 128 << 10;
-/// And so many pieces at most: each costs more memory on its way than its lines.
+/// The maximum number of pieces per bundle. Downstream, each piece uses more memory than its lines.
 const PIECES: usize = 128;
 
-/// Lines that wait for those of other files. Its memory is used again.
+/// Lines that are buffered together with those of other files. The buffers are reused.
 #[derive(Default)]
 pub(crate) struct Bundle {
     text: String,
@@ -23,16 +23,16 @@ pub(crate) struct Bundle {
 
 struct Line {
     time: i64,
-    /// Where it begins and ends in the text.
+    /// The start and end of the line in the text.
     from: usize,
     to: usize,
     stream: u32,
 }
 
 impl Bundle {
-    /// Takes the lines of a piece.
+    /// Adds the lines of a piece.
     pub fn add(&mut self, entries: &[Entry<'_>], stream: Labels, receipt: Receipt) {
-        let number = self.streams.len() as u32; // there are fewer than bytes
+        let number = self.streams.len() as u32; // a bundle has few streams
         for entry in entries {
             let from = self.text.len();
             self.text.push_str(entry.line);
@@ -50,7 +50,7 @@ impl Bundle {
         self.text.len() >= FULL || self.receipts.len() >= PIECES
     }
 
-    /// Hands everything on. If a part is lost, all of the pieces come again, with the same times.
+    /// Forwards all lines. If any part is lost, all pieces are read again with the same timestamps.
     pub fn hand_on(&mut self, next: &dyn Consume<Logs>) {
         let receipt = Receipt::by_stream(std::mem::take(&mut self.receipts));
         let entry = |line: &Line| Entry {

@@ -1,4 +1,4 @@
-//! The text of a file, from any place on; unpacked if it is compressed.
+//! Reads the content of a file from any offset, and decompresses it if necessary.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -13,7 +13,7 @@ use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use lzma_rust2::XzReader;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bytes at the beginning that tell files apart.
+/// The number of leading bytes that identify a file.
 pub(crate) const HEAD: usize = 1024;
 /// The length of the longest signature of a compressed file.
 pub(crate) const SIGNATURE: u64 = 6;
@@ -23,20 +23,20 @@ const XZ_MEMORY: u32 = 128 << 10;
 /// How a file is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// As gzip does.
+    /// The gzip format.
     Gzip,
-    /// As zlib does, without gzip's header.
+    /// The zlib format, which has no gzip header.
     Zlib,
-    /// As bzip2 does.
+    /// The bzip2 format.
     Bzip2,
-    /// As zstd does.
+    /// The Zstandard format.
     Zstd,
     /// The xz format.
     Xz,
 }
 
 impl Format {
-    /// By the first bytes of a file. zlib has none that would be sure enough.
+    /// Detects the format from the first bytes of a file. zlib has no reliable signature.
     pub(crate) fn of(start: &[u8]) -> Option<Self> {
         Some(match start {
             [0x1f, 0x8b, 8, ..] => Self::Gzip,
@@ -71,7 +71,7 @@ pub(crate) fn unsupported_format(start: &[u8]) -> Option<&'static str> {
     })
 }
 
-/// What tells a file apart from others: the hash of its first bytes, and how many these are.
+/// The fingerprint of a file: the hash and the length of its first bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Head {
     pub length: usize,
@@ -84,18 +84,18 @@ impl Head {
         Self { length: text.len(), hash: xxh3_64(text) }
     }
 
-    /// Whether a file that begins with `text` can be the one with this head. An empty head says nothing.
+    /// Returns whether a file that starts with `text` matches this head. An empty head matches any file.
     pub fn begins(self, text: &[u8]) -> bool {
         self.length == 0 || text.get(..self.length).is_some_and(|start| xxh3_64(start) == self.hash)
     }
 
-    /// Whether it has all the bytes that it can have.
+    /// Returns whether the head has its maximum length.
     pub fn is_full(self) -> bool {
         self.length == HEAD
     }
 }
 
-/// Bytes that were read. Its memory is kept, and not emptied for the next ones.
+/// A read buffer that is reused without being cleared.
 #[derive(Default)]
 pub(crate) struct Buffer {
     memory: Vec<u8>,
@@ -103,7 +103,7 @@ pub(crate) struct Buffer {
 }
 
 impl Buffer {
-    /// Memory for so many bytes.
+    /// Returns a slice of `length` bytes to read into.
     fn room(&mut self, length: usize) -> &mut [u8] {
         if self.memory.len() < length {
             self.memory.resize(length, 0);
@@ -125,12 +125,12 @@ pub(crate) enum Content {
     Packed(Box<Packed>),
 }
 
-/// Can only be read forwards: what was read and not used yet is kept.
+/// A compressed file. It can only be read forwards, so unconsumed output is buffered.
 pub(crate) struct Packed {
     file: File,
     format: Format,
     unpacked: Box<dyn Read + Send>,
-    /// Where `kept` begins in the unpacked text.
+    /// The offset of `kept` in the decompressed text.
     from: u64,
     kept: Vec<u8>,
 }
@@ -143,7 +143,8 @@ impl Content {
         Ok(Self::Packed(Box::new(Packed { file, format, unpacked, from: 0, kept: Vec::new() })))
     }
 
-    /// Puts up to `want` bytes that begin at `offset` into `buffer`; fewer only where the text ends for now.
+    /// Reads up to `want` bytes at `offset` into `buffer`. It reads fewer only at the current end of the
+    /// content.
     pub fn read(&mut self, offset: u64, want: usize, buffer: &mut Buffer) -> io::Result<()> {
         match self {
             Self::Plain(file) => {
@@ -188,8 +189,8 @@ impl Content {
     }
 }
 
-/// Opens a file so that reading leaves its time of access alone: for one that grows, each read would write to
-/// the file system's journal. Only its owner and root may ask for that (open(2)).
+/// Opens a file without updating its access time, if possible. Otherwise each read of a growing file would
+/// write to the file system's journal. Only the owner and root may use this flag (open(2)).
 fn open(path: &Path) -> io::Result<File> {
     #[cfg(test)]
     crate::races::access();
@@ -200,7 +201,7 @@ fn open(path: &Path) -> io::Result<File> {
     File::open(path)
 }
 
-/// Reads until `room` is full or the file ends; how many bytes.
+/// Reads until `room` is full or the file ends, and returns the number of bytes read.
 pub(crate) fn fill(file: &File, offset: u64, room: &mut [u8]) -> io::Result<usize> {
     #[cfg(test)]
     crate::races::access();

@@ -1,4 +1,4 @@
-//! All files of a component: which are followed, and a round over them.
+//! The set of files that a component tails, and the polling round over them.
 
 use std::hash::BuildHasher as _;
 use std::io;
@@ -20,55 +20,55 @@ use crate::options::Options;
 use crate::positions::Positions;
 use crate::reader::Round;
 
-/// How soon to ask again for room.
+/// The retry interval under backpressure.
 const FULL: Duration = Duration::from_millis(50);
-/// To find and fetch what is new in a file costs as much as a hundred lines. So each file that has grown
-/// keeps the next round off for this long, up to four times the usual pause.
+/// The delay before the next round per file that has grown, up to four times the usual interval. Fetching new
+/// data from a file costs as much as a hundred lines.
 const REST: Duration = Duration::from_millis(10);
-/// How often positions of files are looked for that have gone.
+/// The interval at which the positions of deleted files are removed.
 const CLEAN: Duration = Duration::from_secs(3600);
-/// A file that is no longer wanted is read for so long: its last lines may have come just before, as those of
-/// a container that ended.
+/// How long a removed target is still read. Its last lines may have been written just before, for example by
+/// a container that exited.
 const LEAVING: Duration = Duration::from_secs(2);
 
 /// What to read: a path, and the labels of its lines.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Target {
-    /// Where the file is.
+    /// The path of the file.
     pub path: Arc<str>,
     /// The labels.
     pub labels: Labels,
 }
 
-/// Hears what becomes of the files.
+/// Receives progress notifications for files.
 pub trait Observer {
-    /// Lines of a path were handed on; `read` and `size` are bytes.
+    /// Called after lines of a path were forwarded. `read` and `size` are in bytes.
     fn read(&mut self, path: &Arc<str>, lines: u64, read: u64, size: u64);
 
-    /// A path is not followed any more.
+    /// Called when a path is no longer tailed.
     fn left(&mut self, path: &str);
 }
 
-/// How a file is doing.
+/// The state of a tailed file.
 #[derive(Clone, Debug)]
 pub struct FileState<'a> {
-    /// Where it is.
+    /// The path of the file.
     pub path: &'a str,
     /// The labels of its lines.
     pub labels: &'a Labels,
-    /// Up to where it is read; none if it is not.
+    /// The read offset, or `None` if the file is not being read.
     pub offset: Option<u64>,
-    /// Why not.
+    /// The reason why the file is not being read.
     pub trouble: Option<&'a Trouble>,
     /// Why its lines may not be what its author intended.
     pub text_problem: Option<TextProblem>,
 }
 
-/// Somebody whose target is no longer wanted.
+/// The follower of a removed target.
 struct Leaving {
     follower: Box<Follower>,
     until: Instant,
-    /// It has read for the last time.
+    /// Whether it has done its last read.
     is_finished: bool,
 }
 
@@ -79,8 +79,7 @@ pub struct Files {
     /// By path and labels.
     followers: HashTable<Box<Follower>>,
     hasher: DefaultHashBuilder,
-    /// Those that are no longer wanted, and until when they are read. A path that is rotated leads nowhere
-    /// for a moment.
+    /// Removed targets that are still read until a deadline. A path is briefly missing during a rotation.
     leaving: HashMap<Target, Leaving>,
     buffer: Buffer,
     bundle: Bundle,
@@ -90,10 +89,10 @@ pub struct Files {
 }
 
 impl Files {
-    /// Goes on where the positions in `folder` say.
+    /// Resumes from the positions stored in `folder`.
     ///
     /// # Errors
-    /// They can't be read.
+    /// Fails if the positions cannot be read.
     pub fn open(folder: &Path, options: Options) -> io::Result<Self> {
         let now = Instant::now();
         Ok(Self {
@@ -110,18 +109,18 @@ impl Files {
         })
     }
 
-    /// The positions, of which none need be of files.
+    /// Returns the position store, whose entries need not refer to files.
     #[must_use]
     pub fn positions(&self) -> &Positions {
         &self.known.positions
     }
 
-    /// Reads in another way from now on. Files that are open stay as they are if they can.
+    /// Changes the options. Open files are kept unless the format or the encoding changes.
     pub fn set_options(&mut self, options: Options, now: Instant) {
         let is_same = options.format == self.options.format && options.encoding == self.options.encoding;
         self.options = Options { began: self.options.began, ..options };
         if !is_same {
-            // Those that are leaving end as they began.
+            // Removed targets finish with their old options.
             let leaving = std::mem::take(&mut self.leaving);
             let targets: Vec<Target> = self.followers.drain().map(|follower| target(&follower)).collect();
             self.follow(targets, now);
@@ -129,15 +128,15 @@ impl Files {
         }
     }
 
-    /// Follows these and no others.
+    /// Replaces the set of targets.
     pub fn follow(&mut self, targets: impl IntoIterator<Item = Target>, now: Instant) {
         self.follow_each(now, |want| {
             targets.into_iter().for_each(|target| want(&target.path, &target.labels))
         });
     }
 
-    /// Follows the paths that `tell` names, each with its labels, and no others. They need not be in memory
-    /// all at once.
+    /// Replaces the set of targets with the paths and labels that `tell` yields, so that they need not all be
+    /// in memory at once.
     pub fn follow_each(&mut self, now: Instant, tell: impl FnOnce(&mut dyn FnMut(&str, &Labels))) {
         self.followers.iter_mut().for_each(|follower| follower.is_wanted = false);
         let mut last = None;
@@ -148,7 +147,7 @@ impl Files {
         }
     }
 
-    /// `last`: the labels of the path before, which are mostly the same.
+    /// Adds or keeps a target. `last` caches the labels of the previous path, which are usually the same.
     fn want(&mut self, path: &str, labels: &Labels, last: &mut Option<Arc<Kind>>, now: Instant) {
         let Self { followers, leaving, hasher, options, .. } = self;
         let entry = followers.entry(
@@ -171,7 +170,7 @@ impl Files {
         *last = Some(follower.kind.clone());
     }
 
-    /// Looks at the files whose time has come, and hands on what is new in them. Says when to come again.
+    /// Polls the files that are due and forwards their new lines. Returns the delay until the next round.
     pub fn round(&mut self, now: Instant, next: &dyn Consume<Logs>, observer: &mut dyn Observer) -> Duration {
         let Self { known, options, followers, leaving, buffer, bundle, .. } = self;
         let time = nanoseconds(SystemTime::now());
@@ -218,7 +217,8 @@ impl Files {
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {
         self.note();
         let mut left = HashSet::new();
-        // What is not safe yet would be read again by whoever follows the path next.
+        // Keep followers with unacknowledged lines, which the next follower of the path would otherwise read
+        // again.
         self.leaving.retain(|target, Leaving { follower, until, is_finished }| {
             *is_finished |= *until <= now && !follower.has_more;
             let stays = !*is_finished || !follower.is_settled();
@@ -243,7 +243,7 @@ impl Files {
         }
     }
 
-    /// Notes what has become safe.
+    /// Updates the positions for acknowledged lines.
     fn note(&mut self) {
         let leaving = self.leaving.values_mut().map(|leaving| &mut leaving.follower);
         let readers = self.followers.iter_mut().chain(leaving).flat_map(|follower| &mut follower.readers);
@@ -252,7 +252,7 @@ impl Files {
         }
     }
 
-    /// Notes what is safe by now; whether that is everything.
+    /// Saves the positions of acknowledged lines. Returns whether all lines are acknowledged.
     pub fn settle(&mut self) -> bool {
         self.note();
         self.unsaved = self.known.positions.save().err();
@@ -260,7 +260,7 @@ impl Files {
         self.followers.iter().chain(leaving).all(|follower| follower.is_settled())
     }
 
-    /// How the files are doing.
+    /// Returns the state of each file.
     pub fn states(&self) -> impl Iterator<Item = FileState<'_>> {
         self.followers.iter().map(|follower| FileState {
             path: &follower.path,
@@ -277,14 +277,14 @@ impl Files {
         self.unsaved.as_ref()
     }
 
-    /// How many parts of lines came that were too long, since the last time.
+    /// Returns the number of parts of overlong lines since the last call.
     pub fn take_cut(&mut self) -> u64 {
         std::mem::take(&mut self.cut)
     }
 }
 
-/// Those whose time has come, the shorter paths first if one is new: `app.log` knows `app.log.1` as its copy,
-/// which by itself would seem to be a new file.
+/// Returns the followers that are due, with shorter paths first if any is new. `app.log` recognizes
+/// `app.log.1` as its copy, which would otherwise look like a new file.
 fn due(followers: &mut HashTable<Box<Follower>>, now: Instant) -> impl Iterator<Item = &mut Box<Follower>> {
     let mut due: Vec<_> =
         followers.iter_mut().filter(|follower| follower.has_more || follower.next_look <= now).collect();

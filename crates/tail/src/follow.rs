@@ -1,5 +1,5 @@
-//! A path that is followed, whatever file it leads to. Files that it led to before are read to their end
-//! first, and so is what came and went between two looks.
+//! Follows a path across rotations. Earlier files of the path are read to their end first, including files
+//! that were created and rotated between two polls.
 
 use std::collections::VecDeque;
 use std::fs::{self, Metadata};
@@ -21,12 +21,13 @@ use crate::options::{Options, Start};
 use crate::reader::{Reader, Round, open_files};
 use crate::recovery::{Opened, Recovered, recover};
 
-/// Writers that keep a file open write to it for a while after it was renamed.
+/// How long a renamed file is still read, because writers may keep it open.
 const LATE: Duration = Duration::from_secs(10);
-/// A file that was quiet for a minute is looked at once a second, as 60 s / 64 is nearly one.
+/// The poll interval is the idle time divided by this, so a file that was idle for a minute is polled about
+/// once a second.
 const QUIET: u32 = 64;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// Where the last line begins is looked for in so many bytes.
+/// The number of trailing bytes that are searched for the start of the last line.
 const LAST: u64 = 64 << 10;
 /// After this many polls in a row were interrupted by a rotation, the next one uses what it finds. Otherwise
 /// a directory that never stops changing would block the log.
@@ -35,16 +36,16 @@ const MAX_INTERRUPTED: u8 = 8;
 /// The labels of a target, which the files of a pattern share.
 pub(crate) struct Kind {
     pub labels: Labels,
-    /// The same as text, for the positions.
+    /// The labels as text, for the position store.
     pub about: Box<str>,
 }
 
-/// What a path leads to, if it is not to be read.
+/// A file at the path that is not being read.
 struct Refused {
     inode: u64,
     size: u64,
     trouble: Option<Trouble>,
-    /// It is packed, and was read as far as that can be done.
+    /// Whether the file is compressed and was read as far as possible.
     is_read: bool,
 }
 
@@ -54,11 +55,11 @@ impl Refused {
     }
 }
 
-/// A path and the labels of its lines. There may be ten thousands: what is rare stands in a box.
+/// A path and the labels of its lines. There can be tens of thousands, so rarely used fields are boxed.
 pub(crate) struct Follower {
     pub path: Arc<str>,
     pub kind: Arc<Kind>,
-    /// From the oldest file to the one that the path leads to.
+    /// The readers, from the oldest file to the current one.
     pub readers: VecDeque<Reader>,
     pub trouble: Option<Box<Trouble>>,
     /// Why the lines of the current file may not be what its author intended.
@@ -71,9 +72,9 @@ pub(crate) struct Follower {
     /// When the file was last seen to grow.
     active: Instant,
     pub next_look: Instant,
-    /// There was more to read than there was time or room.
+    /// Whether unread data remains because of the time limit or backpressure.
     pub has_more: bool,
-    /// It was among the targets when they were last told.
+    /// Whether the path was in the last target update.
     pub is_wanted: bool,
 }
 
@@ -82,7 +83,7 @@ pub(crate) struct Follower {
 pub struct Trouble {
     /// The cause, with a remedy where there is one.
     pub text: String,
-    /// Somebody has to do something. Otherwise it may well be meant so.
+    /// Whether the user must act. Otherwise the condition may be intended.
     pub is_fault: bool,
 }
 
@@ -110,17 +111,17 @@ impl Follower {
         }
     }
 
-    /// Whether everything that was handed on is safe.
+    /// Returns whether all forwarded lines are acknowledged.
     pub fn is_settled(&self) -> bool {
         self.readers.iter().all(|reader| reader.is_settled())
     }
 
-    /// Looks again at a file that somebody else may have read until now.
+    /// Re-examines a skipped file, because another follower may have released it.
     pub fn reconsider(&mut self) {
         self.refused.take_if(|refused| !refused.is_read);
     }
 
-    /// Sees what the path leads to now.
+    /// Polls the path.
     pub fn look(&mut self, known: &mut Known, options: &Options, now: Instant) {
         let met = match fs::metadata(&*self.path) {
             Ok(found) if found.is_file() => match self.meet(&found, known, options, now) {
@@ -173,7 +174,7 @@ impl Follower {
         Ok(recovered)
     }
 
-    /// The path no longer leads to what it led to.
+    /// Records that the path no longer refers to the previous file.
     fn leave(&mut self, now: Instant) {
         self.refused = None;
         if let Some(last) = self.readers.back_mut() {
@@ -257,7 +258,7 @@ impl Follower {
         Ok(())
     }
 
-    /// The path leads to another file than before.
+    /// Handles a path that refers to a different file than before.
     fn replaced(
         &mut self,
         found: &Metadata,
@@ -290,8 +291,8 @@ impl Follower {
         self.begin(found, known, options, now)
     }
 
-    /// Opens what the path leads to. If that is a file which nobody knows, what the path led to while nobody
-    /// looked comes first.
+    /// Opens the file at the path. If it is unknown, the files that were rotated away unobserved are read
+    /// first.
     fn begin(
         &mut self,
         found: &Metadata,
@@ -324,13 +325,13 @@ impl Follower {
         let is_unknown = matches!(position, Found::Nothing);
         if self.readers.is_empty() {
             let unfinished = known.unfinished(&self.kind.about, &path);
-            // The last file that was known may be finished, and another one have come and gone since.
+            // The last known file may be finished, and another one may have been created and rotated since.
             let is_another = is_unknown && !known.marks(&self.kind.about, &path).is_empty();
             if is_another || !unfinished.is_empty() {
                 self.catch_up(unfinished, found, known, options, now)?;
             }
         }
-        // A copy is made before its file is emptied. Whoever reads that claims the copy then.
+        // A copy appears before its original is truncated. The original's follower then claims the copy.
         if is_unknown
             && is_fresh(found)
             && current.may_be_copy(known, &self.kind.about, &path)
@@ -365,7 +366,7 @@ impl Follower {
                 self.read_new(content, id, mark, known, options);
             }
         }
-        // A packed file is not unpacked again while it has this size.
+        // A compressed file is not decompressed again while it has this size.
         if let Some(reader) = self
             .readers
             .back_mut()
@@ -383,12 +384,12 @@ impl Follower {
 
     fn take_up(&mut self, content: Content, mut hold: Hold, mark: Mark, options: &Options) {
         if hold.path == self.path {
-            hold.path = self.path.clone(); // one text for both
+            hold.path = self.path.clone(); // share the allocation
         }
         self.readers.push_back(Reader::new(content, hold, mark, options.encoding));
     }
 
-    /// Reads a file that nobody knows.
+    /// Starts reading a file that has no stored position.
     fn read_new(
         &mut self,
         mut content: Content,
@@ -403,7 +404,7 @@ impl Follower {
         self.take_up(content, hold, mark, options);
     }
 
-    /// Where to begin with a file that nobody knows.
+    /// Returns the start offset for a file that has no stored position.
     fn start(&self, found: &Metadata, options: &Options) -> Start {
         // A file that is younger than the component has no old lines.
         let is_new = found.created().is_ok_and(|created| created >= options.began);
@@ -419,8 +420,8 @@ impl Follower {
         }
     }
 
-    /// Finds the files that the path led to before: those that were not read to their end, and those that
-    /// came and went since. `found` describes the current file.
+    /// Finds the earlier files of the path: those that were not read to their end, and those that were
+    /// created and rotated since. `found` describes the current file.
     fn catch_up(
         &mut self,
         unfinished: Vec<(Hold, Mark)>,
@@ -462,8 +463,8 @@ impl Follower {
         }
     }
 
-    /// The file was emptied under its writer, perhaps after it was copied: then the rest is in the copy.
-    /// If that happened several times since the last poll, the later copies are read too.
+    /// Handles a truncated file. If it was copied first, the unread lines are in the copy. If that happened
+    /// several times since the last poll, the later copies are read too.
     fn truncated(
         &mut self,
         found: &Metadata,
@@ -504,8 +505,8 @@ impl Follower {
         Ok(())
     }
 
-    /// Reads what there is, the oldest file first.
-    /// `is_last`: there will be no other time, so that a file which is deleted ends here.
+    /// Reads the available lines, oldest file first. `is_last` marks the final read, which ends a deleted
+    /// file.
     pub fn read(
         &mut self,
         known: &mut Known,
@@ -515,7 +516,7 @@ impl Follower {
         round: &mut Round<'_>,
     ) {
         let is_packed = options.format.is_some();
-        // As long as nothing has come after a file that was renamed, it may still be written.
+        // A renamed file may still be written until a newer file exists.
         let is_over = |reader: &Reader, has_next: bool| {
             let is_late = is_last || reader.left.is_some_and(|left| left + LATE <= now);
             is_packed || (is_late && (reader.is_deleted() || (has_next && !is_last)))
@@ -534,7 +535,8 @@ impl Follower {
                 if !is_packed {
                     return;
                 }
-                // What is broken stays so until the file changes. It ends here, once its lines are safe.
+                // A corrupt archive is skipped until it changes. It is finished once its lines are
+                // acknowledged.
                 self.refused = Some(Refused::of(reader, Some(trouble)));
                 reader.at_end = true;
             }
@@ -586,12 +588,12 @@ fn modified(found: &Metadata) -> i64 {
     found.modified().map_or(0, nanoseconds)
 }
 
-/// Whether a file was made a moment ago.
+/// Returns whether a file was created recently.
 fn is_fresh(found: &Metadata) -> bool {
     found.created().is_ok_and(|created| created.elapsed().is_ok_and(|age| age < LATE))
 }
 
-/// Where the last line of a file begins.
+/// Returns the offset at which the last line of a file starts.
 fn last_line(content: &mut Content, size: u64, head: &[u8], options: &Options) -> io::Result<u64> {
     let from = size.saturating_sub(LAST) & !1;
     let mut last = Buffer::default();

@@ -1,4 +1,5 @@
-//! What a log file was before: files beside it with its name and a number or a date in it, compressed or not.
+//! Finds the rotated files of a log: files in the same directory, compressed or not, whose names add a number
+//! or a date to the log's name.
 
 use std::collections::HashSet;
 use std::fs;
@@ -11,12 +12,12 @@ use crate::follow::nanoseconds;
 use crate::identity::{Match, compare};
 use crate::mark::Mark;
 
-/// What packers add to a file's name.
+/// The extensions of compressed files.
 const PACKED: [&str; 5] = [".gz", ".bz2", ".zst", ".xz", ".z"];
 /// The minimum number of digits of a date in a file name.
 const DATE: usize = 6;
 
-/// Which file it is, on this machine and until it is mounted again.
+/// The identity of a file. It is valid on this machine until the file system is remounted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Id {
     pub device: u64,
@@ -29,12 +30,12 @@ impl Id {
     }
 }
 
-/// Where a path leads to: what a log file was before lies there, and not beside a link.
+/// Resolves symbolic links, because rotated files are next to the real file and not next to the link.
 pub(crate) fn home(path: &Path) -> PathBuf {
     fs::canonicalize(path).unwrap_or_else(|_| path.to_owned())
 }
 
-/// A file beside a log file that seems to be an older part of it.
+/// A file that appears to be a rotated part of a log.
 pub(crate) struct Generation {
     pub path: PathBuf,
     pub id: Id,
@@ -45,16 +46,16 @@ pub(crate) struct Generation {
     /// Its name is the log's name with a counter or a date appended, which separate logs rarely have.
     pub has_rotated_name: bool,
     pub format: Option<Format>,
-    /// Its first bytes, unpacked.
+    /// Its first bytes, decompressed.
     pub head: Vec<u8>,
-    /// Its name without what packers add, and with `#` for each number.
+    /// Its name without the compression extension, and with `#` for each number.
     pub scheme: String,
     /// Derived from the number in its name; higher for newer files.
     rank: i128,
 }
 
 impl Generation {
-    /// Whether it is the file with this mark, or a copy of it. Of an empty file nothing is known.
+    /// Returns whether this is the file with this mark, or a copy of it. An empty file never matches.
     pub fn is(&self, mark: &Mark) -> bool {
         self.compare(mark) == Match::Same
     }
@@ -140,7 +141,7 @@ fn sort(files: &mut [Generation]) {
     });
 }
 
-/// The file with this mark, whatever its name is: the end of a link may lead from one log to the next.
+/// Finds the file with this mark under any name, because a symbolic link may switch from one log to the next.
 pub(crate) fn with(path: &Path, mark: &Mark) -> Option<Generation> {
     let log = home(path);
     let entries = entries(&log, &|name, other| name != other);
@@ -161,7 +162,8 @@ pub(crate) fn has_compressed_name(name: &str) -> bool {
     unpacked(name) != name
 }
 
-/// Of files with the same time: numbers grow with age, dates don't.
+/// Ranks files with the same time, higher for newer files. Counters increase with age, whereas dates
+/// decrease.
 fn age(path: &Path) -> i128 {
     let name = path.file_name().and_then(|name| name.to_str()).map(unpacked).unwrap_or_default();
     let digits: String = name.chars().filter(char::is_ascii_digit).collect();
@@ -226,7 +228,7 @@ fn scheme(name: &str) -> String {
     scheme
 }
 
-/// Of which log files a file with this path can be an older part.
+/// Returns the logs of which this path could be a rotated file.
 pub(crate) fn origins(path: &Path) -> Vec<String> {
     let Some(name) = path.file_name().and_then(|name| name.to_str()) else { return Vec::new() };
     let without_number = |text: &str| {

@@ -1,5 +1,5 @@
-//! Files by pattern, as Alloy finds them with Go's doublestar: `*`, `?`, `[a-z]`, `{a,b}`, and `**` for any
-//! folders (<https://github.com/bmatcuk/doublestar#patterns>).
+//! Finds files by pattern, compatible with Alloy's use of Go's doublestar: `*`, `?`, `[a-z]`, `{a,b}`, and
+//! `**` for any number of directories (<https://github.com/bmatcuk/doublestar#patterns>).
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use globset::{GlobBuilder, GlobMatcher};
 
-/// Combinations that braces may stand for.
+/// The maximum number of patterns that braces may expand to.
 const MAX_PATTERNS: usize = 10_000;
-/// Files that may be found, and trouble that is told.
+/// The maximum numbers of matched files and of reported errors.
 const MAX_FILES: usize = 1_000_000;
 const MAX_TROUBLE: usize = 10;
 
@@ -20,7 +20,7 @@ const MAX_TROUBLE: usize = 10;
 #[derive(Debug)]
 struct Glob(Vec<Vec<Part>>);
 
-/// What a pattern says of a folder or file.
+/// One path component of a pattern.
 #[derive(Debug)]
 enum Part {
     Name(String),
@@ -29,7 +29,7 @@ enum Part {
     Deep,
 }
 
-/// Files that are wanted.
+/// A file search with its filters.
 #[derive(Debug)]
 pub struct Search {
     pattern: Glob,
@@ -38,17 +38,17 @@ pub struct Search {
 }
 
 impl Search {
-    /// Files by pattern, without those that `except` means or that have not changed for `max_age`. An empty
-    /// pattern and an age of nothing leave none out.
+    /// Creates a search for `pattern` that excludes files that match `except` or were not modified within
+    /// `max_age`. An empty `except` and a zero `max_age` exclude nothing.
     ///
     /// # Errors
-    /// One of them is no pattern.
+    /// Fails if a pattern is invalid.
     pub fn new(pattern: &str, except: &str, max_age: Duration) -> Result<Self, String> {
         let except = (!except.is_empty()).then(|| Glob::new(except)).transpose()?;
         Ok(Self { pattern: Glob::new(pattern)?, except, max_age })
     }
 
-    /// Finds them.
+    /// Returns the matching files.
     #[must_use]
     pub fn find(&self) -> Matches {
         let mut files = BTreeSet::new();
@@ -56,7 +56,8 @@ impl Search {
         Matches { files, trouble }
     }
 
-    /// Shows them one by one, some perhaps twice. What could not be read: the path and the cause.
+    /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
+    /// cause.
     pub fn each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<String> {
         let mut walk = Walk { search: self, visit, found: 0, trouble: Vec::new() };
         for parts in &self.pattern.0 {
@@ -66,17 +67,17 @@ impl Search {
     }
 }
 
-/// What was found.
+/// The result of a search.
 #[derive(Debug, Default)]
 pub struct Matches {
     /// Regular files.
     pub files: BTreeSet<PathBuf>,
-    /// What could not be read: the path and the cause.
+    /// The read errors, each with its path and cause.
     pub trouble: Vec<String>,
 }
 
 impl Glob {
-    /// Reads a pattern. A relative one begins where the process works.
+    /// Parses a pattern. A relative pattern starts at the working directory.
     fn new(pattern: &str) -> Result<Self, String> {
         let wrong = |error: &str| format!("pattern {pattern:?}: {error}");
         let mut patterns = Vec::new();
@@ -85,18 +86,19 @@ impl Glob {
         parts.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Whether a path is meant.
+    /// Returns whether a path matches.
     fn matches(&self, path: &Path) -> bool {
         let names: Vec<&str> = path.iter().skip(1).filter_map(|name| name.to_str()).collect();
         self.0.iter().any(|parts| fits(parts, &names))
     }
 }
 
-/// From the root on. `..` takes back the part before it, as in Go's `filepath.Abs`.
+/// Splits a pattern into components from the root. `..` removes the previous component, as in Go's
+/// `filepath.Abs`.
 fn parts(pattern: &str) -> Result<Vec<Part>, String> {
     let mut parts = Vec::new();
     if Path::new(pattern).is_relative() {
-        // Whatever the folders there are called, they are no patterns.
+        // The names in the working directory's path are literal, even if they contain pattern characters.
         let here = std::env::current_dir().map_err(|error| error.to_string())?;
         parts.extend(here.iter().skip(1).map(|name| Part::Name(name.to_string_lossy().into_owned())));
     }
@@ -142,7 +144,7 @@ fn fits(parts: &[Part], names: &[&str]) -> bool {
     }
 }
 
-/// All patterns that one with braces stands for.
+/// Expands the braces of a pattern.
 fn expand(pattern: &str, out: &mut Vec<String>) -> Result<(), &'static str> {
     let Some((before, choices, after)) = braces(pattern)? else {
         out.push(pattern.to_owned());
@@ -151,7 +153,7 @@ fn expand(pattern: &str, out: &mut Vec<String>) -> Result<(), &'static str> {
     choices.into_iter().try_for_each(|choice| expand(&format!("{before}{choice}{after}"), out))
 }
 
-/// The first braces of a pattern: what is before, their parts, and what is behind.
+/// Splits a pattern at its first braces into the prefix, the alternatives and the suffix.
 #[expect(clippy::type_complexity, reason = "used once")]
 fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str> {
     let (mut open, mut depth, mut from) = (None, 0, 0);
@@ -184,7 +186,7 @@ fn braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'static str
     if depth == 0 { Ok(None) } else { Err("a { has no }") }
 }
 
-/// A search under way.
+/// A running search.
 struct Walk<'a> {
     search: &'a Search,
     visit: &'a mut dyn FnMut(&Path),
@@ -193,7 +195,8 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// `above`: the folders that lead here by `**`, so that links that lead in a circle end.
+    /// Matches `parts` under `folder`. `above` lists the directories entered through `**`, to detect symbolic
+    /// link cycles.
     fn walk(&mut self, folder: &Path, parts: &[Part], above: &mut Vec<(u64, u64)>) {
         let Some((part, rest)) = parts.split_first() else { return };
         match part {
@@ -226,7 +229,7 @@ impl Walk<'_> {
         }
     }
 
-    /// `is_file`: its folder says so, which saves asking for each.
+    /// Continues the search at `path`. `is_file` comes from the directory entry, which saves a `stat` call.
     fn enter(&mut self, path: &Path, is_file: bool, rest: &[Part], above: &mut Vec<(u64, u64)>) {
         if !rest.is_empty() {
             return self.walk(path, rest, above);
@@ -236,7 +239,7 @@ impl Walk<'_> {
             return;
         }
         if !is_file || !max_age.is_zero() {
-            // Without a time, it is as good as new.
+            // A file without a modification time counts as new.
             let age = |found: &fs::Metadata| found.modified().ok()?.elapsed().ok();
             match fs::metadata(path) {
                 Ok(found) if found.is_file() && (max_age.is_zero() || age(&found) <= Some(*max_age)) => {}
@@ -248,7 +251,7 @@ impl Walk<'_> {
         (self.visit)(path);
     }
 
-    /// Shows the names in a folder, each with whether it is that of a regular file and no link.
+    /// Visits the names in a directory, each with whether it is a regular file and not a link.
     fn entries(&mut self, folder: &Path, visit: &mut dyn FnMut(&mut Self, &str, bool)) {
         let entries = match fs::read_dir(folder) {
             Ok(entries) => entries,

@@ -1,4 +1,4 @@
-//! Which files have been read, and up to where: the positions of a component, found by inode and by path.
+//! The file positions of a component, indexed by inode and by path.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,28 +15,29 @@ use crate::mark::Mark;
 use crate::positions::{Entry, Positions};
 use crate::slots::{Slot, Slots};
 
-/// A position outlives its file for so long: volumes come back, and rotated files are compressed late.
+/// How long a position is kept after its file disappears. Volumes can return, and rotated files may be
+/// compressed late.
 const KEPT: Duration = Duration::from_secs(24 * 3600);
 
-/// Files that were read, of one component.
+/// The files that a component has read.
 pub(crate) struct Known {
     pub positions: Positions,
     records: Slots<Record>,
     /// By labels and inode, and by labels and path.
     index: BTreeSet<(u64, Slot)>,
-    /// Since when a path leads to nothing or to something else.
+    /// When each position's path stopped referring to its file.
     gone: HashMap<Slot, Instant>,
 }
 
-/// Path and labels are in the positions.
+/// The in-memory state of a position. Its path and labels are in the position store.
 struct Record {
     inode: u64,
-    /// None after a start: devices can have other numbers then.
+    /// `None` after a restart, because device numbers can change.
     device: Option<u64>,
     reader: Weak<()>,
 }
 
-/// Held by whoever reads a file.
+/// A reader's exclusive claim on a position.
 pub(crate) struct Hold {
     pub slot: Slot,
     /// The path under which it was first read.
@@ -44,9 +45,9 @@ pub(crate) struct Hold {
     _reader: Arc<()>,
 }
 
-/// What is known of a file.
+/// The result of a position lookup.
 pub(crate) enum Found {
-    /// Somebody reads it.
+    /// Another reader holds the position.
     Taken,
     Idle(Hold, Mark),
     Nothing,
@@ -94,14 +95,14 @@ impl Known {
         self.records.insert(slot, Record { inode, device, reader: Weak::new() });
     }
 
-    /// Begins to read a file that is new.
+    /// Adds a position for a new file, and claims it.
     pub fn add(&mut self, path: &str, labels: &str, mark: &Mark, id: Id) -> Hold {
         let slot = self.positions.add(&format!("{path}\n{labels}"), &mark.text());
         self.enter(slot, mark.inode, Some(id.device));
         self.hold(slot)
     }
 
-    /// Its text is in another file now.
+    /// Records that a position's content is now in another file.
     pub fn moved(&mut self, slot: Slot, labels: &str, id: Id) {
         let Some(record) = self.records.get_mut(slot) else { return };
         self.index.remove(&(key(labels, record.inode), slot));
@@ -149,8 +150,8 @@ impl Known {
             self.slots(key(labels, id.inode)).filter(|slot| self.can_be(*slot, path, id)).collect();
         slots.sort_by_key(|slot| self.path(*slot) != path);
         for slot in slots {
-            // An inode that somebody holds open is surely his; another one may be used again, and an empty
-            // file does not tell.
+            // An inode that a reader holds open cannot have been reused. Any other inode can, and an empty
+            // file gives no evidence.
             let Some(mark) = self.mark(slot) else { continue };
             let is_it = if mark.head.length == 0 { self.is_taken(slot) } else { is_match(&mark)? };
             if !is_it {
@@ -167,16 +168,15 @@ impl Known {
         Ok(Found::Nothing)
     }
 
-    /// Whether a record with this inode can be of this file. If its device is not known, and its own path
-    /// still leads to that inode, it is of the file there.
+    /// Returns whether a record with this inode can belong to this file. If its device is unknown and its own
+    /// path still refers to that inode, it belongs to the file at that path.
     fn can_be(&self, slot: Slot, path: &str, id: Id) -> bool {
         let Some(record) = self.records.get(slot) else { return false };
         let own = self.path(slot);
         record.device.map_or_else(|| own == path || !leads_to(own, id.inode), |device| device == id.device)
     }
 
-    /// Files that were read under a path and not to their end, if nobody reads them now: from the oldest to
-    /// the newest.
+    /// Claims the unfinished files of a path that no reader holds, oldest first.
     pub fn unfinished(&mut self, labels: &str, path: &str) -> Vec<(Hold, Mark)> {
         let mut unfinished = Vec::new();
         for slot in self.slots(key(labels, path)) {
@@ -197,7 +197,7 @@ impl Known {
         self.slots(key(labels, path)).filter_map(stored).collect()
     }
 
-    /// What is known of the files that were read under this path.
+    /// Returns the marks of the files that were read under this path.
     pub fn marks(&self, labels: &str, path: &str) -> Vec<Mark> {
         self.slots(key(labels, path)).filter_map(|slot| self.mark(slot)).collect()
     }
@@ -211,7 +211,7 @@ impl Known {
         self.positions.remove(slot);
     }
 
-    /// Forgets files that have been gone for long.
+    /// Removes the positions of files that disappeared long ago.
     pub fn clean(&mut self, now: Instant) {
         let mut gone = HashMap::new();
         for (slot, record) in self.records.iter() {

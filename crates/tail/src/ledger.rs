@@ -1,5 +1,5 @@
-//! What was handed on and is not safe yet. The position of a source is the end of the longest beginning that
-//! is safe.
+//! Tracks forwarded data until it is acknowledged. The position of a source is the end of its longest
+//! acknowledged prefix.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,30 +7,30 @@ use std::sync::Arc;
 use model::{Receipt, Throttle};
 use parking_lot::Mutex;
 
-/// Tickets of a source, in order. `P` is a position.
+/// The outstanding tickets of a source, in order. `P` is the position type.
 pub struct Ledger<P>(Arc<Mutex<Inner<P>>>);
 
 struct Inner<P> {
     safe: P,
-    /// Where each part ends, and whether it is safe.
+    /// The end of each outstanding part, and whether it is acknowledged.
     open: VecDeque<(P, bool)>,
-    /// The number of the first open one.
+    /// The number of the first outstanding part.
     first: u64,
-    /// A part was lost: what is open has to be handed on again.
+    /// Whether a part was lost, so that all outstanding parts must be forwarded again.
     is_lost: bool,
     throttle: Throttle,
 }
 
 impl<P: Clone + Send + 'static> Ledger<P> {
-    /// Everything before `safe` is safe.
+    /// Creates a ledger in which everything before `safe` is acknowledged.
     pub fn new(safe: P) -> Self {
-        // Ten thousand files may have one part each.
+        // Keep the allocation small, because thousands of files may have one part each.
         let open = VecDeque::with_capacity(1);
         let throttle = Throttle::default();
         Self(Arc::new(Mutex::new(Inner { safe, open, first: 0, is_lost: false, throttle })))
     }
 
-    /// A receipt for what is handed on next, which ends at `end`.
+    /// Returns a receipt for the next part, which ends at `end`.
     pub fn receipt(&self, end: P) -> Receipt {
         let ticket = self.ticket(end);
         Receipt::new(move |is_safe| ticket.settle(is_safe)).throttled_by(&self.0.lock().throttle)
@@ -54,23 +54,23 @@ impl<P: Clone + Send + 'static> Ledger<P> {
         Ticket { ledger: self.0.clone(), number }
     }
 
-    /// Up to where everything is safe.
+    /// Returns the position up to which everything is acknowledged.
     pub fn safe(&self) -> P {
         self.0.lock().safe.clone()
     }
 
-    /// Up to where it was handed on.
+    /// Returns the position up to which data was forwarded.
     pub fn end(&self) -> P {
         let inner = self.0.lock();
         inner.open.back().map_or(&inner.safe, |(end, _)| end).clone()
     }
 
-    /// Whether nothing is open.
+    /// Returns whether no part is outstanding.
     pub fn is_settled(&self) -> bool {
         self.0.lock().open.is_empty()
     }
 
-    /// If something was lost: the position to go on from. What is still open then no longer counts.
+    /// If a part was lost, discards the outstanding parts and returns the position to resume from.
     pub fn take_lost(&self) -> Option<P> {
         let mut inner = self.0.lock();
         if !std::mem::take(&mut inner.is_lost) {
@@ -82,7 +82,7 @@ impl<P: Clone + Send + 'static> Ledger<P> {
     }
 }
 
-/// A part that is open.
+/// An outstanding part.
 struct Ticket<P> {
     ledger: Arc<Mutex<Inner<P>>>,
     number: u64,
@@ -96,7 +96,7 @@ impl<P> Ticket<P> {
 
 impl<P> Inner<P> {
     fn settle(&mut self, number: u64, is_safe: bool) {
-        // One from before a loss is none of ours any more.
+        // Ignore tickets from before a loss.
         let Some(at) = number.checked_sub(self.first) else { return };
         let Some(ticket) = self.open.get_mut(at as usize) else { return };
         ticket.1 = is_safe;

@@ -1,7 +1,8 @@
-//! Follows log files through renames, truncation and compression, and remembers how far their lines are safe.
+//! Tails log files across renames, truncation and compression, and stores the position up to which their
+//! lines are acknowledged.
 //!
-//! [`Files`] is asked for a round again and again: it looks at files whose time has come and hands on what is
-//! new. No thread and no task of its own; whoever asks decides where that happens.
+//! The crate has no threads or tasks. The caller repeatedly runs a round on [`Files`], which polls the files
+//! that are due and forwards their new lines.
 
 mod bundle;
 mod content;

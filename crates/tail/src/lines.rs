@@ -1,4 +1,4 @@
-//! Bytes of a file become lines of text.
+//! Decodes the bytes of a file into lines of text.
 
 use std::borrow::Cow;
 
@@ -37,17 +37,17 @@ impl TextProblem {
     }
 }
 
-/// How the text of a file is written.
+/// The text encoding of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Writing {
-    /// Of UTF-32, which the library does not know: UTF-16 with the same order of bytes.
+    /// For UTF-32, which the library does not support, this is UTF-16 with the same byte order.
     encoding: &'static Encoding,
-    /// Bytes of a line end, and of every other unit of the text.
+    /// The size of a code unit, and therefore of a newline, in bytes.
     width: u8,
 }
 
 impl Writing {
-    /// By the byte-order mark at the beginning, else as configured.
+    /// Detects the encoding from a byte-order mark, or uses the configured one.
     pub fn of(head: &[u8], configured: &'static Encoding) -> Self {
         let marked = Encoding::for_bom(head).map_or(configured, |(encoding, _)| encoding);
         match head {
@@ -58,13 +58,13 @@ impl Writing {
         }
     }
 
-    /// A line end.
+    /// Returns the encoded newline.
     fn end(self) -> &'static [u8] {
         let width = usize::from(self.width);
         if self.encoding == UTF_16BE { &b"\0\0\0\n"[4 - width..] } else { &b"\n\0\0\0"[..width] }
     }
 
-    /// How many bytes of the beginning are no text.
+    /// Returns the length of the byte-order mark.
     pub fn mark(head: &[u8]) -> usize {
         match head {
             [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => 4,
@@ -72,7 +72,7 @@ impl Writing {
         }
     }
 
-    /// Where the last whole line ends; 0 if there is none.
+    /// Returns the end of the last complete line, or 0 if there is none.
     pub fn whole(self, bytes: &[u8]) -> usize {
         let last = match self.end().len() {
             1 => memrchr(b'\n', bytes),
@@ -91,12 +91,12 @@ impl Writing {
         self.width == 1 && matches!(head, [1..0x80, 0, 1..0x80, 0, ..] | [0, 1..0x80, 0, 1..0x80, ..])
     }
 
-    /// A place near the end of a line that is too long, at which it can be cut.
+    /// Returns a position near the end of an overlong line at which it can be split.
     pub fn cut(self, bytes: &[u8]) -> usize {
         if self.encoding != UTF_8 {
             return bytes.len() & !3;
         }
-        // Before a character whose end is missing.
+        // Split before an incomplete character.
         let start = bytes.iter().rposition(|byte| !(0x80..0xc0).contains(byte)).unwrap_or_default();
         match std::str::from_utf8(&bytes[start..]) {
             Err(error) if error.error_len().is_none() && start > 0 => start,
@@ -116,7 +116,7 @@ impl Writing {
         Cow::Owned(bytes.as_chunks::<4>().0.iter().map(character).collect::<String>())
     }
 
-    /// The lines of whole lines as text, each with the place where it begins.
+    /// Decodes complete lines, and keeps the offset of each.
     pub fn split(self, bytes: &[u8]) -> Text<'_> {
         if self.encoding == UTF_8
             && let Ok(text) = simdutf8::basic::from_utf8(bytes)
@@ -144,9 +144,9 @@ impl Writing {
 
 /// The text of some lines.
 pub(crate) enum Text<'a> {
-    /// As it stands in the file.
+    /// Valid UTF-8, borrowed from the buffer.
     Plain(&'a str),
-    /// Line by line.
+    /// Lines that were decoded individually, with their offsets.
     Decoded(Vec<(usize, Cow<'a, str>)>),
 }
 
@@ -159,8 +159,8 @@ impl Text<'_> {
             .any(|(_, line)| matches!(line, Cow::Owned(line) if line.contains(char::REPLACEMENT_CHARACTER)))
     }
 
-    /// The lines as entries. A byte is a nanosecond, so that equal lines differ for Loki, which takes two
-    /// entries with the same time and text for one.
+    /// Returns the lines as entries. Each byte of offset adds a nanosecond, because Loki deduplicates entries
+    /// with the same time and text.
     pub fn entries(&self, time: i64) -> Vec<Entry<'_>> {
         let entry = |from: usize, line| {
             let time = time.saturating_add(from as i64);
@@ -184,8 +184,8 @@ impl Text<'_> {
     }
 }
 
-/// Without its end. NUL bytes at the beginning are the hole that a writer leaves whose file was truncated
-/// under it; a line of nothing else is none.
+/// Strips the line ending and leading NUL bytes, which are the hole that a writer leaves after its file is
+/// truncated. Returns `None` for a line of only NUL bytes.
 fn trimmed(line: &str) -> Option<&str> {
     let line = line.strip_suffix('\n').unwrap_or(line);
     let line = line.strip_suffix('\r').unwrap_or(line);

@@ -1,18 +1,18 @@
-//! The position of a file, as it is kept on disk: up to where its lines are safe, and which times the lines
-//! behind that got. A line that is read again gets the same time, so that Loki drops the second copy.
+//! The stored position of a file: the offset up to which lines are acknowledged, and the timestamps assigned
+//! to later lines. A line that is read again gets the same timestamp, so that Loki drops the duplicate.
 
 use std::fmt::Write as _;
 
 use crate::content::Head;
 use crate::identity::Checkpoint;
 
-/// Reads that follow each other within this time share a span: nanoseconds.
+/// Consecutive reads within this many nanoseconds share a span.
 const TOGETHER: i64 = 100_000_000;
 
-/// Stands at the end of what was read to its end.
+/// The suffix of the position of a finished file.
 const DONE: &str = " done";
 
-/// Lines that were handed on: a line at `from + n` has the time `time + n`.
+/// A range of forwarded lines. A line at `from + n` has the time `time + n`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
     from: u64,
@@ -30,11 +30,11 @@ pub(crate) struct Mark {
     /// The file's modification time when it was last seen at its path, in nanoseconds; 0 if unknown.
     pub modified: i64,
     pub safe: u64,
-    /// Without spare room: there is mostly one or none, in each of ten thousand files.
+    /// A boxed slice, because each of thousands of files usually has at most one span.
     spans: Box<[Span]>,
-    /// When the newest line was read, or a bit later: no line gets an earlier time.
+    /// The time of the newest line, or slightly later. No new line gets an earlier time.
     pub newest: i64,
-    /// It was read to its end, and nobody writes to it any more.
+    /// Whether the file was read to its end and is no longer written.
     pub is_done: bool,
 }
 
@@ -43,17 +43,17 @@ impl Mark {
         Self { inode, head, safe, newest, ..Self::default() }
     }
 
-    /// The same text in another file.
+    /// Returns the position for the same content in another file.
     pub fn moved(self, inode: u64) -> Self {
         Self { inode, ..self }
     }
 
-    /// Up to where a read that begins at `offset` may go, if its lines were handed on before.
+    /// Returns the end of the span that contains `offset`, which limits a repeated read.
     pub fn limit(&self, offset: u64) -> Option<u64> {
         self.at(offset).map(|span| span.to)
     }
 
-    /// The time of the line at `offset`, and notes it. `to`: where the read ends.
+    /// Returns and records the timestamp of the line at `offset`. `to` is the end of the read.
     pub fn time(&mut self, offset: u64, to: u64, now: i64) -> i64 {
         if let Some(span) = self.at(offset) {
             return span.time + (offset - span.from) as i64;
@@ -73,7 +73,7 @@ impl Mark {
         time
     }
 
-    /// What is before `safe` need not be known any more.
+    /// Advances the acknowledged offset, and drops the spans before it.
     pub fn settle(&mut self, safe: u64) {
         self.safe = safe;
         if self.spans.iter().any(|span| span.to <= safe) {
@@ -82,7 +82,7 @@ impl Mark {
     }
 
     fn at(&self, offset: u64) -> Option<Span> {
-        let spans = self.spans.iter().rev(); // mostly the last one, or none
+        let spans = self.spans.iter().rev(); // a match is usually the last span
         spans.take_while(|span| span.to > offset).find(|span| span.from <= offset).copied()
     }
 
@@ -99,7 +99,7 @@ impl Mark {
             let _ = write!(text, " 0-0@{}", self.modified);
         }
         for Span { from, to, time } in &self.spans {
-            let _ = write!(text, " {from}-{to}@{time}"); // can't fail
+            let _ = write!(text, " {from}-{to}@{time}"); // cannot fail
         }
         if self.is_done {
             text.push_str(DONE);

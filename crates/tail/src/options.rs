@@ -1,4 +1,4 @@
-//! How files are read.
+//! The options for reading files.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -8,44 +8,45 @@ use model::Labels;
 
 use crate::content::Format;
 
-/// Says where to begin with a file that has no position here, by its path and labels; none if nobody knows.
+/// Returns the start for a file without a stored position, given its path and labels, or `None` if it is
+/// unknown.
 pub type Before = Arc<dyn Fn(&str, &str) -> Option<Start> + Send + Sync>;
 
-/// Where to begin with a file.
+/// Where to start reading a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// At a byte.
+    /// At this byte offset.
     At(u64),
-    /// With what is new.
+    /// At the end, so that only new lines are read.
     End,
     /// It is not read.
     Never,
 }
 
-/// How files are read.
+/// The options for reading files.
 #[derive(Clone)]
 pub struct Options {
-    /// The label that has the path.
+    /// The name of the label for the file path.
     pub path_label: &'static str,
-    /// The labels of a target as text, by which positions know them.
+    /// Formats the labels of a target as the key of its positions.
     pub about: fn(&Labels) -> String,
-    /// What text is written in that does not say so itself.
+    /// The encoding of files without a byte-order mark.
     pub encoding: &'static Encoding,
-    /// How all files are compressed; then each is read once, and not followed.
+    /// The compression of all files. If set, each file is read once and not tailed.
     pub format: Option<Format>,
-    /// A file is read when it has not changed for so long.
+    /// How long a file must be unmodified before it is first read.
     pub initial_delay: Duration,
-    /// Old lines of files without a position are left out.
+    /// Whether to skip the existing lines of files without a position.
     pub from_end: bool,
-    /// When the component began. What was made later has no old lines.
+    /// When the component started. Files created later are read from their start.
     pub began: SystemTime,
-    /// Files that grow are looked at so often.
+    /// The poll interval for growing files.
     pub min_pause: Duration,
-    /// Files that are quiet, at least so often.
+    /// The poll interval limit for idle files. Values below one second count as one second.
     pub max_pause: Duration,
-    /// Files that all components together may hold open: others need descriptors too.
+    /// The limit on open files across all components, which leaves descriptors for other uses.
     pub max_files: usize,
-    /// Positions that another program left.
+    /// Looks up the positions that another program has stored.
     pub before: Before,
 }
 

@@ -1,5 +1,7 @@
-//! Where sources are that can go back, on disk. A change is a line at the end of `positions.v1`
-//! (docs/logs.md), with a checksum; when most lines are outdated, the file is written anew.
+//! Stores the positions of replayable sources on disk.
+//!
+//! Each change appends a checksummed line to `positions.v1` (see docs/logs.md). The file is compacted when
+//! most of its lines are obsolete.
 
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
@@ -8,20 +10,20 @@ use std::path::{Path, PathBuf};
 
 use crate::slots::{Slot, Slots};
 
-/// The file's name says its format.
+/// The file name, which includes the format version.
 const NAME: &str = "positions.v1";
-/// A file that is shorter is never written anew: that waits for the disk, and a hundred busy files add so
-/// much in a quarter of a minute.
+/// Smaller files are never compacted. Compaction waits for the disk, and a hundred busy files append this
+/// much in 15 seconds.
 const SMALL: u64 = 2 << 20;
-/// Room for changes that is kept after a burst of them.
+/// The capacity of the change buffer that is retained after a burst.
 const KEPT: usize = 64 << 10;
 
-/// What is known of a slot.
+/// A stored position.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Whose position it is; does not change.
+    /// Identifies the source. It never changes.
     pub about: Box<str>,
-    /// The position; neither text has to be one line.
+    /// The position. Both fields may contain newlines.
     pub value: Box<str>,
 }
 
@@ -33,19 +35,19 @@ pub struct Positions {
     next: u32,
     /// Changes that are not in the file yet.
     changes: String,
-    /// Bytes of the file.
+    /// The size of the file in bytes.
     written: u64,
-    /// With more, it is counted again how many of them are outdated.
+    /// The file size above which the live size is recomputed.
     count_at: u64,
     /// Lines that could not be read.
     damaged: usize,
 }
 
 impl Positions {
-    /// Reads what is there. Damaged lines are left out: their positions are those of before.
+    /// Loads the positions. Corrupt lines are skipped, so the affected positions keep their earlier values.
     ///
     /// # Errors
-    /// There is a file that can't be read.
+    /// Fails if the file exists but cannot be read.
     pub fn open(folder: &Path) -> io::Result<Self> {
         let text = match fs::read(folder.join(NAME)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
@@ -64,7 +66,7 @@ impl Positions {
         for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
             if positions.take(line).is_none() {
                 positions.damaged += 1;
-                positions.written = u64::MAX; // so that it is written anew, and told once
+                positions.written = u64::MAX; // forces a rewrite, so it is reported once
             }
         }
         Ok(positions)
@@ -76,24 +78,24 @@ impl Positions {
         self.damaged
     }
 
-    /// Whether there were none.
+    /// Returns whether the file is missing or empty.
     #[must_use]
     pub fn is_new(&self) -> bool {
         self.written == 0
     }
 
-    /// Everything that is known.
+    /// Iterates over all entries.
     pub fn iter(&self) -> impl Iterator<Item = (Slot, &Entry)> {
         self.entries.iter()
     }
 
-    /// What is known of a slot.
+    /// Returns the entry of a slot.
     #[must_use]
     pub fn get(&self, slot: Slot) -> Option<&Entry> {
         self.entries.get(slot)
     }
 
-    /// Begins a position.
+    /// Adds a position.
     pub fn add(&mut self, about: &str, value: &str) -> Slot {
         let slot = Slot(self.next);
         self.next += 1;
@@ -111,28 +113,28 @@ impl Positions {
         }
     }
 
-    /// Forgets a position.
+    /// Removes a position.
     pub fn remove(&mut self, slot: Slot) {
         if self.entries.remove(slot).is_some() {
             line(&mut self.changes, slot, '-', "");
         }
     }
 
-    /// Writes what has changed. It outlives the process from then on; a machine that loses its power may lose
-    /// the last seconds.
+    /// Writes the pending changes. They then survive a process crash, but a power loss can lose the last
+    /// seconds.
     ///
     /// # Errors
-    /// It can't be written; the next call writes everything anew.
+    /// Fails if the file cannot be written. The next call rewrites the whole file.
     pub fn save(&mut self) -> io::Result<()> {
         if self.changes.is_empty() {
             return Ok(());
         }
         let saved = self.append();
         if saved.is_err() {
-            // Everything is written anew, so they need not pile up; one byte says that there is something.
+            // The next save rewrites everything, so keep only one byte to mark pending changes.
             self.changes.truncate(1);
             self.file = None;
-            self.written = u64::MAX; // whatever stands there now
+            self.written = u64::MAX; // the file's content is unknown
         }
         self.changes.shrink_to(KEPT);
         saved
@@ -151,7 +153,7 @@ impl Positions {
             None => {
                 fs::create_dir_all(&self.folder)?;
                 let file = OpenOptions::new().append(true).create(true).open(self.folder.join(NAME))?;
-                // A line that a crash cut off must not swallow the next one.
+                // A line torn by a crash must not merge with the next one.
                 self.changes.insert(0, '\n');
                 self.file.insert(file)
             }
@@ -202,7 +204,7 @@ impl Positions {
 
 fn line(out: &mut String, slot: Slot, kind: char, text: &str) {
     let start = out.len();
-    let _ = write!(out, "-------- {}{kind}", slot.0); // can't fail
+    let _ = write!(out, "-------- {}{kind}", slot.0); // cannot fail
     match memchr::memchr2(b'\n', b'\\', text.as_bytes()) {
         None => out.push_str(text),
         Some(_) => out.push_str(&text.replace('\\', "\\\\").replace('\n', "\\n")),

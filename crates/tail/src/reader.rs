@@ -1,4 +1,4 @@
-//! One file that is read: from its position on, piece by piece, each with a receipt.
+//! Reads one file from its position, in pieces that each have a receipt.
 
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -20,42 +20,41 @@ use crate::lines::{TextProblem, Writing};
 use crate::mark::Mark;
 use crate::positions::Positions;
 
-/// Bytes that are read and handed on at a time.
+/// The number of bytes that are read and forwarded at a time.
 const PIECE: usize = 128 << 10;
-/// A longer line comes as several. Loki takes lines of up to 256 KB, unless it is told otherwise
-/// (`max_line_size`).
+/// Longer lines are split. By default, Loki accepts lines of up to 256 KB (`max_line_size`).
 const MAX_LINE: usize = 1 << 20;
 /// The longest end of a line: CR and LF in UTF-16.
 const LINE_END: usize = 4;
-/// Bytes that are read of a file before it is another one's turn.
+/// The number of bytes to read from a file before switching to the next one.
 const TURN: usize = 1 << 20;
 
-/// What a round of reading needs and tells.
+/// The context and the results of a polling round.
 pub(crate) struct Round<'a> {
     pub next: &'a dyn Consume<Logs>,
     pub buffer: &'a mut Buffer,
     pub bundle: &'a mut Bundle,
-    /// The label that has the path.
+    /// The name of the label for the file path.
     pub path_label: &'static str,
     /// Nanoseconds since the epoch.
     pub now: i64,
-    /// Lines that were handed on.
+    /// The number of forwarded lines.
     pub lines: u64,
     /// Lines that were too long.
     pub cut: u64,
-    /// Positions could not be written.
+    /// The error from saving the positions.
     pub unsaved: Option<io::Error>,
 }
 
 impl Round<'_> {
-    /// Hands on what was gathered.
+    /// Forwards the bundled lines.
     pub fn flush(&mut self, positions: &mut Positions) {
         flush(self.bundle, self.next, positions, &mut self.unsaved);
     }
 }
 
-/// Writes positions down and hands on what was gathered: in this order, so that lines get the same times
-/// after a crash.
+/// Saves the positions, then forwards the bundled lines. This order ensures that lines get the same
+/// timestamps after a crash.
 fn flush(
     bundle: &mut Bundle,
     next: &dyn Consume<Logs>,
@@ -85,17 +84,17 @@ pub(crate) struct Reader {
     pub content: Content,
     pub hold: Hold,
     pub mark: Mark,
-    /// Up to here lines were handed on.
+    /// The offset up to which lines were forwarded.
     pub offset: u64,
-    /// Only while lines are under way: most files are quiet.
+    /// Present only while lines are unacknowledged, because most files are idle.
     ledger: Option<Ledger<u64>>,
-    /// Known when there is a first byte.
+    /// The encoding, which is known once the file is not empty.
     writing: Option<Writing>,
     configured: &'static Encoding,
     pub at_end: bool,
-    /// Since when the path no longer leads here.
+    /// When the path stopped referring to this file.
     pub left: Option<Instant>,
-    /// Size and time of the file when it was last looked at.
+    /// The size and modification time at the last poll.
     pub seen: (u64, i64),
     pub text_problem: Option<TextProblem>,
 }
@@ -118,7 +117,7 @@ impl Reader {
         }
     }
 
-    /// The same text is to be read from another file.
+    /// Continues reading the same content from another file.
     pub fn replace(&mut self, content: Content, inode: u64) {
         self.content = content;
         self.mark.inode = inode;
@@ -126,8 +125,8 @@ impl Reader {
         self.at_end = false;
     }
 
-    /// Reads until the end, or until it is another one's turn. `finish`: nothing more will come, so a line
-    /// without an end is one.
+    /// Reads to the end of the file or of this turn. `finish` means that the file is complete, so an
+    /// unterminated last line is forwarded too.
     pub fn read(
         &mut self,
         labels: &Labels,
@@ -160,11 +159,11 @@ impl Reader {
             if length == 0 {
                 return Ok(());
             }
-            // It may have been emptied and written again, even to the same length.
+            // The file may have been truncated and rewritten, even to the same length.
             let mut window = [0; WINDOW];
             let Some(window) = self.verified_window(&mut window)? else {
                 self.at_end = true;
-                self.seen = (0, 0); // so that it is looked at again
+                self.seen = (0, 0); // forces a check at the next poll
                 return Ok(());
             };
             self.mark.checkpoint.advance(window, &round.buffer[..length], self.offset + length as u64);
@@ -178,7 +177,7 @@ impl Reader {
         Ok(())
     }
 
-    /// How the text is written; none if there is no text yet.
+    /// Detects the encoding, or returns `None` if the file is still empty.
     fn writing(&mut self, buffer: &mut Buffer) -> io::Result<Option<Writing>> {
         if self.writing.is_none() {
             self.content.read(0, 4, buffer)?;
@@ -192,9 +191,9 @@ impl Reader {
         Ok(self.writing)
     }
 
-    /// Reads whole lines into the buffer and says how many bytes they are.
+    /// Reads complete lines into the buffer, and returns their length in bytes.
     fn piece(&mut self, writing: Writing, finish: bool, round: &mut Round<'_>) -> io::Result<usize> {
-        // What was handed on before is so again in the same parts, as its lines have their times.
+        // A repeated read uses the original boundaries, so that its lines keep their timestamps.
         let limit = self.mark.limit(self.offset).map(|to| (to - self.offset) as usize);
         let rest = self.rest().filter(|_| limit.is_none() && !finish);
         for want in [PIECE, MAX_LINE + LINE_END] {
@@ -218,8 +217,8 @@ impl Reader {
         Ok(writing.cut(&round.buffer[..MAX_LINE]))
     }
 
-    /// Bytes that the last look has found behind the offset, which saves a read that finds the end. The next
-    /// look finds what came after it, as long as the path leads here.
+    /// Returns the unread bytes as of the last poll, which saves a read to detect the end. The next poll
+    /// finds any later data, as long as the path refers to this file.
     fn rest(&self) -> Option<usize> {
         let is_looked_at = self.left.is_none() && matches!(self.content, Content::Plain(_));
         let rest = usize::try_from(self.seen.0.checked_sub(self.offset)?).ok()?;
@@ -259,7 +258,7 @@ impl Reader {
             }
             return Ok(());
         }
-        // Earlier lines of the file may be in there.
+        // The bundle may contain earlier lines of this file.
         flush(round.bundle, round.next, positions, &mut round.unsaved);
         let receipt = ledger.kept_receipt(end);
         round.next.consume(Lines { entries: &entries, streams: &[stream], metadata: &[], receipt: &receipt });
@@ -267,7 +266,7 @@ impl Reader {
         Ok(())
     }
 
-    /// The more first bytes are known, the surer a file is found again.
+    /// Extends the head hash, because a longer head identifies the file more reliably.
     pub fn learn_head(&mut self) -> io::Result<()> {
         if !self.mark.head.is_full() && matches!(self.content, Content::Plain(_)) {
             let head = self.content.head()?;
@@ -306,10 +305,10 @@ impl Reader {
         Ok((is_complete && xxh3_64(window) == hash).then_some(window))
     }
 
-    /// Writes down up to where everything is safe; it is saved with the next change.
+    /// Updates the stored position to the acknowledged offset. The next save writes it to disk.
     pub fn note(&mut self, positions: &mut Positions) {
         if let Some(ledger) = &self.ledger {
-            // In this order: a receipt may be settled in between.
+            // The order matters, because a receipt may be settled between these calls.
             let is_settled = ledger.is_settled();
             self.mark.settle(ledger.safe());
             self.ledger.take_if(|_| is_settled);
@@ -317,12 +316,12 @@ impl Reader {
         positions.set(self.hold.slot, &self.mark.text());
     }
 
-    /// Whether something has become safe that is not noted.
+    /// Returns whether the acknowledged offset is ahead of the stored position.
     pub fn has_news(&self) -> bool {
         self.ledger.as_ref().is_some_and(|ledger| ledger.safe() != self.mark.safe)
     }
 
-    /// Whether no path leads to the file any more.
+    /// Returns whether the file has no links left. A compressed file always counts as deleted.
     pub fn is_deleted(&self) -> bool {
         match &self.content {
             Content::Plain(file) => file.metadata().is_ok_and(|found| found.nlink() == 0),
@@ -335,7 +334,7 @@ impl Reader {
         self.ledger.as_ref().is_some_and(Ledger::is_paused)
     }
 
-    /// Whether everything that was handed on is safe.
+    /// Returns whether all forwarded lines are acknowledged.
     pub fn is_settled(&self) -> bool {
         self.ledger.as_ref().is_none_or(Ledger::is_settled)
     }
@@ -355,7 +354,7 @@ impl Reader {
         }
     }
 
-    /// Whether the file still begins as it did. What is packed does not change.
+    /// Returns whether the file's head is unchanged. Compressed files are assumed not to change.
     fn has_same_head(&self) -> io::Result<bool> {
         let Content::Plain(file) = &self.content else { return Ok(true) };
         let mut head = [0; HEAD];

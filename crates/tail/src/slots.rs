@@ -1,26 +1,26 @@
-//! What belongs to positions, by their numbers. These count up, so that neighbours can share an allocation:
-//! a hash table or a tree would take twice the memory, for each of ten thousand files.
+//! A map keyed by position number. Numbers are sequential, so adjacent slots share an allocation. A hash
+//! table or a plain tree would take twice the memory for each of thousands of files.
 
 use std::collections::BTreeMap;
 
-/// Slots that share an allocation. One that outlives its neighbours keeps all of it.
+/// The number of slots per allocation. One live slot keeps its whole group allocated.
 const GROUP: usize = 8;
 
-/// One position in the file.
+/// The number of a stored position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Slot(pub(crate) u32);
 
 impl Slot {
     pub(crate) const FIRST: Self = Self(0);
 
-    /// The first slot of its group, and its place there.
+    /// Returns the first slot of the group, and the index within it.
     fn place(self) -> (u32, usize) {
         let at = self.0 % GROUP as u32;
         (self.0 - at, at as usize)
     }
 }
 
-/// See the module.
+/// A compact map from slots to values.
 pub(crate) struct Slots<T>(BTreeMap<u32, Box<[Option<T>; GROUP]>>);
 
 impl<T> Slots<T> {

@@ -1,4 +1,4 @@
-//! Files on a real disk: every line once, whatever happens to its file and to whoever reads it.
+//! Tests on a real disk that every line is delivered once, whatever happens to its file or its reader.
 
 #![allow(clippy::unwrap_used)]
 

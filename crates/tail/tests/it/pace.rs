@@ -1,4 +1,4 @@
-//! How soon the next round comes.
+//! Tests the delay between rounds.
 
 use std::time::{Duration, Instant};
 

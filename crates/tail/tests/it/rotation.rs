@@ -1,10 +1,10 @@
-//! One thing at a time.
+//! Tests of individual rotation and restart scenarios.
 
 use std::time::Duration;
 
 use crate::support::Scene;
 
-/// Each line came once.
+/// Checks that each line arrived once and in order.
 fn check_once(scene: &Scene) {
     scene.check();
     let lines = scene.sink.lines();
@@ -205,7 +205,7 @@ fn a_line_of_the_longest_length_comes_whole_and_alone() {
 fn a_copy_that_was_made_while_nobody_read_is_no_new_file_though_the_pattern_takes_it() {
     let mut scene = Scene::new();
     scene.with_older = true;
-    // Often, as it depended on which path was looked at first.
+    // Repeat, because the result once depended on the polling order of the paths.
     for _ in 0..12 {
         scene.write(50);
         scene.round();

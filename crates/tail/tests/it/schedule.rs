@@ -1,4 +1,4 @@
-//! Everything in any order: `TAIL_SEED=<number>` repeats one, and `TAIL_SEEDS=<count>` runs more.
+//! Randomized event sequences. `TAIL_SEED=<number>` repeats one, and `TAIL_SEEDS=<count>` runs more.
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -35,8 +35,8 @@ fn play(seed: u64) {
             }
             1 => {
                 scene.write(random.random_range(20..60));
-                // Nobody can know what is written and emptied between two looks at a copy that is copied
-                // again.
+                // Poll first, because data that is written and truncated between two polls is undetectable if
+                // its copy is overwritten.
                 scene.round();
                 scene.write(random.random_range(1..60));
                 scene.copy_and_truncate();

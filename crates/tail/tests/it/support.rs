@@ -1,4 +1,4 @@
-//! What takes the lines, and a folder with a log file that is rotated.
+//! A mock sink, and a directory with a rotating log file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, OpenOptions};
@@ -12,7 +12,7 @@ use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
 use tail::{Files, Observer, Options, Target, TextProblem};
 
-/// Takes lines, and settles them when it is told to.
+/// Collects lines, and acknowledges them on request.
 #[derive(Clone, Default)]
 pub struct Sink(Arc<Mutex<Taken>>);
 
@@ -59,13 +59,13 @@ impl QueueControl for Sink {
 }
 
 impl Sink {
-    /// Everything that was taken is safe.
+    /// Acknowledges all received lines.
     pub fn settle(&self) {
         let receipts = std::mem::take(&mut self.0.lock().unwrap().receipts);
         receipts.into_iter().for_each(Receipt::settle);
     }
 
-    /// What is not settled is lost.
+    /// Reports the unacknowledged lines as lost.
     pub fn lose(&self) {
         let receipts = std::mem::take(&mut self.0.lock().unwrap().receipts);
         drop(receipts);
@@ -75,7 +75,7 @@ impl Sink {
         self.0.lock().unwrap().is_full = is_full;
     }
 
-    /// The lines in the order in which they came.
+    /// Returns the lines in order of arrival.
     pub fn lines(&self) -> Vec<String> {
         self.0.lock().unwrap().lines.iter().map(|(line, ..)| line.clone()).collect()
     }
@@ -87,7 +87,7 @@ impl Sink {
         first.map(|(_, time, _)| *time).collect::<BTreeSet<_>>().len()
     }
 
-    /// Each line with its time; a line that came again must have come with the same time and name.
+    /// Returns each line with its time. Asserts that a repeated line has the same time and file name.
     pub fn unique(&self) -> BTreeMap<String, i64> {
         let mut unique = BTreeMap::new();
         let taken = self.0.lock().unwrap();
@@ -106,7 +106,7 @@ pub fn header() -> String {
     (0..20).map(|number| format!("#setting-{number:02}={}\n", "default,".repeat(8))).collect()
 }
 
-/// Hears nothing.
+/// An observer that ignores all events.
 pub struct Deaf;
 
 impl Observer for Deaf {
@@ -115,12 +115,12 @@ impl Observer for Deaf {
     fn left(&mut self, _: &str) {}
 }
 
-/// `app.log` in a folder of its own, and a reader that can be ended and started again.
+/// An `app.log` in its own directory, and a reader that can be stopped and restarted.
 pub struct Scene {
     pub folder: tempfile::TempDir,
     pub sink: Sink,
     pub options: Options,
-    /// The pattern takes older parts of the log too.
+    /// Whether the pattern also matches rotated files.
     pub with_older: bool,
     /// Text that [`Scene::write`] puts at the start of each file.
     pub header: String,
@@ -208,7 +208,7 @@ impl Scene {
         self.folder.path().join(format!("logs/app.log.{number}"))
     }
 
-    /// Writes so many lines; each has a number.
+    /// Writes `count` numbered lines.
     pub fn write(&mut self, count: usize) {
         let is_empty = !fs::metadata(self.log()).is_ok_and(|found| found.len() > 0);
         let mut text = if is_empty { self.header.clone() } else { String::new() };
@@ -228,7 +228,7 @@ impl Scene {
         writer.write_all(text.as_bytes()).unwrap();
     }
 
-    /// The file gets another name, and older ones the next number.
+    /// Rotates the log by renaming it, and increments the numbers of older files.
     pub fn rename(&mut self) {
         for number in (1..20).rev() {
             for end in ["", ".gz", ".xz"] {
@@ -245,7 +245,7 @@ impl Scene {
         self.writer = None;
     }
 
-    /// The file is copied and emptied.
+    /// Copies and truncates the log.
     pub fn copy_and_truncate(&mut self) {
         let writer = self.writer.take();
         let copy = self.folder.path().join("logs/copy");
@@ -267,7 +267,7 @@ impl Scene {
         fs::rename(aside, log).unwrap();
     }
 
-    /// Packs an older file, as `logrotate` does with `delaycompress`.
+    /// Compresses a rotated file, as `logrotate` does with `delaycompress`.
     pub fn compress(&self, number: usize) {
         let path = self.older(number);
         let Ok(text) = fs::read(&path) else { return };
@@ -301,7 +301,7 @@ impl Scene {
         paths.map(|path| Target { path: path.to_str().unwrap().into(), labels: labels.clone() }).collect()
     }
 
-    /// Files are looked for anew, as by a pattern: one that is not there now is not wanted.
+    /// Rediscovers the targets as a pattern would, so missing files are removed.
     pub fn find(&mut self) {
         let found = self.targets();
         if let Some(files) = &mut self.files {
@@ -309,7 +309,7 @@ impl Scene {
         }
     }
 
-    /// Reads until there is no more.
+    /// Runs rounds until no data is left.
     pub fn round(&mut self) {
         let log = self.targets();
         let now = self.now;
@@ -331,7 +331,7 @@ impl Scene {
         self.now += time;
     }
 
-    /// The reader ends without a word.
+    /// Drops the reader without a shutdown.
     pub fn kill(&mut self) {
         self.files = None;
     }
@@ -340,7 +340,7 @@ impl Scene {
         self.files.as_ref()?.states().next()?.trouble.map(|trouble| trouble.text.clone())
     }
 
-    /// All lines that were written have come, and no others.
+    /// Checks that all written lines have arrived, and no others.
     pub fn check(&self) {
         let numbers = |line: &String| line.split(' ').nth(1)?.parse::<usize>().ok();
         let came: Vec<usize> = self.sink.unique().keys().filter_map(numbers).collect();
