@@ -1,7 +1,7 @@
-//! `cargo bench -p kubernetes`: what a large cluster's pods cost in memory and CPU, at the start and as they
-//! change. Fails where that is more than is promised.
+//! Measures the memory and CPU cost of a large cluster's pods, at startup and as they change. It fails if
+//! they exceed the budget. Run it with `cargo bench -p kubernetes`.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a measurement that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // benchmarks fail by panicking
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -18,14 +18,14 @@ use testkit::kubernetes::synthetic_pod;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const PODS: usize = 10_000;
-/// What is promised.
+/// The budget.
 const MAX_MIB: f64 = 60.0;
 const MAX_CPU: Duration = Duration::from_millis(500);
-/// In a minute, of so many pods one in a hundred changes, and targets are found anew every 5 seconds.
+/// In one simulated minute, 1% of the pods change, and the targets are refreshed every 5 seconds.
 const CHANGES: usize = PODS / 100;
 const REFRESHES: usize = 12;
 
-/// The stand-in for an API server, in a process of its own.
+/// The mock API server, in its own process.
 struct Server(Child, String);
 
 impl Server {
@@ -51,7 +51,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It has ended, if not.
+        // An error means that the process has already exited.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
@@ -83,7 +83,7 @@ fn cpu() -> Duration {
     Duration::from_millis(ticks * 10)
 }
 
-/// What most people begin with.
+/// Returns a typical set of relabelling rules.
 fn rules() -> Rules {
     let rule = |source: &str, target: &str| Config {
         source_labels: vec![source.to_owned()],

@@ -1,4 +1,4 @@
-//! Which API server is asked, and who asks it.
+//! Locates the API server and the credentials for it.
 
 use std::path::{Path, PathBuf};
 
@@ -10,44 +10,44 @@ use crate::kubeconfig::{self, User};
 /// Where Kubernetes puts a pod's credentials.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// How an API server is found.
+/// How to locate an API server.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Access {
-    /// It is that of the cluster in which this process is a pod, and its service account asks.
+    /// Use the in-cluster API server with the pod's service account.
     Pod,
-    /// The current context of a kubeconfig says it.
+    /// Use the current context of a kubeconfig.
     Kubeconfig(PathBuf),
-    /// The same of several, which are merged.
+    /// Use the current context of several merged kubeconfigs.
     Kubeconfigs(Vec<PathBuf>),
-    /// It is this one.
+    /// Use an explicitly configured server.
     Server {
         /// Its URL.
         url: HttpUrl,
-        /// How it is spoken to.
+        /// The HTTP client settings.
         client: Box<HttpClientConfig>,
     },
 }
 
-/// What a process in a pod, or beside one, finds around it.
+/// The environment variables and files from which the API server is located.
 #[derive(Clone, Debug)]
 pub struct Surroundings {
-    /// Variables.
+    /// The environment variables.
     pub environment: Environment,
-    /// The folder with a pod's credentials.
+    /// The directory with the pod's service account credentials.
     pub service_account: PathBuf,
 }
 
 impl Surroundings {
-    /// The process's own.
+    /// Returns the surroundings of the current process.
     #[must_use]
     pub fn of_process() -> Self {
         Self { environment: Environment::of_process(), service_account: SERVICE_ACCOUNT.into() }
     }
 
-    /// The namespace of the pod.
+    /// Returns the namespace of the pod.
     ///
     /// # Errors
-    /// This is no pod.
+    /// Fails if the process is not running in a pod.
     pub fn namespace(&self) -> Result<String, String> {
         let path = self.service_account.join("namespace");
         let namespace = std::fs::read_to_string(&path).map_err(|error| {
@@ -80,7 +80,7 @@ impl Surroundings {
     }
 }
 
-/// An API server, and how it is spoken to.
+/// An API server with its client settings.
 pub(crate) struct Server {
     pub url: Url,
     pub client: HttpClientConfig,
@@ -88,7 +88,7 @@ pub(crate) struct Server {
 }
 
 impl Access {
-    /// Reads what says where the server is. It is not asked yet.
+    /// Resolves the server's address and credentials, without contacting it.
     pub(crate) fn server(&self, around: &Surroundings) -> Result<Server, String> {
         match self {
             Self::Pod => around.server(),
@@ -100,16 +100,16 @@ impl Access {
         }
     }
 
-    /// Whether it says where the server is, which is not asked.
+    /// Checks that the server can be located, without contacting it.
     ///
     /// # Errors
-    /// What is wrong or missing around the process.
+    /// Describes the invalid or missing files or environment variables.
     pub fn check(&self, around: &Surroundings) -> Result<(), String> {
         self.server(around).map(drop)
     }
 
-    /// As people's tools find it: by the kubeconfigs that `KUBECONFIG` lists, as far as they are there, or
-    /// else by the one in the home folder, else as a pod.
+    /// Locates the server as kubectl does: through the existing files in `KUBECONFIG`, then `~/.kube/config`,
+    /// then the in-cluster configuration.
     #[must_use]
     pub fn usual(around: &Surroundings) -> Self {
         let home = around.environment.get("HOME").map(|home| Path::new(&home).join(".kube/config"));

@@ -1,4 +1,4 @@
-//! Questions to an API server.
+//! The HTTP client for an API server.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,24 +21,24 @@ use crate::kubeconfig::User;
 use crate::object::{Object, Resource};
 use crate::refusal::{Refusal, refusal};
 
-/// Until the head of an answer comes: an API server gives up on lists after a minute (`--request-timeout`),
-/// and proxies before it have their own limits.
+/// The timeout for a response head. An API server aborts lists after a minute (`--request-timeout`), and
+/// proxies have their own limits.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// For the body of an answer: the server has a minute for all of it.
+/// The timeout for a response body. The server allows a minute for the whole request.
 const WHOLE: Duration = Duration::from_secs(90);
-/// An object has at most 1.5 MiB in etcd (`--max-request-bytes`), which JSON makes longer.
+/// The size limit of an object. etcd stores at most 1.5 MiB (`--max-request-bytes`), and JSON is larger.
 pub(crate) const MAX_OBJECT: usize = 4 << 20;
-/// So long before they expire credentials are renewed.
+/// How long before their expiry credentials are renewed.
 const EARLY: Duration = Duration::from_secs(10);
 /// A silently dropped connection is closed after 30 s at most. client-go takes 45 s.
 const LIVENESS: Liveness = Liveness { idle: Duration::from_secs(15), timeout: Duration::from_secs(15) };
 
-/// An API server as it is asked by somebody.
+/// A client for one API server and identity.
 pub struct Api {
     access: Access,
     around: Surroundings,
     session: Mutex<Option<Arc<Session>>>,
-    /// It can't begin a watch with the objects that are there, so that they are listed in pages.
+    /// Whether the server lacks streaming lists, so that paginated lists are used.
     pub(crate) lists_in_pages: AtomicBool,
 }
 
@@ -56,17 +56,17 @@ impl fmt::Debug for Api {
 }
 
 impl Api {
-    /// Nothing is read or asked yet.
+    /// Creates a client. It reads no files and sends no requests until it is used.
     #[must_use]
     pub fn new(access: Access, around: Surroundings) -> Arc<Self> {
         Arc::new(Self { access, around, session: Mutex::default(), lists_in_pages: AtomicBool::new(false) })
     }
 
-    /// Asks for something below the server's URL.
+    /// Sends a GET request for a path under the server's URL.
     ///
     /// # Errors
-    /// There is no answer, or another one than 200.
-    // Boxed, so that it is compiled here and not in each crate that asks.
+    /// Fails if there is no response, or its status is not 200.
+    // Boxed, so that the future is compiled here and not in each calling crate.
     pub fn get<'a>(
         self: &'a Arc<Self>,
         path: &'a [&str],
@@ -104,8 +104,8 @@ impl Api {
         posted: Option<String>,
     ) -> Result<Response<AnswerBody>, Refusal> {
         let api = self.clone();
-        // A task of its own: whoever asks may give up before a program has found the credentials, and the
-        // next question needs them too.
+        // Use a separate task, because the caller may cancel before a plugin returns the credentials, and the
+        // next request needs them too.
         let session = tokio::spawn(async move { api.session().await }).await.map_err(Refusal::new)??;
         let mut url = session.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
@@ -129,16 +129,17 @@ impl Api {
             return Ok(response);
         }
         if response.status() == StatusCode::UNAUTHORIZED {
-            // Next time the kubeconfig is read again, and its program run, unless somebody else has done so.
+            // Make the next request reread the kubeconfig and rerun its plugin, unless another request has
+            // already done so.
             self.session.lock().await.take_if(|known| Arc::ptr_eq(known, &session));
         }
         Err(refusal(response).await)
     }
 
-    /// Asks for one object.
+    /// Fetches one object.
     ///
     /// # Errors
-    /// There is none, or it can't be read.
+    /// Fails if the object does not exist or cannot be read.
     pub async fn object<O: Object>(self: &Arc<Self>, namespace: &str, name: &str) -> Result<O, Refusal> {
         let mut path = O::RESOURCE.path(namespace);
         path.push(name);
@@ -177,7 +178,7 @@ impl Api {
     }
 }
 
-/// Reads a whole body. One that stops in the middle must not hold up all further questions.
+/// Reads a whole body with a timeout, so that a stalled response cannot block further requests.
 pub(crate) async fn whole<B>(response: Response<B>, limit: usize) -> Result<Bytes, Refusal>
 where
     B: Body<Data = Bytes> + Unpin,
@@ -195,7 +196,7 @@ pub(crate) async fn decoded<T: DeserializeOwned>(
     limit: usize,
 ) -> Result<T, Refusal> {
     let body = whole(response, limit).await?;
-    // The error would quote what may be secret.
+    // The parse error is omitted, because it could quote secrets.
     serde_json::from_slice(&body)
         .map_err(|_| Refusal::new("the API server answers something else than was asked for"))
 }

@@ -1,4 +1,4 @@
-//! The arguments that say which API server a component asks.
+//! The arguments that select the API server of a component.
 
 use std::path::PathBuf;
 
@@ -7,17 +7,18 @@ use syntax::Block;
 
 use crate::access::Access;
 
-/// How to reach the API server. Without arguments, the collector is taken to be a pod and asks that of its
-/// cluster with its service account.
+/// Configures the connection to the Kubernetes API server. By default, the collector uses the in-cluster API
+/// server with its pod's service account.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "ClientArguments::check")]
 pub struct ClientArguments {
-    /// URL of the API server. Without it, and without `kubeconfig_file`, the collector is taken to be a pod
-    /// and asks the API server of its cluster with its service account.
+    /// URL of the Kubernetes API server. Cannot be combined with `kubeconfig_file`. If neither is set, the
+    /// collector uses the in-cluster API server with its pod's service account.
     pub api_server: OptionalUrl,
-    /// Path of a kubeconfig whose current context says which API server to ask, and as whom.
+    /// Path of a kubeconfig file. Its current context selects the API server and the credentials. Cannot be
+    /// combined with `api_server`.
     pub kubeconfig_file: String,
-    /// How to reach `api_server`.
+    /// HTTP client settings for `api_server`. They require `api_server` to be set.
     #[syntax(squash)]
     pub client: HttpClientConfig,
 }
@@ -30,7 +31,7 @@ impl ClientArguments {
             }
             return Err("api_server and kubeconfig_file can't be used together".to_owned());
         }
-        // What is the default anyway asks for nothing.
+        // An explicit default value does not count as a client setting.
         let given = HttpClientConfig {
             enable_http2: self.client.enable_http2.filter(|is| !is),
             ..self.client.clone()
@@ -41,7 +42,7 @@ impl ClientArguments {
         Err("arguments for the HTTP client, such as bearer_token_file, need api_server".to_owned())
     }
 
-    /// What they say.
+    /// Returns the access method that the arguments select.
     #[must_use]
     pub fn access(&self) -> Access {
         match &self.api_server.0 {

@@ -1,5 +1,5 @@
-//! Every change of some objects, one after the other, without keeping them. Who needs to know how things are
-//! now takes a [`View`](crate::View) instead.
+//! Streams every change of a set of objects without storing them. Use a [`View`](crate::View) for their
+//! current state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,52 +14,53 @@ use crate::page::Page;
 use crate::refusal::Refusal;
 use crate::watches::Query;
 
-/// How long a watch lasts: client-go's 5 to 10 minutes.
+/// The range of watch durations in seconds: 5 to 10 minutes, as in client-go.
 const LASTS: std::ops::Range<u64> = 300..600;
-/// The server ends a watch in time; one that is later than this is dead.
+/// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
 const LATE: Duration = Duration::from_secs(30);
-/// Objects that are told at a time.
+/// The maximum number of watch events returned at once.
 const BATCH: usize = 500;
-/// Between watches that the server ends at once.
+/// The delay between watches that the server ends immediately.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The changes since a version.
 pub struct Changes<O> {
     api: Arc<Api>,
     query: Query,
-    /// Up to where the changes were told.
+    /// The resource version up to which changes were returned.
     version: Box<str>,
     state: State<O>,
 }
 
 enum State<O> {
-    /// The list is read; this part of it is to be told, or else to be asked for.
+    /// Listing, with the page to return or the continuation token to request it.
     List(Option<Page<O>>, String),
     Watch(Option<Lines>, Instant),
 }
 
-/// Some changes.
+/// A batch of changes.
 pub struct Part<O> {
     /// New and changed objects.
     pub objects: Vec<O>,
-    /// Where to go on after them, if that is possible.
+    /// The resource version from which to resume after them, if there is one.
     pub version: Option<Box<str>>,
 }
 
-/// Versions are numbers that grow (KEP 5504). One that is none is newer than all.
+/// Parses a resource version, which is an increasing number (KEP 5504). A non-numeric version counts as the
+/// newest.
 fn number(version: &str) -> u64 {
     version.parse().unwrap_or(u64::MAX)
 }
 
 impl<O: Object> Changes<O> {
-    /// Goes on behind a version. If that is empty, or none of this server's, the first changes are the
-    /// objects that are there.
+    /// Resumes after `version`. If it is empty or unknown to the server, the first changes are the existing
+    /// objects.
     ///
     /// # Errors
-    /// The server refuses.
+    /// Fails if the list request fails.
     pub async fn open(api: Arc<Api>, query: Query, version: &str) -> Result<Self, Refusal> {
         let first = query.page::<O>(&api, "").await?;
-        // A server that was restored from a backup counts from an older version on.
+        // A server that was restored from a backup continues from an older version.
         let is_known = !version.is_empty() && number(version) <= number(&first.version);
         let (version, state) = match is_known {
             true => (version, State::Watch(None, Instant::now())),
@@ -71,7 +72,7 @@ impl<O: Object> Changes<O> {
     /// Waits for changes. Cancel-safe.
     ///
     /// # Errors
-    /// The server refuses, or says something that can't be read.
+    /// Fails if a request fails or its response cannot be parsed.
     pub async fn next(&mut self) -> Result<Part<O>, Refusal> {
         loop {
             match &mut self.state {
@@ -114,7 +115,7 @@ impl<O: Object> Changes<O> {
         }
     }
 
-    /// What of a list was not told before.
+    /// Returns the objects of a list page that were not returned before.
     fn listed(&mut self, page: Page<O>) -> Part<O> {
         let known = if self.version.is_empty() { 0 } else { number(&self.version) };
         let mut objects = page.objects;
@@ -142,7 +143,7 @@ impl<O: Object> Changes<O> {
         Ok(Lines::new(response.into_body(), Duration::from_secs(lasts) + LATE))
     }
 
-    /// Takes a line of the watch, and those that have come with it.
+    /// Processes a line of the watch, and any further lines that are already buffered.
     fn told(&mut self, first: &[u8]) -> Result<Part<O>, Refusal> {
         let mut objects = Vec::new();
         self.take(first, &mut objects)?;
@@ -174,7 +175,7 @@ impl<O: Object> Changes<O> {
         Ok(())
     }
 
-    /// If the server has forgotten what happened since, the list tells what is left of it.
+    /// Falls back to a list if the server no longer has the history. Returns other errors.
     fn refused(&mut self, refusal: Refusal) -> Result<(), Refusal> {
         if !refusal.is_gone() {
             return Err(refusal);

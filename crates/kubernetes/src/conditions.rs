@@ -1,4 +1,4 @@
-//! The blocks that choose objects by their labels.
+//! The configuration blocks that select objects by label.
 
 use std::collections::BTreeMap;
 
@@ -6,27 +6,29 @@ use syntax::Block;
 
 use crate::selector::Requirement;
 
-/// Labels that objects must have.
+/// Selects objects by their labels. An object must satisfy all conditions, and an empty selector matches
+/// every object.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(validate = "Selector::check")]
 pub struct Selector {
-    /// Labels with their values.
+    /// Labels that an object must have, with exactly these values.
     pub match_labels: BTreeMap<String, String>,
-    /// A condition for a label.
+    /// A condition that one label of an object must satisfy.
     #[syntax(block)]
     pub match_expression: Vec<MatchExpression>,
 }
 
-/// A condition for a label.
+/// A condition that one label of an object must satisfy.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct MatchExpression {
-    /// The label.
+    /// Name of the label to test.
     #[syntax(required)]
     pub key: String,
-    /// `In`, `NotIn`, `Exists` or `DoesNotExist`.
+    /// Test to apply to the label: `In`, `NotIn`, `Exists` or `DoesNotExist`.
     #[syntax(required)]
     pub operator: String,
-    /// The values for `In` and `NotIn`.
+    /// Values to compare the label with. Required for `In` and `NotIn`, and not allowed for the other
+    /// operators.
     pub values: Vec<String>,
 }
 
@@ -35,7 +37,7 @@ impl Selector {
         self.requirements().map(drop)
     }
 
-    /// As the API server takes it; empty for all objects.
+    /// Returns the selector in the API server's syntax. An empty string selects all objects.
     #[must_use]
     pub fn text(&self) -> String {
         let requirements = self.requirements().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! A line of a watch.
+//! Parses the events of a watch.
 
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -6,15 +6,15 @@ use serde_json::value::RawValue;
 use crate::object::{Any, Meta};
 use crate::refusal::{Refusal, Status};
 
-/// What a watch tells.
+/// A watch event.
 pub(crate) enum Event<O> {
     /// An object is new, or has changed.
     Put(O),
-    /// An object is no more.
+    /// An object was deleted.
     Gone(Meta),
-    /// Up to this version everything has been told.
+    /// All changes up to this version have been sent.
     Bookmark(Meta),
-    /// An object is new or has changed, and can't be read. Those of before stay.
+    /// An added or changed object cannot be parsed. Its previous version is kept.
     Unreadable,
 }
 
@@ -37,7 +37,7 @@ enum Kind {
 }
 
 impl<O> Event<O> {
-    /// Takes a line, and its object as `read` does. An error that it tells is an error.
+    /// Parses a line, using `read` for its object. An `ERROR` event is returned as an error.
     pub fn read(line: &[u8], read: fn(&RawValue) -> Option<O>) -> Result<Self, Refusal> {
         let Line { kind, object } = serde_json::from_slice(line).map_err(|error| {
             Refusal::new(format_args!("a watch tells something that is no event: {error}"))
@@ -45,7 +45,7 @@ impl<O> Event<O> {
         let meta = || Any::of(object).metadata;
         Ok(match kind {
             Kind::Added | Kind::Modified => read(object).map_or(Self::Unreadable, Self::Put),
-            // Whatever else is in it, it is gone.
+            // A deletion needs only the metadata.
             Kind::Deleted => Self::Gone(meta()),
             Kind::Bookmark => Self::Bookmark(meta()),
             Kind::Error => {

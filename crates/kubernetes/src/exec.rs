@@ -1,5 +1,5 @@
-//! Programs that say who asks an API server: `exec` in a kubeconfig, as the tools of clouds write it. The
-//! protocol is that of client-go's credential plugins (`client.authentication.k8s.io`).
+//! Runs the credential plugins of a kubeconfig's `exec` entries, which cloud tools generate. The protocol is
+//! that of client-go (`client.authentication.k8s.io`).
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -14,14 +14,14 @@ use tokio::process::Command;
 
 use crate::object::nullable;
 
-/// For a program to ask its cloud.
+/// The timeout of a plugin, which may have to contact its cloud provider.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// A token and a certificate have some kilobytes.
+/// The output limit of a plugin. A token and a certificate take a few kilobytes.
 const MAX_ANSWER: u64 = 1 << 20;
-/// Characters of what a program says of its failure.
+/// The maximum number of characters of a plugin's error output to report.
 const MAX_SHOWN: usize = 300;
 
-/// A program, and what it is given.
+/// A credential plugin with its arguments and environment.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Plugin {
@@ -33,7 +33,7 @@ pub(crate) struct Plugin {
     env: Vec<Variable>,
     install_hint: String,
     provide_cluster_info: bool,
-    /// What the program is told of the cluster, if it wants that.
+    /// The cluster information for the plugin, if `provideClusterInfo` is set.
     #[serde(skip)]
     cluster: Option<Value>,
 }
@@ -45,7 +45,7 @@ struct Variable {
     value: String,
 }
 
-/// What a program answers.
+/// The output of a plugin.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Answer {
@@ -65,7 +65,7 @@ struct Status {
     expiration_timestamp: Option<String>,
 }
 
-/// Who asks, for a while.
+/// Credentials that may expire.
 pub(crate) struct Credentials {
     pub token: Secret,
     pub certificate: String,
@@ -74,7 +74,8 @@ pub(crate) struct Credentials {
 }
 
 impl Plugin {
-    /// A program with a slash in its name lies beside the kubeconfig, others in `PATH`.
+    /// Resolves the plugin's command. A path with a slash is relative to the kubeconfig, and a bare name is
+    /// looked up in `PATH`.
     pub fn of_file(
         mut self,
         folder: &Path,
@@ -92,13 +93,13 @@ impl Plugin {
         Ok(self)
     }
 
-    /// Runs the program and reads what it says.
+    /// Runs the plugin and parses its output.
     pub async fn credentials(&self) -> Result<Credentials, String> {
         let name = self.command.display();
         let output = tokio::time::timeout(PATIENCE, self.run()).await;
         let output = output.unwrap_or_else(|_| Err(format!("it has not ended within {PATIENCE:?}")));
         let output = output.map_err(|error| format!("the kubeconfig's program {name}: {error}"))?;
-        // The answer is a secret, and so are its errors.
+        // The output is secret, and a parse error could quote it.
         let answer: Answer = serde_json::from_slice(&output)
             .map_err(|_| format!("the kubeconfig's program {name} answers no ExecCredential"))?;
         let Status { token, client_certificate_data, client_key_data, expiration_timestamp } = answer.status;
@@ -143,7 +144,7 @@ impl Plugin {
 async fn read(stream: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     let mut text = Vec::new();
     if let Some(stream) = stream {
-        // What can't be read shows in the answer.
+        // A read error surfaces as incomplete output.
         let _ = stream.take(MAX_ANSWER).read_to_end(&mut text).await;
     }
     text

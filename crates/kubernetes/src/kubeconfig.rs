@@ -1,5 +1,5 @@
-//! A kubeconfig as far as it says how to ask its API server: the current context's cluster and user. Errors
-//! show nothing of the content, which is full of secrets.
+//! Reads the cluster and the user of a kubeconfig's current context. Errors never quote the content, which
+//! contains secrets.
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use url::Url;
 use crate::access::Server;
 use crate::exec::Plugin;
 
-/// A kubeconfig has some kilobytes for each of its clusters.
+/// The size limit of a kubeconfig, which takes a few kilobytes per cluster.
 const MAX_FILE: u64 = 4 << 20;
 
 #[derive(Deserialize, Default)]
@@ -26,7 +26,7 @@ struct Kubeconfig {
     contexts: Option<Vec<Named<Context>>>,
     clusters: Option<Vec<Named<Cluster>>>,
     users: Option<Vec<Named<Identity>>>,
-    /// What its paths are relative to.
+    /// The directory that its paths are relative to.
     #[serde(skip)]
     folder: PathBuf,
 }
@@ -86,16 +86,16 @@ struct Identity {
     auth_provider: Option<IgnoredAny>,
 }
 
-/// Who asks.
+/// The source of the credentials.
 pub(crate) enum User {
-    /// Whom the client's configuration says.
+    /// The client configuration contains them.
     Configured,
-    /// Whom a program says, from time to time.
+    /// A plugin provides and renews them.
     Plugin(Box<Plugin>),
 }
 
-/// The API server of the current context, and how it is spoken to. Of several files, the first counts that
-/// has a current context, and the first that has an entry of a name (client-go's `clientcmd/loader.go`).
+/// Returns the API server and client settings of the current context. With several files, the first current
+/// context and the first entry of each name take precedence (client-go's `clientcmd/loader.go`).
 pub(crate) fn read(paths: &[PathBuf]) -> Result<Server, String> {
     let parse =
         |path: &PathBuf| parsed(path).map_err(|error| format!("kubeconfig {}: {error}", path.display()));
@@ -151,7 +151,7 @@ fn understood(files: &[Kubeconfig]) -> Result<Server, String> {
     if !matches!(url.scheme(), "https" | "http") || url.host_str().is_none() {
         return Err("its cluster's server is no http or https URL".to_owned());
     }
-    // client-go runs no program for a user who has credentials (`UpdateTransportConfig` in `auth/exec`).
+    // client-go runs no plugin for a user with static credentials (`UpdateTransportConfig` in `auth/exec`).
     let Identity { token, token_file, username, client_certificate, client_certificate_data, .. } = identity;
     let own = [token, token_file, username, client_certificate, client_certificate_data];
     let user = match identity.exec.as_ref().filter(|_| own.iter().all(|given| given.is_empty())) {
@@ -162,7 +162,7 @@ fn understood(files: &[Kubeconfig]) -> Result<Server, String> {
 }
 
 impl Cluster {
-    /// What a program for credentials is told, in the words of its protocol.
+    /// Returns the cluster information for a credential plugin, in the format of its protocol.
     fn told(&self, folder: &Path) -> Result<Value, String> {
         let authority = match (&*self.certificate_authority_data, &*self.certificate_authority) {
             ("", "") => String::new(),
@@ -185,7 +185,7 @@ impl Cluster {
     }
 }
 
-/// The first entry of this name, and the folder of its file.
+/// Returns the first entry with this name, and the directory of its file.
 fn named<'a, T: 'a>(
     files: &'a [Kubeconfig],
     list: impl Fn(&'a Kubeconfig) -> Option<&'a [Named<T>]>,
@@ -197,8 +197,8 @@ fn named<'a, T: 'a>(
     })
 }
 
-/// Data goes before files, and a token file before a token, as in client-go. Files are relative to the
-/// kubeconfig that names them.
+/// Builds the client settings. As in client-go, inline data overrides files, and a token file overrides a
+/// token. Paths are relative to the kubeconfig that contains them.
 fn client(
     cluster: &Cluster,
     of_cluster: &Path,

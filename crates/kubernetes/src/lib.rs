@@ -1,7 +1,7 @@
-//! Kubernetes as its API shows it: who answers it ([`Access`]), watches that all components share
-//! ([`Watches`]), changes one by one ([`Changes`]), and the targets that objects are ([`target`]).
+//! A Kubernetes API client: server access ([`Access`]), watches that all components share ([`Watches`]),
+//! change streams ([`Changes`]), and the conversion of objects to targets ([`target`]).
 //!
-//! Why the client is our own is in `docs/adr/0017-own-watches-of-kubernetes.md`.
+//! `docs/adr/0017-own-watches-of-kubernetes.md` explains why the project has its own client.
 
 mod access;
 mod api;

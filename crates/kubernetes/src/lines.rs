@@ -1,4 +1,4 @@
-//! A body that comes line by line.
+//! Reads a streaming body line by line.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub enum End {
     Broken,
     /// A line is longer than any object.
     TooLong,
-    /// It has lasted for as long as it was to.
+    /// The deadline has passed.
     Late,
 }
 
@@ -25,38 +25,39 @@ pub enum End {
 pub struct Lines {
     body: AnswerBody,
     unread: BytesMut,
-    /// How much of `unread` has no line end.
+    /// The length of the prefix of `unread` that is known to have no newline.
     searched: usize,
     ends_at: Instant,
-    /// Bytes after which a line goes on as another one; none if that is an error.
+    /// The length at which a line is split. With `None`, an overlong line is an error.
     cut: Option<usize>,
     is_cut: bool,
 }
 
 impl Lines {
-    /// Reads for so long at most. A connection on which nothing comes any more is not always seen to be dead.
+    /// Creates a reader that ends after `lasts`, because a dead connection is not always detected.
     pub fn new(body: AnswerBody, lasts: Duration) -> Self {
         let ends_at = Instant::now() + lasts;
         Self { body, unread: BytesMut::new(), searched: 0, ends_at, cut: None, is_cut: false }
     }
 
-    /// For texts of others: a line that is longer comes in parts, and the last one may lack its end.
+    /// Configures the reader for arbitrary text: longer lines are split at `length`, and the last line may be
+    /// unterminated.
     #[must_use]
     pub fn cut_at(self, length: usize) -> Self {
         Self { cut: Some(length), ..self }
     }
 
-    /// Whether what came last goes on.
+    /// Returns whether the last line was split and continues in the next one.
     #[must_use]
     pub fn is_cut(&self) -> bool {
         self.is_cut
     }
 
-    /// A line that has come already.
+    /// Returns a line that is already buffered.
     pub fn ready(&mut self) -> Option<BytesMut> {
         let at = self.unread[self.searched..].iter().position(|byte| *byte == b'\n');
         let end = at.map_or(self.unread.len(), |at| self.searched + at);
-        // Always at the same place, however the line comes: its parts are counted.
+        // Split at a fixed position regardless of framing, because callers count the parts.
         self.is_cut = self.cut.is_some_and(|cut| end >= cut);
         if let Some(cut) = self.cut.filter(|_| self.is_cut) {
             self.searched = 0;
@@ -72,10 +73,10 @@ impl Lines {
         Some(line)
     }
 
-    /// Waits for the next line, without its end. Cancel-safe.
+    /// Waits for the next line, and returns it without its newline. Cancel-safe.
     ///
     /// # Errors
-    /// There is none.
+    /// Returns the reason if there are no more lines.
     pub async fn next(&mut self) -> Result<BytesMut, End> {
         loop {
             if let Some(line) = self.ready() {

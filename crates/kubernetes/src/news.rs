@@ -1,4 +1,4 @@
-//! What happened to a watch, and what people read of its troubles.
+//! The status of a watch, and the messages that describe its failures.
 
 use std::time::Duration;
 
@@ -8,43 +8,44 @@ use crate::object::Resource;
 use crate::refusal::{Refusal, right};
 use crate::watches::Events;
 
-/// An API server that is restarted is no trouble yet.
+/// How long a failure is tolerated before it is reported, so that an API server restart goes unreported.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The first objects of large clusters take seconds.
+/// How long the initial list may take before it is reported. It takes seconds in large clusters.
 const FIRST_PATIENCE: Duration = Duration::from_secs(30);
 /// A server responds with 429 while it initializes its watch cache, which for a custom resource happens at
 /// the first request.
 const THROTTLING_GRACE: Duration = Duration::from_secs(10);
 
-/// What happened to a watch.
+/// The status and recent activity of a watch.
 #[derive(Clone, Debug)]
 pub struct News {
-    /// What is watched.
+    /// The watched resource.
     pub resource: Resource,
-    /// Where; empty for all namespaces.
+    /// The namespace, or empty for all namespaces.
     pub namespace: String,
-    /// Objects that came, changed and went.
+    /// The numbers of added, updated and deleted objects.
     pub events: Events,
     /// How often watching failed.
     pub failures: u64,
-    /// How many objects there are.
+    /// The current number of objects.
     pub objects: usize,
-    /// Whether they have ever been all there.
+    /// Whether the initial list has completed.
     pub is_complete: bool,
     /// When the watch began.
     pub began: Option<Instant>,
-    /// Since when the API server refuses, and why.
+    /// When requests started to fail, and the latest error.
     pub trouble: Option<(Instant, Refusal)>,
 }
 
 impl News {
-    /// How long the objects have not been followed.
+    /// Returns how long the watch has been failing.
     #[must_use]
     pub fn stale(&self) -> Duration {
         self.trouble.as_ref().map(|(since, _)| since.elapsed()).unwrap_or_default()
     }
 
-    /// What is to be done about the trouble; none if it may end by itself, or if there is none.
+    /// Describes the failure and its remedy. Returns `None` if there is no failure, or if it may still
+    /// resolve itself.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         let plural = self.resource.plural;
@@ -73,7 +74,7 @@ impl News {
         Some(format!("can't watch {plural} {place}: {refusal}{remedy}"))
     }
 
-    /// What is not installed in the cluster, which may well be so.
+    /// Reports a custom resource that is not installed, which may be intended.
     #[must_use]
     pub fn missing(&self) -> Option<String> {
         let (_, refusal) = self.trouble.as_ref()?;

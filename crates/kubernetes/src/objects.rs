@@ -1,5 +1,5 @@
-//! Sets of objects. What keeps and watches them is compiled once, and not again for each kind: only here a
-//! kind's type goes away and comes back.
+//! Type-erased sets of objects, so that the code that stores and watches them is compiled once for all kinds.
+//! Only this module erases and restores the types.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -10,16 +10,16 @@ use serde_json::value::RawValue;
 
 use crate::object::{Object, Resource, read};
 
-/// An object, whatever its kind is.
+/// An object of any kind.
 pub(crate) type Kept = Arc<dyn Any + Send + Sync>;
 /// Objects by key.
 pub(crate) type All = BTreeMap<Box<str>, Kept>;
 
-/// What a watch has to know of a kind of objects.
+/// The operations that a watch needs for a kind of object.
 #[derive(Clone, Copy)]
 pub(crate) struct Kind {
     pub resource: Resource,
-    /// Reads an object, unless it can't be read.
+    /// Parses an object, or returns `None` if it is invalid.
     pub read: fn(&RawValue) -> Option<Found>,
     pub is_same: fn(&Kept, &Kept) -> bool,
 }
@@ -43,7 +43,7 @@ impl Kind {
     }
 }
 
-/// The objects of a query by key, in its order.
+/// The objects of a query, in key order.
 #[derive(Debug)]
 pub struct Objects<O> {
     all: Arc<All>,
@@ -73,12 +73,12 @@ impl<O: Object> Objects<O> {
         self.all.contains_key(key)
     }
 
-    /// All of them.
+    /// Iterates over the keys and objects.
     pub fn iter(&self) -> impl Iterator<Item = (&str, Arc<O>)> {
         self.all.iter().filter_map(|(key, kept)| Some((&**key, kept.clone().downcast().ok()?)))
     }
 
-    /// All of them without their keys.
+    /// Iterates over the objects.
     pub fn values(&self) -> impl Iterator<Item = Arc<O>> {
         self.iter().map(|(_, object)| object)
     }

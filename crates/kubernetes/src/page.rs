@@ -1,4 +1,4 @@
-//! Lists in pages.
+//! Paginated lists.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use crate::object::{Object, Resource, nullable, read};
 use crate::refusal::Refusal;
 use crate::watches::Query;
 
-/// Objects in one answer: what kubectl asks for.
+/// The number of objects per page, as in kubectl.
 pub const PAGE: usize = 500;
-/// Bytes of one answer.
+/// The size limit of a page in bytes.
 const MAX_PAGE: usize = 64 << 20;
 
-/// A part of a list.
+/// One page of a list.
 pub struct Page<O> {
     /// Its objects, without those that can't be read.
     pub objects: Vec<O>,
-    /// What to ask for the next part; empty if this is the last one.
+    /// The continuation token, which is empty on the last page.
     pub next: String,
     /// The version of the whole list.
     pub(crate) version: Box<str>,
@@ -42,15 +42,15 @@ struct ListMeta {
 }
 
 impl Query {
-    /// Asks for a part of the objects: the first one if `next` is empty.
+    /// Requests a page of objects. An empty `next` requests the first page.
     ///
     /// # Errors
-    /// The API server refuses, or answers no list.
+    /// Fails if the request fails or the response is not a list.
     pub async fn page<O: Object>(&self, api: &Arc<Api>, next: &str) -> Result<Page<O>, Refusal> {
         self.page_of(api, O::RESOURCE, next, read::<O>).await
     }
 
-    /// The same where objects are what `read` makes of their JSON.
+    /// Like [`Query::page`], but parses the objects with `read`.
     pub(crate) async fn page_of<O>(
         &self,
         api: &Arc<Api>,

@@ -1,25 +1,26 @@
-//! How long to wait before an API server is asked again.
+//! Backoff between requests to an API server.
 
 use std::time::Duration;
 
 use crate::refusal::Refusal;
 
-/// The first pause, and the longest, as in client-go's reflector.
+/// The initial and maximum backoff, as in client-go's reflector.
 const FIRST: Duration = Duration::from_millis(800);
 const LONGEST: Duration = Duration::from_secs(30);
-/// After so long without a failure the next one is a first one again.
+/// The backoff resets after this long without a failure.
 const PEACE: Duration = Duration::from_secs(120);
-/// Rights and kinds are added by people: nothing is gained by asking more often.
+/// The delay after 403 and 404. Permissions and resource kinds are added manually, so faster retries gain
+/// nothing.
 const RIGHTS: Duration = Duration::from_secs(30);
 
-/// Pauses that double, each by chance between nothing and all of it.
+/// Exponential backoff with full jitter.
 #[derive(Debug, Default)]
 pub(crate) struct Pauses {
     failures: u32,
 }
 
 impl Pauses {
-    /// After an attempt that lasted so long.
+    /// Returns the delay after an attempt that took `lasted`.
     pub fn next(&mut self, lasted: Duration) -> Duration {
         if lasted >= PEACE {
             self.failures = 0;
@@ -29,12 +30,12 @@ impl Pauses {
         longest.mul_f64(rand::random_range(0.0..=1.0))
     }
 
-    /// After a refusal: as long as the server says, if it does.
+    /// Returns the delay after an error, and honours `Retry-After`.
     pub fn after(&mut self, refusal: &Refusal, lasted: Duration) -> Duration {
         let pause = self.next(lasted);
         match (refusal.status, refusal.retry_after) {
             (_, Some(wanted)) => wanted.min(Duration::from_secs(300)) + pause.min(Duration::from_secs(1)),
-            (Some(401), _) if self.failures == 1 => Duration::ZERO, // with new credentials it may be well
+            (Some(401), _) if self.failures == 1 => Duration::ZERO, // retry with new credentials
             (Some(403 | 404), _) => RIGHTS,
             _ => pause,
         }

@@ -1,5 +1,5 @@
-//! Keeps a set of objects equal to the API server's, whatever happens on the way. What is published is always
-//! a whole set: while a new one is read, the old one stays.
+//! Keeps a set of objects in sync with the API server across failures. The published set is always complete:
+//! the old set remains until a new one has been read.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,14 +16,14 @@ use crate::pauses::Pauses;
 use crate::refusal::Refusal;
 use crate::watches::{Published, Query};
 
-/// How long a watch lasts, by chance between these, so that the members of a cluster don't all come back at
-/// once.
+/// The range of watch durations in seconds. It is randomized, so that the nodes of a cluster do not reconnect
+/// simultaneously.
 const LASTS: std::ops::Range<u64> = 300..600;
-/// The server ends a watch in time; one that is later than this is dead.
+/// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
 const LATE: Duration = Duration::from_secs(30);
-/// After a watch that lasted so long the next one begins at once.
+/// A watch that lasted this long is restarted without backoff.
 const USEFUL: Duration = Duration::from_secs(5);
-/// After so many watches in a row that ended without a word, the set is read anew.
+/// The set is relisted after this many consecutive watches without events.
 const MAX_SILENT: u32 = 3;
 
 pub(crate) struct Reflector {
@@ -31,11 +31,11 @@ pub(crate) struct Reflector {
     kind: Kind,
     query: Query,
     published: Arc<watch::Sender<Published>>,
-    /// Up to where the changes are known; none if the set has to be read anew.
+    /// The last seen resource version, or `None` if the set must be relisted.
     version: Option<Box<str>>,
-    /// Watches that have told nothing since the last one that did.
+    /// The number of consecutive watches without events.
     silent: u32,
-    /// The first set did not come with a watch.
+    /// Whether a streaming list ended before the initial set was complete.
     in_pages: bool,
 }
 
@@ -65,7 +65,7 @@ impl Reflector {
         }
     }
 
-    /// Reads the set, if it is not known, and then changes for as long as the watch lasts.
+    /// Lists the set if necessary, then processes changes until the watch ends.
     async fn attempt(&mut self) -> Result<(), Refusal> {
         if self.version.is_none() && (self.in_pages || self.api.lists_in_pages()) {
             self.list().await?;
@@ -124,8 +124,8 @@ impl Reflector {
         }
         let followed = self.follow(lines, lasts).await;
         if self.version.is_none() {
-            // A proxy ended it, or the server does not know how to: neither would be better next time.
-            // client-go lists then too.
+            // A proxy ended the stream, or the server does not support it. A retry would fail too, so use a
+            // list request, as client-go does.
             self.in_pages = true;
             followed?;
             return Err(Refusal::new("the watch ended before the first set was complete"));
@@ -133,9 +133,9 @@ impl Reflector {
         followed
     }
 
-    /// Takes what a watch tells until it ends.
+    /// Processes the events of a watch until it ends.
     async fn follow(&mut self, mut lines: Lines, lasts: Duration) -> Result<(), Refusal> {
-        // The set that the watch begins with, until it is complete.
+        // Collects the initial set until it is complete.
         let mut begun = self.version.is_none().then(All::new);
         let began = Instant::now();
         let mut has_told = false;
@@ -153,8 +153,8 @@ impl Reflector {
                 Err(end) => {
                     let is_over = u32::from(matches!(end, End::Over));
                     self.silent = if has_told { 0 } else { self.silent + is_over };
-                    // Where something happens, bookmarks come each minute at least. Where nothing does,
-                    // reading the set costs little.
+                    // An active server sends bookmarks at least every minute. On an idle one, a relist is
+                    // cheap.
                     if !has_told && (began.elapsed() >= lasts / 2 || self.silent >= MAX_SILENT) {
                         self.version = None;
                     }
@@ -162,8 +162,8 @@ impl Reflector {
                 }
             }
         };
-        // What follows the version could not be told next time either. But who is asked too much is not to be
-        // asked for everything.
+        // Resuming from this version would fail again, so relist, unless the server is already throttling
+        // requests.
         if refusal.status != Some(429) {
             self.version = None;
         }
@@ -205,7 +205,7 @@ impl Reflector {
         Ok(())
     }
 
-    /// Changes count from here on, unless the set is not complete yet.
+    /// Records the resource version, unless the initial set is still incomplete.
     fn seen(&mut self, version: Box<str>, begun: &Option<All>) {
         if begun.is_none() && !version.is_empty() {
             self.version = Some(version);
@@ -231,7 +231,7 @@ impl Reflector {
         }
     }
 
-    /// The object as it is known already, if it has not changed: then two sets cost hardly more than one.
+    /// Reuses the known object if it is unchanged, so that the old and new sets share memory.
     fn known_or(&self, key: &str, object: Kept) -> Kept {
         let published = self.published.borrow();
         let known = published.objects.get(key).filter(|known| (self.kind.is_same)(known, &object));
@@ -257,7 +257,7 @@ impl Reflector {
         });
     }
 
-    /// Takes an object into the set. One that is as it was wakes nobody.
+    /// Inserts an object. An unchanged object triggers no notification.
     fn put(&self, key: Box<str>, object: Kept) {
         self.published.send_if_modified(|published| {
             match published.objects.get(&key) {

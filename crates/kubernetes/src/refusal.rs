@@ -1,4 +1,4 @@
-//! What an API server says when it refuses, and what is to be done about it.
+//! API server errors and their remedies.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,22 +10,22 @@ use serde::Deserialize;
 use crate::api::decoded;
 use crate::object::Resource;
 
-/// What an API server says when it refuses.
+/// The size limit of an error response.
 const MAX_REASON: usize = 64 << 10;
-/// Characters of it that are shown.
+/// The maximum number of characters of its message to report.
 const MAX_SHOWN: usize = 500;
 
-/// Why there is no answer.
+/// The reason why a request failed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct Refusal {
-    /// The answer's status; none if no answer came.
+    /// The response status, or `None` if there was no response.
     pub status: Option<u16>,
-    /// Where it failed, if no answer came.
+    /// The step that failed, if there was no response.
     pub step: Option<Step>,
-    /// What the API server says, or what came in the way.
+    /// The API server's message, or the client error.
     pub message: String,
-    /// When to ask again.
+    /// The delay from `Retry-After`.
     pub retry_after: Option<Duration>,
 }
 
@@ -34,16 +34,17 @@ impl Refusal {
         Self { message: message.to_string(), ..Self::default() }
     }
 
-    /// Whether the same request may succeed soon without anybody changing the object or the permissions.
+    /// Returns whether a retry may succeed without changes to the object or the permissions.
     #[must_use]
     pub fn is_transient(&self) -> bool {
         matches!(self.status, None | Some(401 | 408 | 429 | 500..))
     }
 
-    /// The changes since a version can't be told: they are too old, or the version is one that this server
-    /// has never seen, as it was restored from a backup. A proxy's 504 says nothing of the kind.
+    /// Returns whether the changes since a version are unavailable. The version is either too old, or unknown
+    /// to a server that was restored from a backup. A 504 from a proxy means neither.
     pub(crate) fn is_gone(&self) -> bool {
-        // client-go's `isTooLargeResourceVersionError` reads the text too, for servers that give no cause.
+        // client-go's `isTooLargeResourceVersionError` also checks the message, for servers that give no
+        // cause.
         match self.status {
             Some(410) => true,
             Some(504) => self.message.contains("Too large resource version"),
@@ -52,7 +53,7 @@ impl Refusal {
     }
 }
 
-/// What gives an account a right that it lacks.
+/// Returns instructions for granting a missing permission.
 #[must_use]
 pub fn right(resource: Resource, namespace: &str, verbs: &[&str]) -> String {
     let Resource { group, plural, .. } = resource;
@@ -65,17 +66,17 @@ pub fn right(resource: Resource, namespace: &str, verbs: &[&str]) -> String {
     )
 }
 
-/// Reads why the API server does not do what it was asked for.
+/// Converts an error response into an error.
 pub(crate) async fn refusal(response: Response<AnswerBody>) -> Refusal {
     let status = response.status();
     let retry_after =
         response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-    // A proxy's page is no Status, and then the number says enough.
+    // A proxy's error page is not a Status, in which case the status code is enough.
     let said = decoded::<Status>(response, MAX_REASON).await.unwrap_or_default();
     Refusal { retry_after: retry_after.map(Duration::from_secs), ..said.refusal(status.as_u16()) }
 }
 
-/// How the API server says that something did not work.
+/// The API server's error object.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Status {

@@ -1,20 +1,19 @@
-//! Selectors: which objects by their labels, in the syntax of `kubectl -l`, and the syntax of those by
-//! fields.
+//! Parses and evaluates label selectors in the syntax of `kubectl -l`, and validates field selectors.
 
 use std::fmt;
 
 use model::labels::Pairs;
 
-/// What an object's labels must be.
+/// A requirement on one label of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requirement {
     /// The label.
     pub key: String,
-    /// What is asked of it.
+    /// The test for the label.
     pub test: Test,
 }
 
-/// What is asked of a label.
+/// The test for the label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Test {
     /// It has one of these values.
@@ -32,16 +31,16 @@ pub enum Test {
 }
 
 impl Requirement {
-    /// A label with a value.
+    /// Requires a label to have this value.
     #[must_use]
     pub fn equal(key: &str, value: &str) -> Self {
         Self { key: key.to_owned(), test: Test::In(vec![value.to_owned()]) }
     }
 
-    /// A condition as Kubernetes writes it in objects.
+    /// Creates a requirement from a Kubernetes match expression.
     ///
     /// # Errors
-    /// The operator is none, or has values that it doesn't take.
+    /// Fails if the operator is unknown or the values do not suit it.
     pub fn new(key: &str, operator: &str, values: &[String]) -> Result<Self, String> {
         let test = match (operator, values) {
             ("Exists", []) => Test::Exists,
@@ -57,7 +56,7 @@ impl Requirement {
         Ok(Self { key: key.to_owned(), test })
     }
 
-    /// Whether labels are as they must be.
+    /// Returns whether the labels satisfy the requirement.
     #[must_use]
     pub fn fits(&self, labels: &Pairs) -> bool {
         let value = labels.get(&self.key);
@@ -87,10 +86,10 @@ impl fmt::Display for Requirement {
     }
 }
 
-/// Reads a label selector: `app=a, tier in (x, y), !old`. Objects must fit all of it.
+/// Parses a label selector such as `app=a, tier in (x, y), !old`. Objects must satisfy all requirements.
 ///
 /// # Errors
-/// Names what is wrong.
+/// Describes the syntax error.
 pub fn parse(selector: &str) -> Result<Vec<Requirement>, String> {
     let mut text = Text(selector.trim());
     let mut all = Vec::new();
@@ -106,7 +105,7 @@ pub fn parse(selector: &str) -> Result<Vec<Requirement>, String> {
     }
 }
 
-/// What is left to read.
+/// The unparsed input.
 struct Text<'a>(&'a str);
 
 impl<'a> Text<'a> {
@@ -205,11 +204,11 @@ fn is_name(text: &str) -> bool {
     text.len() <= 63 && text.chars().all(inner) && outer(text.chars().next()) && outer(text.chars().last())
 }
 
-/// Whether a field selector can be read: `spec.nodeName=x,status.phase!=Failed`. Which fields there are, the
-/// API server says.
+/// Checks the syntax of a field selector such as `spec.nodeName=x,status.phase!=Failed`. The API server
+/// validates the field names.
 ///
 /// # Errors
-/// Names the part that is wrong.
+/// Names the invalid part.
 pub fn check_fields(selector: &str) -> Result<(), String> {
     let escaped = selector.replace("\\\\", "").replace("\\,", "").replace("\\=", "");
     match escaped.split(',').find(|part| !part.trim().is_empty() && !part.contains('=')) {

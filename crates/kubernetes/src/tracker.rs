@@ -37,7 +37,7 @@ pub enum Holder {
 /// The values of an object by key, or why they cannot be read.
 pub type Data = Result<BTreeMap<String, syntax::Secret>, Refusal>;
 
-/// See the module.
+/// Tracks the data of one Secret or ConfigMap.
 pub struct Tracker {
     api: Arc<Api>,
     holder: Holder,

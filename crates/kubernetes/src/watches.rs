@@ -21,17 +21,17 @@ use crate::objects::{All, Kind, Objects};
 use crate::reflector::Reflector;
 use crate::refusal::Refusal;
 
-/// A watch that nobody needs any more goes on for so long: a component whose arguments change finds it again.
+/// How long an unused watch keeps running, so that a reconfigured component can reuse it.
 const LINGERS: Duration = Duration::from_secs(5);
 
-/// Which objects of a kind are wanted.
+/// Selects objects of one kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
-    /// Empty for all namespaces.
+    /// The namespace, or empty for all namespaces.
     pub namespace: String,
-    /// A selector by labels; empty for all.
+    /// The label selector, or empty for all objects.
     pub labels: String,
-    /// A selector by fields; empty for all.
+    /// The field selector, or empty for all objects.
     pub fields: String,
 }
 
@@ -56,31 +56,31 @@ impl Query {
     }
 }
 
-/// What is known of a query's objects.
+/// The published state of a watch.
 #[derive(Debug, Default)]
 pub(crate) struct Published {
-    /// The objects; those of before, while there is trouble.
+    /// The objects. During a failure, these are the last known ones.
     pub objects: Arc<All>,
-    /// Whether they have ever been all there.
+    /// Whether the initial list has completed.
     pub is_complete: bool,
     /// When the watch began.
     pub began: Option<Instant>,
-    /// Since when the API server refuses, and the last refusal.
+    /// When requests started to fail, and the latest error.
     pub trouble: Option<(Instant, Refusal)>,
-    /// What has happened so far.
+    /// The cumulative event counts.
     pub events: Events,
     /// How often a watch failed.
     pub failures: u64,
 }
 
-/// How often objects came, changed and went.
+/// The numbers of added, updated and deleted objects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Events {
-    /// New ones.
+    /// Added objects.
     pub added: u64,
-    /// Changed ones.
+    /// Updated objects.
     pub updated: u64,
-    /// Those that went.
+    /// Deleted objects.
     pub deleted: u64,
 }
 
@@ -109,15 +109,15 @@ struct Running {
 }
 
 impl Watches {
-    /// Those of the runtime that this is called in; the program has one. A watch ends with its runtime, so
-    /// tests that run side by side don't share theirs.
+    /// Returns the watches of the current runtime, of which the program has one. A watch ends with its
+    /// runtime, so concurrent tests do not share watches.
     pub fn shared() -> &'static Self {
         static SHARED: Mutex<BTreeMap<Option<String>, &'static Watches>> = Mutex::new(BTreeMap::new());
         let runtime = Handle::try_current().ok().map(|runtime| runtime.id().to_string());
         SHARED.lock().entry(runtime).or_insert_with(|| Box::leak(Box::default()))
     }
 
-    /// The API server that `access` finds, with the connections that others have to it.
+    /// Returns the shared client for `access`.
     pub fn api(&self, access: &Access) -> Arc<Api> {
         let mut apis = self.apis.lock();
         apis.retain(|(_, api)| api.strong_count() > 0);
@@ -129,10 +129,11 @@ impl Watches {
         api
     }
 
-    /// A view of the objects of a query. The first one begins the watch; must be called inside a runtime.
+    /// Returns a view of the objects of a query. The first view starts the watch. Must be called inside a
+    /// runtime.
     pub fn view<O: Object>(&'static self, access: &Access, query: Query) -> View<O> {
         let published = self.watched(access, Kind::of::<O>(), &query);
-        // Others have counted what was before.
+        // Earlier events were counted by other views.
         let seen = {
             let published = published.borrow();
             (published.events, published.failures)
@@ -165,13 +166,13 @@ impl Watches {
         receiver
     }
 
-    /// Watches until nobody has looked for a while.
+    /// Runs a watch until it has had no views for a while.
     async fn run(&self, reflector: Reflector, published: Arc<watch::Sender<Published>>) {
         let unused = async {
             loop {
                 published.closed().await;
                 tokio::time::sleep(LINGERS).await;
-                // Views are made under the same lock, so none is made of a watch that ends.
+                // Views are created under the same lock, so none can attach to a watch that is ending.
                 let mut running = self.running.lock();
                 if published.is_closed() {
                     running.retain(|known| !std::ptr::eq(known.published.as_ptr(), &*published));
@@ -186,7 +187,7 @@ impl Watches {
     }
 }
 
-/// What somebody sees of a query's objects.
+/// One consumer's view of the objects of a query.
 pub struct View<O> {
     published: watch::Receiver<Published>,
     query: Query,
@@ -195,13 +196,14 @@ pub struct View<O> {
 }
 
 impl<O: Object> View<O> {
-    /// The objects as they are now. Don't keep them: a change copies a set that somebody holds.
+    /// Returns a snapshot of the objects. Drop it promptly, because a change must copy the set while a
+    /// snapshot exists.
     #[must_use]
     pub fn objects(&self) -> Objects<O> {
         Objects::new(self.published.borrow().objects.clone())
     }
 
-    /// Where the objects are; empty for all namespaces.
+    /// Returns the namespace, which is empty for all namespaces.
     #[must_use]
     pub fn namespace(&self) -> &str {
         &self.query.namespace
@@ -213,27 +215,27 @@ impl<O: Object> View<O> {
         self.published.borrow().is_complete
     }
 
-    /// Since when the API server refuses, and why.
+    /// Returns when requests started to fail, and the latest error.
     #[must_use]
     pub fn trouble(&self) -> Option<(Instant, Refusal)> {
         self.published.borrow().trouble.clone()
     }
 
-    /// Waits for a change of objects or of trouble. Cancel-safe.
+    /// Waits until the objects or the error state change. Cancel-safe.
     pub async fn changed(&mut self) {
         if self.published.changed().await.is_err() {
-            // Only if the runtime ends.
+            // This happens only when the runtime shuts down.
             std::future::pending::<()>().await;
         }
     }
 }
 
-/// A view, whatever it is of.
+/// A view of any kind of object.
 pub trait Watched: Send {
     /// Waits for a change. Cancel-safe.
     fn change(&mut self) -> BoxFuture<'_, ()>;
 
-    /// What happened since this was last asked. The changes are seen then.
+    /// Returns the activity since the last call, and marks the changes as seen.
     fn news(&mut self) -> News;
 }
 

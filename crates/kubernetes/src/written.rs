@@ -1,5 +1,5 @@
-//! What objects of operators say in the same way: selectors by labels, and relabelling rules. A field that is
-//! missing, null or empty says nothing.
+//! Types shared by operator resources: label selectors and relabelling rules. A missing, null or empty field
+//! is unset.
 
 use std::collections::BTreeMap;
 
@@ -33,10 +33,10 @@ struct Expression {
 }
 
 impl LabelSelector {
-    /// What is asked of the labels.
+    /// Returns the requirements of the selector.
     ///
     /// # Errors
-    /// An expression is none.
+    /// Fails if an expression is invalid.
     pub fn requirements(&self) -> Result<Vec<Requirement>, String> {
         let labels = self.match_labels.iter().map(|(key, value)| Ok(Requirement::equal(key, value)));
         let expressions = self.match_expressions.iter();
@@ -44,7 +44,8 @@ impl LabelSelector {
     }
 }
 
-/// A rule. What is empty on purpose stays so: an empty replacement deletes a label.
+/// A relabelling rule. An explicitly empty separator or replacement is kept, because an empty replacement
+/// deletes a label.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Relabeling {
@@ -62,11 +63,11 @@ pub struct Relabeling {
     action: String,
 }
 
-/// The rules of a field. Actions may be written in any case. They are judged here, by themselves, so that
-/// errors count them as the object does.
+/// Converts the rules of a field. Actions are case-insensitive. The rules are validated here, so that errors
+/// number them as the object does.
 ///
 /// # Errors
-/// A rule can't work.
+/// Fails if a rule is invalid.
 pub fn written(field: &str, rules: &[Relabeling]) -> Result<Vec<Config>, String> {
     let rule = |rule: &Relabeling| {
         let or =

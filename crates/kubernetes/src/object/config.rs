@@ -1,4 +1,4 @@
-//! Secrets and ConfigMaps: texts by name.
+//! Secrets and ConfigMaps, which hold strings by key.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,10 @@ use super::{Meta, Object, Resource};
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Secret {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it keeps, as far as that is text.
+    /// The values that are valid UTF-8, by key.
     #[serde(deserialize_with = "decoded")]
     pub data: BTreeMap<String, syntax::Secret>,
 }
@@ -29,7 +29,7 @@ impl Object for Secret {
     }
 }
 
-/// Values are base64. What is no text can't be used in a configuration.
+/// Decodes base64 values, and skips those that are not text, because a configuration cannot use them.
 fn decoded<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, syntax::Secret>, D::Error> {
     let encoded: BTreeMap<String, Option<String>> = nullable(deserializer)?;
     let text =
@@ -44,10 +44,10 @@ fn decoded<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct ConfigMap {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it holds.
+    /// The values by key.
     #[serde(deserialize_with = "nullable")]
     pub data: BTreeMap<String, String>,
 }

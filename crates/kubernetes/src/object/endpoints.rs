@@ -10,7 +10,7 @@ use super::{Meta, Object, Resource};
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Endpoints {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
     /// Addresses with the same ports.
@@ -30,10 +30,10 @@ impl Object for Endpoints {
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Subset {
-    /// Those that are ready.
+    /// The ready addresses.
     #[serde(deserialize_with = "nullable")]
     pub addresses: Box<[Address]>,
-    /// Those that are not.
+    /// The addresses that are not ready.
     #[serde(deserialize_with = "nullable")]
     pub not_ready_addresses: Box<[Address]>,
     /// Their ports.
@@ -45,23 +45,23 @@ pub struct Subset {
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Address {
-    /// Where it is.
+    /// The IP address.
     #[serde(deserialize_with = "nullable")]
     pub ip: Box<str>,
-    /// May be empty.
+    /// The host name, which may be empty.
     #[serde(deserialize_with = "nullable")]
     pub hostname: Box<str>,
     /// The node that it is on, if that is known.
     pub node_name: Option<Box<str>>,
-    /// What is there.
+    /// The object at this address.
     pub target_ref: Option<Box<Reference>>,
 }
 
-/// What is behind an address, usually a pod.
+/// A reference to the object behind an address, usually a pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Reference {
-    /// `Pod`, `Node`
+    /// The kind, such as `Pod` or `Node`.
     #[serde(deserialize_with = "nullable")]
     pub kind: Box<str>,
     /// Its namespace.
@@ -72,35 +72,35 @@ pub struct Reference {
     pub name: Box<str>,
 }
 
-/// A port of addresses.
+/// A port of a set of addresses.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Port {
-    /// May be empty if there is only one.
+    /// The name, which may be empty if there is only one port.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
     /// Its number.
     #[serde(deserialize_with = "nullable")]
     pub port: u32,
-    /// `TCP`, `UDP`, `SCTP`
+    /// The protocol: `TCP`, `UDP` or `SCTP`.
     #[serde(deserialize_with = "nullable")]
     pub protocol: Box<str>,
 }
 
-/// Some of the addresses behind a service. Here null and missing mean that something is not known.
+/// A subset of the addresses behind a service. Here, a null or missing field means unknown.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct EndpointSlice {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// `IPv4`, `IPv6`, `FQDN`
+    /// The address type: `IPv4`, `IPv6` or `FQDN`.
     #[serde(deserialize_with = "nullable")]
     pub address_type: Box<str>,
-    /// What is behind the service.
+    /// The endpoints of the service.
     #[serde(deserialize_with = "nullable")]
     pub endpoints: Box<[Endpoint]>,
-    /// The ports of all of them.
+    /// The ports of all endpoints.
     #[serde(deserialize_with = "nullable")]
     pub ports: Box<[SlicePort]>,
 }
@@ -113,38 +113,38 @@ impl Object for EndpointSlice {
     }
 }
 
-/// Something behind a service.
+/// One backend of a service.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Endpoint {
-    /// Its addresses; all are the same thing.
+    /// Its addresses, which are interchangeable.
     #[serde(deserialize_with = "nullable")]
     pub addresses: Box<[Box<str>]>,
-    /// How it is doing.
+    /// The conditions of the endpoint.
     #[serde(deserialize_with = "nullable")]
     pub conditions: Conditions,
-    /// Its own name.
+    /// Its host name.
     pub hostname: Option<Box<str>>,
     /// The node that it is on.
     pub node_name: Option<Box<str>>,
-    /// What it is.
+    /// The object at this address.
     pub target_ref: Option<Box<Reference>>,
     /// The zone that it is in.
     pub zone: Option<Box<str>>,
-    /// What `v1beta1` said of its place.
+    /// The topology from `v1beta1`.
     #[serde(deserialize_with = "pairs")]
     pub deprecated_topology: Pairs,
 }
 
-/// How an endpoint is doing.
+/// The conditions of the endpoint.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Conditions {
-    /// Whether it takes connections.
+    /// Whether it accepts connections.
     pub ready: Option<bool>,
-    /// The same, also while it ends.
+    /// Like `ready`, but also true while the endpoint is terminating.
     pub serving: Option<bool>,
-    /// Whether it ends.
+    /// Whether it is terminating.
     pub terminating: Option<bool>,
 }
 
@@ -154,10 +154,10 @@ pub struct Conditions {
 pub struct SlicePort {
     /// Its name.
     pub name: Option<Box<str>>,
-    /// Its number; none stands for all ports.
+    /// Its number. `None` means all ports.
     pub port: Option<u32>,
-    /// `TCP`, `UDP`, `SCTP`
+    /// The protocol: `TCP`, `UDP` or `SCTP`.
     pub protocol: Option<Box<str>>,
-    /// `http`, `kubernetes.io/h2c`
+    /// The application protocol, such as `http` or `kubernetes.io/h2c`.
     pub app_protocol: Option<Box<str>>,
 }

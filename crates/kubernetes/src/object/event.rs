@@ -1,81 +1,81 @@
-//! Events: what happened to objects.
+//! Kubernetes events.
 
 use serde::Deserialize;
 
 use super::json::nullable;
 use super::{Meta, Object, Resource};
 
-/// An event. It changes when the same happens again.
+/// An event. It is updated when it recurs.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Event {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it happened to.
+    /// The object that the event is about.
     #[serde(deserialize_with = "nullable")]
     pub involved_object: Involved,
     /// `Normal` or `Warning`
     #[serde(rename = "type", deserialize_with = "nullable")]
     pub kind: Box<str>,
-    /// `FailedScheduling`
+    /// The reason, such as `FailedScheduling`.
     #[serde(deserialize_with = "nullable")]
     pub reason: Box<str>,
-    /// For people.
+    /// The human-readable description.
     #[serde(deserialize_with = "nullable")]
     pub message: Box<str>,
-    /// `Binding`
+    /// The action, such as `Binding`.
     #[serde(deserialize_with = "nullable")]
     pub action: Box<str>,
-    /// How often it happened, if whoever reports it counts.
+    /// The number of occurrences, if the reporter counts them.
     #[serde(deserialize_with = "nullable")]
     pub count: i64,
-    /// Who reports it, in older events.
+    /// The reporter, in older events.
     #[serde(deserialize_with = "nullable")]
     pub source: Source,
-    /// Who reports it, in newer ones.
+    /// The reporting component, in newer events.
     #[serde(deserialize_with = "nullable")]
     pub reporting_component: Box<str>,
-    /// Which of several.
+    /// The instance of the reporting component.
     #[serde(deserialize_with = "nullable")]
     pub reporting_instance: Box<str>,
-    /// When it happened last, in older events.
+    /// The last occurrence, in older events.
     #[serde(deserialize_with = "nullable")]
     pub last_timestamp: Box<str>,
-    /// When it happened first, in newer ones.
+    /// The first occurrence, in newer events.
     #[serde(deserialize_with = "nullable")]
     pub event_time: Box<str>,
-    /// How it goes on, in newer ones.
+    /// The recurrences, in newer events.
     #[serde(deserialize_with = "nullable")]
     pub series: Series,
 }
 
-/// An object that something happened to.
+/// The object that the event is about.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Involved {
-    /// Empty for objects that lie in no namespace.
+    /// The namespace, which is empty for cluster-scoped objects.
     #[serde(deserialize_with = "nullable")]
     pub namespace: Box<str>,
     /// Its name.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
-    /// `Pod`
+    /// The kind, such as `Pod`.
     #[serde(deserialize_with = "nullable")]
     pub kind: Box<str>,
-    /// `apps/v1`
+    /// The API version, such as `apps/v1`.
     #[serde(deserialize_with = "nullable")]
     pub api_version: Box<str>,
-    /// How it was.
+    /// The object's resource version at the time of the event.
     #[serde(deserialize_with = "nullable")]
     pub resource_version: Box<str>,
 }
 
-/// Who reports an event.
+/// The reporter of an event.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Source {
-    /// `kubelet`
+    /// The component, such as `kubelet`.
     #[serde(deserialize_with = "nullable")]
     pub component: Box<str>,
     /// The node.
@@ -83,11 +83,11 @@ pub struct Source {
     pub host: Box<str>,
 }
 
-/// Events that are told as one.
+/// A series of recurring events.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Series {
-    /// When it happened last.
+    /// The last occurrence.
     #[serde(deserialize_with = "nullable")]
     pub last_observed_time: Box<str>,
 }

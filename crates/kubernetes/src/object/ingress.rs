@@ -9,10 +9,10 @@ use super::{Meta, Object, Resource};
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Ingress {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it was to be.
+    /// The desired state.
     #[serde(deserialize_with = "nullable")]
     pub spec: IngressSpec,
 }
@@ -25,17 +25,17 @@ impl Object for Ingress {
     }
 }
 
-/// What an ingress was to be.
+/// The desired state of an ingress.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct IngressSpec {
-    /// Who serves it.
+    /// The name of the ingress class.
     #[serde(deserialize_with = "nullable")]
     pub ingress_class_name: Box<str>,
     /// Which hosts have certificates.
     #[serde(deserialize_with = "nullable")]
     pub tls: Box<[Tls]>,
-    /// Where requests go.
+    /// The routing rules.
     #[serde(deserialize_with = "nullable")]
     pub rules: Box<[Rule]>,
 }
@@ -44,23 +44,23 @@ pub struct IngressSpec {
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Tls {
-    /// Names; the first part may be `*`.
+    /// The host names. The first label may be `*`.
     #[serde(deserialize_with = "nullable")]
     pub hosts: Box<[Box<str>]>,
 }
 
-/// Where the requests to a host go.
+/// The routing rule for a host.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Rule {
     /// Empty for all hosts.
     #[serde(deserialize_with = "nullable")]
     pub host: Box<str>,
-    /// By path.
+    /// The routing by path.
     pub http: Option<Http>,
 }
 
-/// Where requests go by path.
+/// The routing by path.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Http {

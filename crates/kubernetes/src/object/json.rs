@@ -1,4 +1,4 @@
-//! JSON as the API server and others write it: a field may be missing, or null, which means the same.
+//! JSON helpers for the API's convention that a null field equals a missing one.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -6,10 +6,10 @@ use std::fmt;
 use model::labels::Pairs;
 use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 
-/// For fields that may be null, which is the default then.
+/// Deserializes null as the default value.
 ///
 /// # Errors
-/// It is something else than expected.
+/// Fails if the value has the wrong type.
 pub fn nullable<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
@@ -18,7 +18,7 @@ where
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
-/// An object whose values are texts, as labels and annotations are.
+/// Deserializes an object with string values, such as labels and annotations.
 pub(crate) fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pairs, D::Error> {
     struct Texts;
     impl<'de> Visitor<'de> for Texts {
@@ -43,6 +43,6 @@ pub(crate) fn pairs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Pairs,
     deserializer.deserialize_any(Texts)
 }
 
-/// A text that is copied only if it holds escapes.
+/// A string that is copied only if it contains escapes.
 #[derive(Default, serde::Deserialize)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);

@@ -1,41 +1,40 @@
-//! What every object has.
+//! Object metadata.
 
 use model::labels::Pairs;
 use serde::{Deserialize, Deserializer};
 
 use super::json::{nullable, pairs};
 
-/// Name, labels and the like.
+/// The metadata of an object.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Meta {
-    /// Empty for objects that lie in no namespace.
+    /// The namespace, which is empty for cluster-scoped objects.
     #[serde(deserialize_with = "nullable")]
     pub namespace: Box<str>,
     /// The name.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
-    /// Another object of the same name has another one.
+    /// The UID, which distinguishes objects with the same name.
     #[serde(deserialize_with = "nullable")]
     pub uid: Box<str>,
-    /// When it was made: `2025-12-22T20:00:00Z`.
+    /// The creation time, such as `2025-12-22T20:00:00Z`.
     #[serde(rename = "creationTimestamp", deserialize_with = "nullable")]
     pub created: Box<str>,
-    /// Labels, with empty values.
+    /// The labels, including those with empty values.
     #[serde(deserialize_with = "pairs")]
     pub labels: Pairs,
     /// Annotations.
     #[serde(deserialize_with = "pairs")]
     pub annotations: Pairs,
-    /// Who made it and looks after it.
+    /// The owner that controls the object.
     #[serde(rename = "ownerReferences", deserialize_with = "controller")]
     pub controller: Option<Box<Controller>>,
     #[serde(rename = "resourceVersion")]
     pub(crate) version: Version,
 }
 
-/// Grows with each change of the object, also with those that don't matter here. So it makes no object
-/// another one.
+/// A resource version. It also changes with fields that are ignored here, so all versions compare equal.
 #[derive(Clone, Debug, Default, Deserialize)]
 pub(crate) struct Version(#[serde(deserialize_with = "nullable")] pub Box<str>);
 
@@ -45,17 +44,17 @@ impl PartialEq for Version {
     }
 }
 
-/// The object that looks after another one: a ReplicaSet after its pods.
+/// The object that controls another one, such as the ReplicaSet of a pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Controller {
-    /// `ReplicaSet`
+    /// The kind, such as `ReplicaSet`.
     #[serde(deserialize_with = "nullable")]
     pub kind: Box<str>,
     /// Its name, in the same namespace.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
-    /// Another one of the same name has another one.
+    /// The UID, which distinguishes objects with the same name.
     #[serde(deserialize_with = "nullable")]
     pub uid: Box<str>,
     #[serde(deserialize_with = "nullable")]
@@ -69,20 +68,20 @@ fn controller<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Box<C
 }
 
 impl Meta {
-    /// Grows with each change of the object.
+    /// Returns the resource version, which increases with each change.
     #[must_use]
     pub fn version(&self) -> &str {
         &self.version.0
     }
 
-    /// What an object is called within its kind: `namespace/name`, or the name alone.
+    /// Returns the object's key within its kind: `namespace/name`, or only the name.
     #[must_use]
     pub fn key(&self) -> Box<str> {
         key(&self.namespace, &self.name)
     }
 }
 
-/// The key of an object of which only the name is known.
+/// Returns the key for a namespace and a name.
 #[must_use]
 pub fn key(namespace: &str, name: &str) -> Box<str> {
     if namespace.is_empty() { name.into() } else { format!("{namespace}/{name}").into() }

@@ -1,5 +1,5 @@
-//! Objects of the API with the fields that are used here and no others: ten thousand pods are 100 MB of JSON.
-//! Names are those of Kubernetes. A field that is missing or null is empty.
+//! API objects with only the fields that the collector uses, because 10,000 pods are 100 MB of JSON. The
+//! names follow Kubernetes. A missing or null field is empty.
 
 mod config;
 mod endpoints;
@@ -24,46 +24,47 @@ pub use node::Node;
 pub use pod::{Container, ContainerPort, Pod};
 pub use service::{Service, ServicePort};
 
-/// A kind of objects.
+/// A kind of API object.
 pub trait Object: DeserializeOwned + PartialEq + Send + Sync + 'static {
-    /// Where the API has it. No two types may have the same: those who watch it share what was read.
+    /// The API resource. It must be unique to the type, because watches of one resource share their parsed
+    /// objects.
     const RESOURCE: Resource;
 
-    /// Name, labels and the like.
+    /// Returns the object's metadata.
     fn meta(&self) -> &Meta;
 }
 
-/// Where the API has a kind of objects.
+/// Identifies a resource in the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Resource {
     /// Empty for the core group.
     pub group: &'static str,
-    /// `v1`
+    /// The API version, such as `v1`.
     pub version: &'static str,
-    /// As in paths and roles: `pods`.
+    /// The plural name used in paths and roles, such as `pods`.
     pub plural: &'static str,
-    /// Whether the metadata is all that is asked for. Nodes list their images in their status.
+    /// Whether to request only the metadata. Full objects can be large; for example, nodes list their images.
     pub only_metadata: bool,
 }
 
 impl Resource {
-    /// One of the core group, `v1`.
+    /// Returns a resource of the core group, version `v1`.
     #[must_use]
     pub const fn core(plural: &'static str) -> Self {
         Self { group: "", version: "v1", plural, only_metadata: false }
     }
 
-    /// Whether a server may well not know it, as it comes with an operator and not with Kubernetes.
+    /// Returns whether this is a custom resource, which a server may not have installed.
     #[must_use]
     pub fn is_custom(&self) -> bool {
         !self.group.is_empty() && !self.group.ends_with(".k8s.io")
     }
 }
 
-/// Reads a list of objects, as a kubelet gives it. One that can't be read is left out, with a warning.
+/// Parses a list of objects as a kubelet returns it. Invalid objects are skipped with a warning.
 ///
 /// # Errors
-/// It is no list.
+/// Fails if the input is not a list.
 pub fn list<O: Object>(json: &[u8]) -> Result<Vec<O>, serde_json::Error> {
     #[derive(serde::Deserialize)]
     struct List<'a> {
@@ -74,7 +75,7 @@ pub fn list<O: Object>(json: &[u8]) -> Result<Vec<O>, serde_json::Error> {
     Ok(items.unwrap_or_default().into_iter().filter_map(read).collect())
 }
 
-/// What every object has.
+/// The metadata of an object of any kind.
 #[derive(Default, serde::Deserialize)]
 #[serde(default)]
 pub(crate) struct Any {
@@ -88,7 +89,7 @@ impl Any {
     }
 }
 
-/// An object, unless it can't be read: then the others must not suffer.
+/// Parses an object. An invalid one is logged and skipped, so that it does not affect the others.
 pub(crate) fn read<O: Object>(json: &RawValue) -> Option<O> {
     serde_json::from_str(json.get())
         .inspect_err(|error| {
@@ -98,7 +99,7 @@ pub(crate) fn read<O: Object>(json: &RawValue) -> Option<O> {
         .ok()
 }
 
-/// Objects of which only the metadata is of use.
+/// Defines object types that contain only metadata.
 macro_rules! metadata_of {
     ($($(#[$doc:meta])* $name:ident = $group:literal $plural:literal;)+) => {$(
         $(#[$doc])*
@@ -122,9 +123,9 @@ macro_rules! metadata_of {
 metadata_of! {
     /// A namespace.
     Namespace = "" "namespaces";
-    /// A node, where its labels are enough.
+    /// The metadata of a node.
     NodeMeta = "" "nodes";
-    /// What a Deployment makes for each of its versions.
+    /// A ReplicaSet, which a Deployment creates for each revision.
     ReplicaSetMeta = "apps" "replicasets";
     /// A Deployment.
     DeploymentMeta = "apps" "deployments";

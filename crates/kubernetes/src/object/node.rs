@@ -10,13 +10,13 @@ use super::{Meta, Object, Resource};
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Node {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it was to be.
+    /// The desired state.
     #[serde(deserialize_with = "nullable")]
     pub spec: NodeSpec,
-    /// What it is.
+    /// The observed state.
     #[serde(deserialize_with = "nullable")]
     pub status: NodeStatus,
 }
@@ -29,26 +29,26 @@ impl Object for Node {
     }
 }
 
-/// What a node was to be.
+/// The desired state of a node.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct NodeSpec {
-    /// What the cloud calls it.
+    /// The cloud provider's ID for the node.
     #[serde(rename = "providerID", deserialize_with = "nullable")]
     pub provider_id: Box<str>,
 }
 
-/// What a node is.
+/// The observed state of a node.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct NodeStatus {
-    /// Where it can be reached.
+    /// Its addresses.
     #[serde(deserialize_with = "nullable")]
     pub addresses: Box<[NodeAddress]>,
     /// `Ready`, `MemoryPressure` and others.
     #[serde(deserialize_with = "nullable")]
     pub conditions: Box<[Condition]>,
-    /// Ports of what runs on it.
+    /// The ports of the node's daemons.
     #[serde(deserialize_with = "nullable")]
     pub daemon_endpoints: DaemonEndpoints,
 }
@@ -57,7 +57,7 @@ pub struct NodeStatus {
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct NodeAddress {
-    /// `InternalIP`, `Hostname`
+    /// The address type, such as `InternalIP` or `Hostname`.
     #[serde(rename = "type", deserialize_with = "nullable")]
     pub kind: Box<str>,
     /// An IP address or a name.
@@ -65,11 +65,11 @@ pub struct NodeAddress {
     pub address: Box<str>,
 }
 
-/// Ports of what runs on a node.
+/// The ports of the node's daemons.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct DaemonEndpoints {
-    /// That of the kubelet.
+    /// The kubelet's endpoint.
     #[serde(deserialize_with = "nullable")]
     pub kubelet_endpoint: KubeletEndpoint,
 }

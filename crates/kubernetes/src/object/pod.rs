@@ -12,16 +12,16 @@ use super::{Meta, Object, Resource};
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Pod {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it was to be.
+    /// The desired state.
     #[serde(deserialize_with = "nullable")]
     pub spec: PodSpec,
-    /// What it is.
+    /// The observed state.
     #[serde(deserialize_with = "nullable")]
     pub status: PodStatus,
-    /// What its targets have in common, for all who make targets of it.
+    /// Caches the labels that its targets share, for all consumers.
     #[serde(skip)]
     pub(crate) labels: OnceLock<Labels>,
 }
@@ -40,26 +40,26 @@ impl Object for Pod {
     }
 }
 
-/// What a pod was to be.
+/// The desired state of a pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodSpec {
     /// Empty until it is scheduled.
     #[serde(deserialize_with = "nullable")]
     pub node_name: Box<str>,
-    /// What it calls itself, if it was told to.
+    /// The host name, if one is set.
     #[serde(deserialize_with = "nullable")]
     pub hostname: Box<str>,
-    /// Whether it has its node's address.
+    /// Whether it uses the node's network.
     #[serde(deserialize_with = "nullable")]
     pub host_network: bool,
     /// Its containers.
     #[serde(deserialize_with = "nullable")]
     pub containers: Box<[Container]>,
-    /// Those that run before, and sidecars.
+    /// The init containers, including sidecars.
     #[serde(deserialize_with = "nullable")]
     pub init_containers: Box<[Container]>,
-    /// Whether containers that end start again: `Always`, `OnFailure` or `Never`.
+    /// The restart policy: `Always`, `OnFailure` or `Never`.
     #[serde(deserialize_with = "nullable")]
     pub restart_policy: Box<str>,
 }
@@ -71,7 +71,7 @@ pub struct Container {
     /// Its name within the pod.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
-    /// What it runs.
+    /// Its image.
     #[serde(deserialize_with = "nullable")]
     pub image: Box<str>,
     /// The ports that it declares.
@@ -95,12 +95,12 @@ pub struct ContainerPort {
     /// Its number on the node, or 0.
     #[serde(deserialize_with = "nullable")]
     pub host_port: u32,
-    /// `TCP`, `UDP`, `SCTP`
+    /// The protocol: `TCP`, `UDP` or `SCTP`.
     #[serde(deserialize_with = "nullable")]
     pub protocol: Box<str>,
 }
 
-/// What a pod is.
+/// The observed state of a pod.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodStatus {
@@ -110,34 +110,34 @@ pub struct PodStatus {
     /// Its address; empty while it starts and when it was evicted.
     #[serde(rename = "podIP", deserialize_with = "nullable")]
     pub pod_ip: Box<str>,
-    /// That of its node.
+    /// The address of its node.
     #[serde(rename = "hostIP", deserialize_with = "nullable")]
     pub host_ip: Box<str>,
-    /// `True`, `False` or `Unknown`; empty if the pod does not say.
+    /// The `Ready` condition: `True`, `False` or `Unknown`. Empty if the pod has none.
     #[serde(rename = "conditions", deserialize_with = "ready")]
     pub ready: Box<str>,
-    /// How its containers are doing.
+    /// The statuses of its containers.
     #[serde(deserialize_with = "nullable")]
     pub container_statuses: Box<[ContainerStatus]>,
-    /// How its init containers are doing.
+    /// The statuses of its init containers.
     #[serde(deserialize_with = "nullable")]
     pub init_container_statuses: Box<[ContainerStatus]>,
 }
 
-/// How a container is doing.
+/// The status of a container.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct ContainerStatus {
     /// Its name within the pod.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
-    /// `containerd://…`
+    /// The container ID, such as `containerd://…`.
     #[serde(rename = "containerID", deserialize_with = "nullable")]
     pub id: Box<str>,
     /// Its image with the digest, if it has one: `docker.io/library/nginx@sha256:…`
     #[serde(rename = "imageID", deserialize_with = "nullable")]
     pub image_id: Box<str>,
-    /// With what it ended; none if it runs, or is to run.
+    /// The exit code, or `None` if the container is running or waiting.
     #[serde(rename = "state", deserialize_with = "exit_code")]
     pub exit_code: Option<i64>,
 }
@@ -162,7 +162,7 @@ fn exit_code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i64>, 
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Condition {
-    /// `Ready`
+    /// The condition type, such as `Ready`.
     #[serde(rename = "type", deserialize_with = "nullable")]
     pub kind: Box<str>,
     /// `True`, `False` or `Unknown`

@@ -9,13 +9,13 @@ use super::{Meta, Object, Resource};
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct Service {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
-    /// What it was to be.
+    /// The desired state.
     #[serde(deserialize_with = "nullable")]
     pub spec: ServiceSpec,
-    /// What it is.
+    /// The observed state.
     #[serde(deserialize_with = "nullable")]
     pub status: ServiceStatus,
 }
@@ -28,7 +28,7 @@ impl Object for Service {
     }
 }
 
-/// What a service was to be.
+/// The desired state of a service.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ServiceSpec {
@@ -38,10 +38,10 @@ pub struct ServiceSpec {
     /// `None` if it is headless.
     #[serde(rename = "clusterIP", deserialize_with = "nullable")]
     pub cluster_ip: Box<str>,
-    /// What an `ExternalName` stands for.
+    /// The DNS name that an `ExternalName` service points to.
     #[serde(deserialize_with = "nullable")]
     pub external_name: Box<str>,
-    /// The address that was asked for.
+    /// The requested load balancer address.
     #[serde(rename = "loadBalancerIP", deserialize_with = "nullable")]
     pub load_balancer_ip: Box<str>,
     /// `SingleStack`, `PreferDualStack`, `RequireDualStack`
@@ -59,36 +59,36 @@ pub struct ServiceSpec {
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct ServicePort {
-    /// May be empty if there is only one.
+    /// The name, which may be empty if there is only one port.
     #[serde(deserialize_with = "nullable")]
     pub name: Box<str>,
     /// Its number.
     #[serde(deserialize_with = "nullable")]
     pub port: u32,
-    /// `TCP`, `UDP`, `SCTP`
+    /// The protocol: `TCP`, `UDP` or `SCTP`.
     #[serde(deserialize_with = "nullable")]
     pub protocol: Box<str>,
 }
 
-/// What a service is.
+/// The observed state of a service.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ServiceStatus {
-    /// What a `LoadBalancer` was given.
+    /// The status of a `LoadBalancer` service.
     #[serde(deserialize_with = "nullable")]
     pub load_balancer: LoadBalancer,
 }
 
-/// What a `LoadBalancer` was given.
+/// The status of a `LoadBalancer` service.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct LoadBalancer {
-    /// Where it can be reached.
+    /// Its assigned addresses.
     #[serde(deserialize_with = "nullable")]
     pub ingress: Box<[LoadBalancerAddress]>,
 }
 
-/// Where a `LoadBalancer` can be reached.
+/// An address of a load balancer.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct LoadBalancerAddress {

@@ -29,7 +29,7 @@ impl Source for Endpoints {
     }
 
     fn remark(&self) -> Option<String> {
-        // Kubernetes says so of services with more than 1000 addresses.
+        // Kubernetes sets this annotation for services with more than 1,000 addresses.
         let state = self.metadata.annotations.get("endpoints.kubernetes.io/over-capacity");
         (state == Some("truncated")).then(|| {
             format!(
@@ -98,8 +98,8 @@ impl Address {
     }
 }
 
-/// What all targets behind a service have in common: what the service says, the object that lists them, and
-/// their namespace.
+/// Returns the labels that all targets of a service share: those of the service, the endpoints object and the
+/// namespace.
 pub(super) fn common<O: Object>(kind: &str, object: &O, related: &Related) -> Collected {
     let mut common = Collected::default();
     common.add(NAMESPACE, &*object.meta().namespace);
@@ -113,11 +113,11 @@ pub(super) fn common<O: Object>(kind: &str, object: &O, related: &Related) -> Co
     common
 }
 
-/// The targets behind a service as they are found.
+/// Collects the targets of a service.
 pub(super) struct Behind<'a> {
     common: &'a Collected,
     targets: Vec<Labels>,
-    /// Pods, and which of their ports the service has.
+    /// The pods, each with its ports that the service exposes.
     pods: Vec<(Arc<Pod>, Vec<u32>)>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> Behind<'a> {
         Self { common, targets: Vec::new(), pods: Vec::new() }
     }
 
-    /// The labels that a target has before it gets those of its address and port.
+    /// Returns the base labels of a target, without those of its address and port.
     pub fn start(&self, pod: Option<&Arc<Pod>>) -> LabelsBuilder {
         let mut labels = pod.map(|pod| pod.labels().to_builder()).unwrap_or_default();
         self.common.onto(&mut labels);
@@ -142,7 +142,7 @@ impl<'a> Behind<'a> {
         protocol: Option<&str>,
     ) {
         if let Some(pod) = pod {
-            // Of several containers that declare the port the last counts, as in Prometheus.
+            // If several containers declare the port, the last one takes precedence, as in Prometheus.
             for (container, is_init) in pod.containers() {
                 if let Some(declared) =
                     container.ports.iter().find(|known| Some(known.container_port) == port)

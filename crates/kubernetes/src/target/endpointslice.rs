@@ -1,4 +1,4 @@
-//! Role `endpointslice`: as role `endpoints`, from the slices that Kubernetes keeps of them.
+//! Role `endpointslice`: like role `endpoints`, but based on EndpointSlices.
 
 use model::{Labels, LabelsBuilder};
 
@@ -57,7 +57,7 @@ impl Source for EndpointSlice {
 }
 
 impl Endpoint {
-    /// What is said of it; what is not known has no label.
+    /// Returns the endpoint's labels. Unknown fields produce no label.
     fn labels(&self) -> Collected {
         let mut labels = Collected::default();
         let conditions = [

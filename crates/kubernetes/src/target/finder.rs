@@ -1,4 +1,4 @@
-//! Finds the targets of a kind of objects again whenever something has changed, at the price of what did.
+//! Incrementally derives targets from one kind of object. Only the targets of changed objects are rebuilt.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,13 +13,13 @@ use crate::object::{Meta, Namespace, NodeMeta, Object, Pod, Service};
 use crate::objects::Objects;
 use crate::watches::{Query, View, Watched, Watches};
 
-/// More of them say nothing new.
+/// The maximum number of warnings to report.
 const MAX_REMARKS: usize = 5;
 
-/// Which objects targets are made of, and what else is to be told of them.
+/// Selects the objects that produce targets, and the metadata to attach.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Wanted {
-    /// Namespaces; none stands for all.
+    /// The namespaces. An empty list means all.
     pub namespaces: Vec<String>,
     /// Selectors for kinds of objects.
     pub selectors: Vec<Selector>,
@@ -31,14 +31,14 @@ pub struct Wanted {
     pub namespace_labels: bool,
 }
 
-/// Which objects of a kind.
+/// The selectors for one kind of object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selector {
-    /// The kind: `pods`.
+    /// The plural name of the kind, such as `pods`.
     pub plural: &'static str,
-    /// By labels.
+    /// The label selector.
     pub labels: String,
-    /// By fields.
+    /// The field selector.
     pub fields: String,
 }
 
@@ -51,37 +51,37 @@ impl Wanted {
     }
 }
 
-/// What a finder does, whatever its targets are made of.
+/// The interface of a finder, independent of the object kind.
 pub trait Find: Send {
-    /// All targets, in the order of their objects' names; none as long as [`Self::refresh`] says so.
+    /// Returns all targets ordered by object name, or `None` while [`Self::refresh`] returns false.
     fn targets(&mut self) -> Option<Vec<Labels>> {
         self.refresh().then(|| self.groups("").flat_map(|group| group.targets.iter().cloned()).collect())
     }
 
-    /// Finds the targets of what has changed. False as long as something has not been read for the first
-    /// time, whatever is in the way. Namespaces that may not be seen don't hold up the others.
+    /// Rebuilds the targets of changed objects. Returns false until all initial lists have completed.
+    /// Namespaces with denied access do not block the others.
     fn refresh(&mut self) -> bool;
 
-    /// The targets that were found, object by object in the order of their names: those of one namespace, or
-    /// all if it is empty.
+    /// Returns the targets grouped by object, in name order. An empty `namespace` selects all namespaces.
     fn groups(&self, namespace: &str) -> Box<dyn Iterator<Item = Group<'_>> + '_>;
 
-    /// What is wrong with the objects that targets were made of: the first of it.
+    /// Returns the first few warnings about the source objects.
     fn remarks(&self) -> Vec<String>;
 
-    /// What is being watched.
+    /// Returns the underlying watches.
     fn watched(&mut self) -> Vec<&mut dyn Watched>;
 }
 
 /// The targets of one object.
 pub struct Group<'a> {
-    /// Whom a monitor's selector chooses: the service of endpoints, if there is one, else the object itself.
+    /// The metadata that a monitor's selector matches: the service for endpoints, if there is one, and
+    /// otherwise the object itself.
     pub chosen: Option<&'a Meta>,
     /// Its targets.
     pub targets: &'a [Labels],
 }
 
-/// Finds targets that are made of one kind of objects.
+/// Derives targets from one kind of object.
 pub struct Finder<S> {
     places: Vec<Place<S>>,
     nodes: Option<View<NodeMeta>>,
@@ -89,14 +89,14 @@ pub struct Finder<S> {
     known: BTreeMap<Box<str>, Known<S>>,
 }
 
-/// What is watched in one namespace, or in all of them.
+/// The watches for one namespace, or for all namespaces.
 struct Place<S> {
     objects: View<S>,
     pods: Option<View<Pod>>,
     services: Option<View<Service>>,
 }
 
-/// The targets of an object, and what they were made of.
+/// The targets of an object, and the objects that they were derived from.
 struct Known<S> {
     object: Arc<S>,
     related: Related,
@@ -110,7 +110,7 @@ impl<S: Source> Known<S> {
 }
 
 impl<S: Source> Finder<S> {
-    /// Begins to watch, or joins others that do. Must be called inside a runtime.
+    /// Starts or joins the watches. Must be called inside a runtime.
     #[must_use]
     pub fn new(access: &Access, wanted: &Wanted) -> Self {
         let all = [String::new()];
@@ -128,7 +128,7 @@ impl<S: Source> Finder<S> {
         }
     }
 
-    /// The targets of an object: those of before if nothing that they are made of has changed.
+    /// Returns the targets of an object, and reuses the previous ones if their inputs are unchanged.
     fn of(&mut self, key: &str, object: Arc<S>, around: &Around) -> Known<S> {
         let related = object.related(around);
         match self.known.remove(key) {
@@ -197,7 +197,7 @@ impl<S: Source> Place<S> {
             && self.services.as_ref().is_none_or(View::is_complete)
     }
 
-    /// Something of it may not be seen.
+    /// Returns whether access to any of the watched resources is denied.
     fn is_forbidden(&self) -> bool {
         fn is<O: Object>(view: &View<O>) -> bool {
             view.trouble().is_some_and(|(_, refusal)| matches!(refusal.status, Some(401 | 403)))
@@ -210,7 +210,7 @@ fn by_namespace<O: Object>(view: &View<O>) -> Option<(String, Objects<O>)> {
     Some((view.namespace().to_owned(), view.objects()))
 }
 
-/// Waits until something of what is watched has changed. Cancel-safe.
+/// Waits until any watch reports a change. Cancel-safe.
 pub async fn any_change(finder: &mut dyn Find) {
     select_all(finder.watched().into_iter().map(Watched::change)).await;
 }

@@ -41,7 +41,7 @@ impl Source for Ingress {
     }
 }
 
-/// Whether a certificate for a name, which may begin with `*.`, is one for the host.
+/// Returns whether a certificate name, which may start with `*.`, matches the host.
 fn fits(pattern: &str, host: &str) -> bool {
     let rest = |name: &str| name.split_once('.').map(|(_, rest)| rest.to_owned());
     pattern == host

@@ -1,5 +1,5 @@
-//! The targets that objects are, with the labels of Prometheus' Kubernetes discovery (its documentation and
-//! `discovery/kubernetes`, version 0.313).
+//! Converts objects to targets, with the labels of Prometheus' Kubernetes discovery (see its documentation
+//! and `discovery/kubernetes`, version 0.313).
 
 mod endpoints;
 mod endpointslice;
@@ -24,31 +24,32 @@ pub use pod::of_pods;
 const ADDRESS: &str = "__address__";
 const NAMESPACE: &str = "__meta_kubernetes_namespace";
 
-/// Objects that targets are made of.
+/// A kind of object that produces targets.
 pub trait Source: Object {
-    /// Finds the other objects that tell something about the targets.
+    /// Finds the related objects that contribute labels to the targets.
     fn related(&self, around: &Around) -> Related;
 
     /// The targets.
     fn targets(&self, related: &Related) -> Vec<Labels>;
 
-    /// What is wrong with the object itself.
+    /// Returns a warning about the object itself.
     fn remark(&self) -> Option<String> {
         None
     }
 
-    /// Whom a monitor's selector chooses: the service of endpoints, if there is one, else the object itself.
+    /// The metadata that a monitor's selector matches: the service for endpoints, if there is one, and
+    /// otherwise the object itself.
     fn chosen<'a>(&'a self, _related: &'a Related) -> Option<&'a Meta> {
         Some(self.meta())
     }
 }
 
-/// The objects that are there besides those that targets are made of.
+/// The other watched objects, in which related objects are looked up.
 #[derive(Default)]
 pub struct Around {
-    /// Pods by namespace, or all together under none.
+    /// Pods by namespace. The empty key holds the pods of all namespaces.
     pub pods: BTreeMap<String, Objects<Pod>>,
-    /// Services likewise.
+    /// Services, keyed like the pods.
     pub services: BTreeMap<String, Objects<Service>>,
     /// Nodes, if their labels are wanted.
     pub nodes: Option<Objects<NodeMeta>>,
@@ -79,15 +80,14 @@ fn placed<O: Object>(places: &BTreeMap<String, Objects<O>>, namespace: &str, nam
     places.get(namespace).or_else(|| places.get(""))?.get(&key(namespace, name))
 }
 
-/// The objects that tell something about another one's targets. As long as they are the same ones, its
-/// targets are the same too.
+/// The objects that contribute to another object's targets. While they are unchanged, so are the targets.
 #[derive(Default)]
 pub struct Related {
     namespace: Option<Arc<Namespace>>,
     service: Option<Arc<Service>>,
-    /// For each address in its order.
+    /// The pod of each address, in order.
     pods: Vec<Option<Arc<Pod>>>,
-    /// Likewise; empty if their labels are not wanted.
+    /// The node of each address. Empty if node labels are not requested.
     nodes: Vec<Option<Arc<NodeMeta>>>,
 }
 
@@ -96,7 +96,7 @@ impl Related {
         self.service.as_ref().map(|service| service.meta())
     }
 
-    /// Whether these are the very same objects.
+    /// Returns whether both refer to identical objects.
     fn is(&self, other: &Self) -> bool {
         fn same<O>(one: &Option<Arc<O>>, other: &Option<Arc<O>>) -> bool {
             one.as_ref().map(Arc::as_ptr) == other.as_ref().map(Arc::as_ptr)
@@ -111,7 +111,7 @@ impl Related {
     }
 }
 
-/// Labels as they come together: the later of one name counts.
+/// Accumulates labels. A later value replaces an earlier one of the same name.
 #[derive(Clone, Default)]
 struct Collected(Vec<(String, String)>);
 
@@ -130,7 +130,8 @@ impl Collected {
         self.add_pairs(kind, "label", &meta.labels).add_pairs(kind, "annotation", &meta.annotations)
     }
 
-    /// Where two names become one, the last in byte order counts, so that all members of a cluster agree.
+    /// If two names sanitize to the same label, the last in byte order wins, so that all nodes of a cluster
+    /// agree.
     fn add_pairs(&mut self, kind: &str, what: &str, pairs: &Pairs) -> &mut Self {
         for (name, value) in pairs.iter() {
             let name = sanitized(name);
@@ -144,7 +145,7 @@ impl Collected {
         self.0.into_iter().collect()
     }
 
-    /// Adds them to a set.
+    /// Adds the labels to a builder.
     fn onto(&self, labels: &mut LabelsBuilder) {
         for (name, value) in &self.0 {
             labels.set(name, value);

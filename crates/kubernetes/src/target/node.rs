@@ -5,7 +5,7 @@ use model::Labels;
 use super::{ADDRESS, Around, Collected, Related, Source, joined, sanitized};
 use crate::object::Node;
 
-/// The kinds of addresses of which the first that a node has is taken.
+/// The address types in order of preference.
 const PREFERRED: [&str; 6] =
     ["InternalIP", "InternalDNS", "ExternalIP", "ExternalDNS", "LegacyHostIP", "Hostname"];
 
@@ -25,7 +25,7 @@ impl Source for Node {
             labels.add(format!("__meta_kubernetes_node_condition_{kind}"), condition.status.to_lowercase());
         }
         labels.add_meta("node", &self.metadata);
-        // Of several addresses of one kind the first counts.
+        // The first address of each type takes precedence.
         for address in addresses.iter().rev() {
             let kind = sanitized(&address.kind);
             labels.add(format!("__meta_kubernetes_node_address_{kind}"), &*address.address);

@@ -15,7 +15,7 @@ impl Source for Pod {
         }
     }
 
-    /// A pod on a node that is not watched has none, if nodes are.
+    /// If nodes are watched, a pod on an unwatched node has no targets.
     fn targets(&self, related: &Related) -> Vec<Labels> {
         if self.status.pod_ip.is_empty() || related.nodes.iter().any(Option::is_none) {
             return Vec::new();
@@ -55,7 +55,7 @@ impl Source for Pod {
     }
 }
 
-/// The targets of pods whose namespaces and nodes don't matter, as a kubelet lists them.
+/// Returns the targets of pods that a kubelet lists, without namespace or node metadata.
 #[must_use]
 pub fn of_pods<'a>(pods: impl Iterator<Item = &'a Pod>) -> Vec<Labels> {
     pods.flat_map(|pod| pod.targets(&Related::default())).collect()
@@ -76,7 +76,7 @@ pub(super) fn add_port(labels: &mut LabelsBuilder, port: &ContainerPort, protoco
 }
 
 impl Pod {
-    /// What all targets of the pod have in common. Made once, for all who want it.
+    /// Returns the labels that all targets of the pod share. They are computed once and cached.
     pub(super) fn labels(&self) -> &Labels {
         self.labels.get_or_init(|| {
             let Self { metadata, spec, status, .. } = self;

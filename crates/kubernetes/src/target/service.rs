@@ -42,14 +42,14 @@ impl Source for Service {
 }
 
 impl Service {
-    /// Those that it was given; before that, the one that was asked for.
+    /// Returns the assigned load balancer addresses, or the requested one until they are assigned.
     fn load_balancer_ips(&self) -> String {
         let given = self.status.load_balancer.ingress.iter().map(|address| &*address.ip);
         let given: Vec<&str> = given.filter(|ip| !ip.is_empty()).collect();
         if given.is_empty() { self.spec.load_balancer_ip.to_string() } else { given.join(",") }
     }
 
-    /// Whether a slice holds the service's pods once more, by their other addresses (prometheus #17193).
+    /// Returns whether a slice repeats the service's pods in its secondary IP family (prometheus #17193).
     pub(super) fn is_second_family(&self, address_type: &str) -> bool {
         let is_dual = matches!(&*self.spec.ip_family_policy, "PreferDualStack" | "RequireDualStack");
         is_dual && self.spec.ip_families.first().is_some_and(|first| &**first != address_type)

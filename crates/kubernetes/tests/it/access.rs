@@ -1,4 +1,4 @@
-//! Who asks: tokens, kubeconfigs and the programs that they name.
+//! Tests authentication with tokens, kubeconfigs and credential plugins.
 
 use kubernetes::object::Pod;
 use kubernetes::{Access, Query, Watches};
@@ -8,7 +8,7 @@ use testkit::until;
 
 use crate::pod;
 
-/// Roles as people write them: who has the account may watch pods in the namespace `a`.
+/// Applies a typical role and binding that let the account watch pods in namespace `a`.
 fn allow_pods(server: &ApiServer) {
     server.apply(serde_json::json!({
         "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "Role", "metadata": {"name": "pods", "namespace": "a"},

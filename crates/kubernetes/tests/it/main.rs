@@ -1,6 +1,6 @@
-//! Watches, credentials and targets against the stand-in for an API server.
+//! Tests of watches, credentials and targets against the mock API server.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
 mod access;
 mod targets;
@@ -11,7 +11,7 @@ use net::HttpClientConfig;
 use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
 
-/// The server, asked without credentials.
+/// Returns access to the server without credentials.
 fn access(server: &ApiServer) -> Access {
     Access::Server { url: server.url().parse().unwrap(), client: Box::new(HttpClientConfig::default()) }
 }

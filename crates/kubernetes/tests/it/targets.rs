@@ -1,4 +1,4 @@
-//! Every label as Prometheus has it: see `tests/data`.
+//! Compares every label with those that Prometheus produces; see `tests/data`.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +25,8 @@ async fn targets(finder: &mut dyn Find) -> Vec<Target> {
     }
 }
 
-/// What later versions of Prometheus do, for prometheus #14398 and #17193: the address that a load balancer
-/// was given is in its status, and a second slice with the same pods has no targets.
+/// Applies the behaviour of later Prometheus versions (prometheus #14398 and #17193): a load balancer's
+/// address comes from its status, and a second slice with the same pods has no targets.
 fn newer(mut target: Target) -> Option<Target> {
     if target.get("__address__").is_some_and(|address| address == "dual.plain.svc:80") {
         let name = "__meta_kubernetes_service_loadbalancer_ip";

@@ -1,4 +1,4 @@
-//! What views show, whatever happens to their watches.
+//! Tests that views stay correct when their watches fail.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use testkit::until;
 
 use crate::{access, pod, view};
 
-/// Names and labels, of what is seen.
+/// Returns the names and labels of the pods in a view.
 fn seen(view: &View<Pod>) -> BTreeMap<String, String> {
     let text = |pod: &Pod| pod.metadata.labels.get("x").unwrap_or_default().to_owned();
     view.objects().iter().map(|(key, pod)| (key.to_string(), text(&pod))).collect()
@@ -24,7 +24,7 @@ fn set(pods: &[(&str, &str)]) -> BTreeMap<String, String> {
     pods.iter().map(|(name, label)| (format!("a/{name}"), (*label).to_owned())).collect()
 }
 
-/// How often the set was asked for, and how often only changes.
+/// Returns the numbers of full lists and of resumed watches.
 fn asked(server: &ApiServer) -> (usize, usize) {
     let asked = server.asked();
     let count = |part: &str| asked.iter().filter(|asked| asked.uri.contains(part)).count();
@@ -251,7 +251,7 @@ async fn a_wrong_selector_changes_nothing_for_others() {
     );
 }
 
-/// Whatever happens in whatever order, in the end the view has the server's objects.
+/// After any sequence of events and faults, the view converges to the server's objects.
 #[tokio::test]
 async fn schedules_end_with_the_server_s_objects() {
     let one = |seed: u64| async move {
