@@ -1,6 +1,6 @@
-//! The shape of components that keep objects of Kubernetes in a service which knows nothing of it, such as
-//! the rules of `mimir.rules.kubernetes`. In a cluster one node does it. A [`Mirror`] says what becomes of
-//! the objects.
+//! The framework for components that sync Kubernetes objects to an external service, such as the rules of
+//! `mimir.rules.kubernetes`. In a cluster, only one node syncs. A [`Mirror`] defines how the objects are
+//! applied.
 
 mod mirroring;
 mod objects;
@@ -20,31 +20,31 @@ use syntax::{Block, Stability};
 pub use mirroring::Mirroring;
 pub use service::{Failure, Service, address};
 
-/// Keeps objects somewhere else.
+/// Syncs Kubernetes objects to an external service.
 pub trait Mirror: Sized + Send + Sync + 'static {
     /// The component's name.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// What its metrics begin with: `mimir_rules`.
+    /// The prefix of its metrics, such as `mimir_rules`.
     const METRICS: &'static str;
-    /// What it keeps there.
+    /// The kind of object that it syncs.
     type Object: Object;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// What it shows of itself.
+    /// The component's debug information.
     type Debug: Block + Default + Send + Sync;
 
-    /// Prepares for `apply`; asks nobody yet.
+    /// Prepares for `apply` without sending any request.
     ///
     /// # Errors
-    /// The arguments can't work; the message names the argument.
+    /// Fails if the arguments are invalid. The message names the argument.
     fn new(arguments: &Self::Arguments, metrics: &Metrics) -> Result<Self, String>;
 
-    /// Which objects count.
+    /// Returns the selection of objects to sync.
     fn source(arguments: &Self::Arguments) -> Source<'_>;
 
-    /// The rights that it needs besides those to watch the objects.
+    /// Returns the permissions that it needs in addition to watching the objects.
     fn permissions() -> Vec<Permission> {
         Vec::new()
     }
@@ -55,7 +55,8 @@ pub trait Mirror: Sized + Send + Sync + 'static {
         pending()
     }
 
-    /// Makes the service equal to the objects. Given up at any point, the next call does the rest.
+    /// Reconciles the service with the objects. It may be cancelled at any point, and the next call completes
+    /// the work.
     fn apply(
         &self,
         arguments: &Self::Arguments,
@@ -63,34 +64,34 @@ pub trait Mirror: Sized + Send + Sync + 'static {
     ) -> impl Future<Output = Applied<Self::Debug>> + Send;
 }
 
-/// Which objects count.
+/// The selection of objects to sync.
 pub struct Source<'a> {
-    /// Who answers for Kubernetes. Without it, whom kubectl would ask here, or the API server of the pod's
-    /// cluster.
+    /// The Kubernetes client settings. Without them, kubectl's default server or the in-cluster API server is
+    /// used.
     pub client: Option<&'a ClientArguments>,
-    /// The objects, by their labels.
+    /// The label selector for the objects.
     pub objects: &'a Selector,
-    /// Their namespaces, by the labels of those.
+    /// The label selector for their namespaces.
     pub namespaces: &'a Selector,
-    /// How often to look at the service, whose rules others may change.
+    /// The interval of full reconciliations, which undo external changes to the service.
     pub sync_interval: Duration,
 }
 
 impl Source<'_> {
-    /// Who answers for Kubernetes.
+    /// Returns the access method for the API server.
     #[must_use]
     pub fn access(&self) -> Access {
         self.client.map_or_else(|| Access::usual(&Surroundings::of_process()), ClientArguments::access)
     }
 }
 
-/// What came of it.
+/// The result of a reconciliation.
 #[derive(Debug, Default)]
 pub struct Applied<D> {
-    /// What did not work, each with its place and cause.
+    /// The failures, each with its location and cause.
     pub failures: Vec<Failure>,
-    /// For the health, if all did.
+    /// The health message if nothing failed.
     pub summary: String,
-    /// For whoever looks at the component.
+    /// The debug information.
     pub info: D,
 }

@@ -1,5 +1,4 @@
-//! The component: watches the objects, and has them applied when they change, from time to time, and again
-//! after a failure.
+//! The component. It watches the objects, and applies them on change, periodically, and after failures.
 
 use std::time::Duration;
 
@@ -15,11 +14,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::objects::Objects;
 use crate::{Applied, Failure, Mirror};
 
-/// Changes within this time count together.
+/// Changes within this time are applied together.
 const SETTLE: Duration = Duration::from_secs(1);
-/// Between two attempts, the first time and at most.
+/// The initial and maximum retry backoff.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(60));
-/// More causes say nothing new.
+/// The maximum number of failures to report.
 const MAX_TOLD: usize = 5;
 
 /// A [`Mirror`] as a component.
@@ -28,7 +27,7 @@ pub struct Mirroring<M: Mirror> {
     mirror: M,
     leadership: Leadership,
     metrics: Metrics,
-    /// Only while this node does the work.
+    /// Present only while this node is the leader.
     objects: Option<Objects<M::Object>>,
     next: Instant,
     pause: Duration,
@@ -97,7 +96,8 @@ impl<M: Mirror> Component for Mirroring<M> {
 }
 
 impl<M: Mirror> Mirroring<M> {
-    /// Waits for something to do, and does it. Given up at any point, the next one does the rest.
+    /// Waits for the next trigger and reconciles. It may be cancelled at any point, and the next call
+    /// completes the work.
     async fn turn(&mut self) -> Applied<M::Debug> {
         loop {
             if !self.leadership.is_mine() {
@@ -115,7 +115,7 @@ impl<M: Mirror> Mirroring<M> {
                 () = self.mirror.references_changed() => "resource-changed",
                 () = sleep_until(self.next) => "sync",
             };
-            // What else changes now is seen with it, and wakes once more for nothing.
+            // Further changes during this delay are included, and cause one redundant wake-up.
             sleep(SETTLE).await;
             if !self.leadership.is_mine() {
                 continue;
@@ -136,7 +136,7 @@ impl<M: Mirror> Mirroring<M> {
         }
     }
 
-    /// When to look again.
+    /// Schedules the next reconciliation.
     fn plan(&mut self, occasion: &str, failures: &[Failure]) {
         self.event("events_total", "Number of events processed.", occasion);
         self.next = Instant::now() + M::source(&self.arguments).sync_interval;
@@ -160,7 +160,7 @@ impl<M: Mirror> Mirroring<M> {
     }
 
     fn event(&self, name: &str, help: &str, event: &str) {
-        // As Alloy names them: `sync-mimir`.
+        // The event name matches Alloy's, such as `sync-mimir`.
         let service = M::METRICS.split('_').next().unwrap_or_default();
         let event = if event == "sync" { format!("sync-{service}") } else { event.to_owned() };
         let name = format!("{}_{name}", M::METRICS);

@@ -1,4 +1,4 @@
-//! The objects that count, and what is in the way of seeing them.
+//! Watches the selected objects, and reports watch failures.
 
 use std::sync::Arc;
 
@@ -9,12 +9,12 @@ use crate::Source;
 
 pub(crate) struct Objects<O> {
     objects: View<O>,
-    /// None if all namespaces count: then they need not be seen.
+    /// `None` if all namespaces are selected, in which case they need no watch.
     namespaces: Option<View<Namespace>>,
 }
 
 impl<O: Object> Objects<O> {
-    /// Begins to watch, or joins others that do.
+    /// Starts or joins the watches.
     pub fn new(source: &Source<'_>) -> Self {
         let access = source.access();
         let query = |labels| Query { labels, ..Query::default() };
@@ -25,7 +25,7 @@ impl<O: Object> Objects<O> {
         }
     }
 
-    /// Cancel-safe.
+    /// Waits for a change. Cancel-safe.
     pub async fn changed(&mut self) {
         match &mut self.namespaces {
             Some(namespaces) => tokio::select! {
@@ -36,7 +36,7 @@ impl<O: Object> Objects<O> {
         }
     }
 
-    /// Those that count; none as long as they have not all been seen.
+    /// Returns the selected objects, or `None` until the initial lists have completed.
     pub fn all(&self) -> Option<Vec<Arc<O>>> {
         let is_complete =
             self.objects.is_complete() && self.namespaces.as_ref().is_none_or(View::is_complete);
@@ -47,7 +47,7 @@ impl<O: Object> Objects<O> {
         is_complete.then(|| self.objects.objects().values().filter(counts).collect())
     }
 
-    /// What is in the way of watching, and what is not installed.
+    /// Returns the watch failures, and the resources that are not installed.
     pub fn troubles(&mut self) -> (Vec<String>, Vec<String>) {
         let mut news = vec![self.objects.news()];
         news.extend(self.namespaces.as_mut().map(Watched::news));

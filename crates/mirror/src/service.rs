@@ -1,4 +1,4 @@
-//! The service that is told of the objects, over HTTP.
+//! The HTTP client for the service that receives the objects.
 
 use std::time::Duration;
 
@@ -11,45 +11,45 @@ use net::{Client, ClientOptions, HttpClientConfig, HttpUrl, read_body};
 use prometheus::HistogramVec;
 use tokio::time::{Instant, timeout};
 
-/// For a question and its answer.
+/// The timeout of a request, including its response.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Bytes of an answer: some ten thousand groups of rules.
+/// The size limit of a response, enough for tens of thousands of rule groups.
 const MAX_ANSWER: usize = 256 << 20;
-/// Characters that are shown of a refusal.
+/// The maximum number of characters of an error response to report.
 const MAX_SHOWN: usize = 300;
-/// Those of Alloy (`instrument.DefBuckets` in Grafana's dskit).
+/// The histogram buckets that Alloy uses (`instrument.DefBuckets` in Grafana's dskit).
 const BUCKETS: [f64; 14] = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
 
-/// Why something did not work.
+/// A failed operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// The cause, with its place.
+    /// The cause and its location.
     pub message: String,
-    /// Trying again would not help.
+    /// Whether a retry cannot succeed.
     pub is_final: bool,
 }
 
 impl Failure {
-    /// One that may pass by itself.
+    /// Creates a transient failure.
     #[must_use]
     pub fn passing(message: String) -> Self {
         Self { message, is_final: false }
     }
 
-    /// One that somebody has to mend.
+    /// Creates a permanent failure, which the user must fix.
     #[must_use]
     pub fn lasting(message: String) -> Self {
         Self { message, is_final: true }
     }
 
-    /// The same, said of this.
+    /// Prefixes the message with the affected item.
     #[must_use]
     pub fn of(self, what: &str) -> Self {
         Self { message: format!("{what}: {}", self.message), ..self }
     }
 }
 
-/// How a service is reached.
+/// A client for the service.
 pub struct Service {
     client: Client,
     address: HttpUrl,
@@ -57,20 +57,20 @@ pub struct Service {
     timing: HistogramVec,
 }
 
-/// Reads the argument `address`: `host:port` alone means `http://host:port`.
+/// Parses the `address` argument. `host:port` means `http://host:port`.
 ///
 /// # Errors
-/// It is no URL.
+/// Fails if it is not a valid URL.
 pub fn address(text: &str) -> Result<HttpUrl, String> {
     let url = if text.contains("://") { text.parse() } else { format!("http://{text}").parse() };
     url.map_err(|error: String| format!("address {error}"))
 }
 
 impl Service {
-    /// Asks nobody yet. `metric` is the name of a histogram.
+    /// Creates a client without sending any request. `metric` is the name of the request duration histogram.
     ///
     /// # Errors
-    /// The arguments can't work.
+    /// Fails if the arguments are invalid.
     pub fn new(
         at: &str,
         client: &HttpClientConfig,
@@ -78,7 +78,7 @@ impl Service {
         metrics: &Metrics,
         metric: &str,
     ) -> Result<Self, String> {
-        // A change that a redirect turns into a GET would count as made.
+        // Redirects must keep the body. Otherwise a change that became a GET would appear to succeed.
         let options = ClientOptions { timeout: Some(PATIENCE), keeps_body: true, ..ClientOptions::default() };
         let help = "Duration of requests to the service.";
         let timing = metrics.histograms(metric, help, &["operation", "status_code"], &BUCKETS);
@@ -91,12 +91,12 @@ impl Service {
         })
     }
 
-    /// Asks for something below a path, or tells it. What the answer says; none if what is asked for does not
-    /// exist.
+    /// Sends a request to `path` followed by the segments `below`. Returns the response body, or `None` for
+    /// status 404.
     ///
     /// # Errors
-    /// There is no answer, or a refusal.
-    // Boxed, so that it is compiled here and not in each crate that asks.
+    /// Fails if there is no response, or for any other unsuccessful status.
+    // Boxed, so that the future is compiled here and not in each calling crate.
     pub fn ask<'a>(
         &'a self,
         method: Method,
@@ -131,7 +131,7 @@ impl Service {
         }
     }
 
-    /// What to say if the service does not know the path that it should have.
+    /// Returns the failure for a required path that the service does not serve.
     #[must_use]
     pub fn unknown(&self, path: &str) -> Failure {
         Failure::lasting(format!("{} does not know {path}; check address", self.address))
@@ -165,7 +165,7 @@ impl Service {
         }
         let mut request = Request::builder().method(method).uri(url.as_str());
         if !body.is_empty() {
-            // JSON is YAML too.
+            // JSON is valid YAML.
             request = request.header(header::CONTENT_TYPE, "application/yaml");
         }
         if let Some(tenant) = &self.tenant {

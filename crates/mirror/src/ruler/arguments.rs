@@ -9,58 +9,62 @@ use syntax::Block;
 
 use crate::service::address;
 
-/// Where the ruler is, and which rules it gets.
+/// The connection to the ruler, and the selection of rules to sync to it.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Common::check")]
 pub struct Common {
-    /// URL of the ruler. `host:port` alone means `http://host:port`.
+    /// URL of the ruler. An address without a scheme, such as `host:port`, uses `http://`.
     #[syntax(required)]
     pub address: String,
-    /// The tenant whose rules they are, sent as `X-Scope-OrgID`.
+    /// Tenant that owns the rules, sent in the `X-Scope-OrgID` header. If empty, the header is omitted.
     pub tenant_id: String,
-    /// Whether to use the ruler's old path, `/api/v1/rules`.
+    /// Whether to use the ruler's legacy API path, `/api/v1/rules`.
     pub use_legacy_routes: bool,
-    /// Labels for all rules; they replace those of the same name.
+    /// Labels to add to every rule. They replace rule and group labels with the same name.
     pub external_labels: BTreeMap<String, String>,
-    /// How to reach the ruler.
+    /// HTTP client settings for requests to the ruler.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// Which API server to ask. Without it, the one that kubectl would ask here, or that of the pod's
-    /// cluster.
+    /// Connection to the Kubernetes API server. If omitted, the collector uses the kubeconfig from
+    /// `KUBECONFIG` or `~/.kube/config`, or else the in-cluster API server.
     #[syntax(block)]
     pub client: Option<ClientArguments>,
-    /// Label matchers that all queries get.
+    /// Label matchers to add to every selector in the rules' queries.
     #[syntax(block)]
     pub extra_query_matchers: ExtraQueryMatchers,
-    /// Which PrometheusRules count, by their labels.
+    /// Selects PrometheusRule objects by their labels. By default, all are selected.
     #[syntax(block)]
     pub rule_selector: Selector,
-    /// In which namespaces they count, by the labels of those.
+    /// Selects the namespaces of PrometheusRule objects by the namespaces' labels. By default, all namespaces
+    /// are selected.
     #[syntax(block)]
     pub rule_namespace_selector: Selector,
 }
 
-/// Label matchers that all queries get.
+/// Label matchers to add to every selector in the rules' queries.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct ExtraQueryMatchers {
-    /// A matcher. It replaces what a query has for the same label.
+    /// A label matcher to add to each selector. It replaces any existing matcher for the same label.
     #[syntax(block)]
     pub matcher: Vec<Matcher>,
 }
 
-/// A label matcher.
+/// A label matcher to add to each selector. It replaces any existing matcher for the same label.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Matcher::check")]
 pub struct Matcher {
-    /// The label.
+    /// Name of the label to match.
     #[syntax(required)]
     pub name: String,
-    /// `=`, `!=`, `=~` or `!~`.
+    /// Match operator: `=`, `!=`, `=~` or `!~`.
     #[syntax(required)]
     pub match_type: String,
-    /// The value.
+    /// Value to match, or a regular expression for `=~` and `!~`. Set exactly one of `value` and
+    /// `value_from_label`.
     pub value: String,
-    /// The label of the PrometheusRule that has the value.
+    /// Name of the PrometheusRule label that provides the value to match. The groups of a PrometheusRule
+    /// without this label are not synced, and are reported as errors. Set exactly one of `value` and
+    /// `value_from_label`.
     pub value_from_label: String,
 }
 
@@ -82,10 +86,10 @@ impl Matcher {
     }
 }
 
-/// Refuses what no ruler can work with.
+/// Validates the sync interval, and the prefix and separator of ruler namespaces.
 ///
 /// # Errors
-/// Names the argument.
+/// Names the invalid argument.
 pub fn check(sync_interval: Duration, prefix: &str, separator: &str) -> Result<(), String> {
     if sync_interval.is_zero() {
         return Err("sync_interval must be greater than 0".to_owned());

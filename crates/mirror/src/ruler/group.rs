@@ -1,4 +1,4 @@
-//! Rule groups, as PrometheusRules have them and rulers take them and show them.
+//! Rule groups, as they appear in PrometheusRules and in the ruler API.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use model::duration;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-/// Rules for alerts and new series, as the Prometheus operator defines them.
+/// Alerting and recording rules, as defined by the Prometheus operator.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct PrometheusRule {
-    /// Name, labels and the like.
+    /// The object's metadata.
     #[serde(deserialize_with = "nullable")]
     pub metadata: Meta,
     #[serde(deserialize_with = "nullable")]
@@ -21,7 +21,7 @@ pub struct PrometheusRule {
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub(super) struct Spec {
-    /// Read one by one, so that one that is wrong costs no other.
+    /// The groups are parsed individually, so that an invalid one does not affect the others.
     #[serde(deserialize_with = "nullable")]
     pub groups: Vec<Value>,
 }
@@ -39,7 +39,8 @@ impl Object for PrometheusRule {
     }
 }
 
-/// A group of rules. What is empty is left out, as rulers do, so that what was sent equals what they show.
+/// A group of rules. Empty fields are omitted, as rulers do, so that a sent group equals the one that the
+/// ruler returns.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Group {
@@ -50,10 +51,11 @@ pub(super) struct Group {
     pub query_offset: Option<String>,
     #[serde(deserialize_with = "nullable", skip_serializing_if = "is_zero")]
     pub limit: i64,
-    /// Only Mimir knows them.
+    /// Only Mimir supports source tenants.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "Vec::is_empty")]
     pub source_tenants: Vec<String>,
-    /// For all rules. Older rulers don't know them, so they are written into the rules.
+    /// Labels for all rules of the group. Older rulers do not support them, so they are copied into the
+    /// rules.
     #[serde(deserialize_with = "nullable", skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,
     #[serde(deserialize_with = "nullable")]
@@ -84,12 +86,13 @@ fn is_zero(limit: &i64) -> bool {
     *limit == 0
 }
 
-/// A duration as Prometheus writes it, so that `60s` equals `1m`. What is none is the ruler's to refuse.
+/// Normalizes a duration as Prometheus formats it, so that `60s` equals `1m`. An invalid value is left for
+/// the ruler to reject.
 fn written(text: String) -> String {
     duration::parse(&text).map_or(text, duration::format)
 }
 
-/// A duration of nothing is none.
+/// Deserializes a duration, and treats zero as unset.
 fn span<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = written(nullable(deserializer)?);
     Ok(if text == "0s" { String::new() } else { text })

@@ -1,12 +1,12 @@
-//! Adds label matchers to queries. The text stays as it is otherwise, with its comments. There is no parser
-//! for LogQL to build on, and both languages tell their selectors by the same signs.
+//! Adds label matchers to queries, and preserves the remaining text, including comments. It uses a scanner,
+//! because no LogQL parser is available and both languages delimit selectors in the same way.
 
-/// What rules are written in.
+/// The query language of rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Language {
-    /// Mimir's, where a name alone is a selector: `up`.
+    /// PromQL, in which a bare name such as `up` is a selector.
     PromQl,
-    /// Loki's, where selectors always have braces.
+    /// LogQL, in which selectors always have braces.
     LogQl,
 }
 
@@ -17,14 +17,14 @@ pub(super) struct Matcher {
     pub value: String,
 }
 
-/// Words that are followed by labels in parentheses.
+/// Keywords that are followed by a list of labels in parentheses.
 const LISTS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
-/// Words that are no metric where no parenthesis follows.
+/// Keywords that are not metric names, even without a following parenthesis.
 const WORDS: [&str; 10] =
     ["and", "or", "unless", "atan2", "bool", "offset", "inf", "nan", "anchored", "smoothed"];
 
-/// The query with the matchers in each selector, in place of those for the same labels. One that can't be
-/// read stays as it is: the ruler says what is wrong with it.
+/// Adds the matchers to each selector of the query, replacing those for the same labels. A malformed query is
+/// returned unchanged, so that the ruler reports the error.
 pub(super) fn with_matchers(query: &str, matchers: &[Matcher], language: Language) -> String {
     if matchers.is_empty() {
         return query.to_owned();
@@ -43,7 +43,7 @@ struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    /// None if something has no end.
+    /// Rewrites the query. Returns `None` if a string or bracket is unterminated.
     fn query(&mut self, language: Language) -> Option<()> {
         while let Some(first) = self.rest.chars().next() {
             match first {
@@ -52,7 +52,7 @@ impl<'a> Scanner<'a> {
                 '[' => self.copy(closing(self.rest, ']')?),
                 '{' => self.selector()?,
                 'a'..='z' | 'A'..='Z' | '_' | ':' => self.word(language)?,
-                // A number with its unit: the letters are no name.
+                // A number may have a unit, whose letters are not a name.
                 '0'..='9' => self.copy(word_end(self.rest)),
                 other => self.copy(other.len_utf8()),
             }
@@ -90,7 +90,7 @@ impl<'a> Scanner<'a> {
         Some(())
     }
 
-    /// What is in braces.
+    /// Rewrites a selector in braces.
     fn selector(&mut self) -> Option<()> {
         let length = closing(self.rest, '}')?;
         let (selector, rest) = self.rest.split_at(length);
@@ -129,7 +129,7 @@ fn quoted(text: &str) -> String {
     format!("\"{text}\"")
 }
 
-/// The label that a part of a selector is about; empty for a metric's name in quotes.
+/// Returns the label name of a selector part, or an empty string for a quoted metric name.
 fn label(part: &str) -> &str {
     let part = past_space(part);
     if part.starts_with(['"', '\'', '`']) {
@@ -139,7 +139,7 @@ fn label(part: &str) -> &str {
     &part[..word_end(part)]
 }
 
-/// Between commas that are in no text. Nothing at the end is no part.
+/// Splits a selector at the commas outside strings and comments, and drops empty parts.
 fn parts_of(selector: &str) -> Option<Vec<&str>> {
     let mut parts = Vec::new();
     let mut from = 0;
@@ -162,7 +162,7 @@ fn parts_of(selector: &str) -> Option<Vec<&str>> {
     Some(parts)
 }
 
-/// The length of a text in quotes, with them.
+/// Returns the length of a quoted string, including its quotes.
 fn text_end(text: &str) -> Option<usize> {
     let quote = text.chars().next()?;
     let mut is_escaped = false;
@@ -178,7 +178,7 @@ fn text_end(text: &str) -> Option<usize> {
     None
 }
 
-/// The length up to a closing sign that is in no text, with it.
+/// Returns the length up to and including the first `sign` outside strings and comments.
 fn closing(text: &str, sign: char) -> Option<usize> {
     let mut at = 1;
     loop {
@@ -194,12 +194,12 @@ fn closing(text: &str, sign: char) -> Option<usize> {
 
 fn word_end(text: &str) -> usize {
     let is_part = |character: char| character.is_ascii_alphanumeric() || "_:.".contains(character);
-    // A point is only part of a number.
+    // A dot is allowed only in numbers.
     let is_number = text.starts_with(|c: char| c.is_ascii_digit());
     text.find(|character| !is_part(character) || (character == '.' && !is_number)).unwrap_or(text.len())
 }
 
-/// Past white space and comments.
+/// Skips white space and comments.
 fn past_space(text: &str) -> &str {
     let text = text.trim_start();
     match text.strip_prefix('#') {
@@ -212,7 +212,7 @@ fn past_space(text: &str) -> &str {
 mod tests {
     use super::*;
 
-    /// With `a="1"` and `b=~"x\"y"`.
+    /// Adds `a="1"` and `b=~"x\"y"` to a query, and abbreviates them as `*`.
     fn set(query: &str, language: Language) -> String {
         let matcher = |name: &str, operator: &str, value: &str| Matcher {
             name: name.to_owned(),
@@ -223,7 +223,7 @@ mod tests {
             .replace(r#"a="1",b=~"x\"y""#, "*")
     }
 
-    /// Prometheus' own parser agrees for all of the 2,066 queries that its tests have.
+    /// The results agree with Prometheus' parser for all 2,066 queries in its tests.
     #[test]
     fn selectors_of_promql_are_found() {
         for (query, wanted) in [

@@ -1,5 +1,5 @@
-//! PrometheusRules in a ruler, for `mimir.rules.kubernetes` and `loki.rules.kubernetes`. Both rulers have the
-//! API of Cortex: groups by namespace, in YAML. A [`Ruler`] says what is different.
+//! Syncs PrometheusRules to a ruler, for `mimir.rules.kubernetes` and `loki.rules.kubernetes`. Both rulers
+//! implement the Cortex API, with YAML groups by namespace. A [`Ruler`] defines the differences.
 
 mod arguments;
 mod group;
@@ -24,7 +24,7 @@ pub use group::PrometheusRule;
 pub use matchers::Language;
 use wanted::{Change, Wanted, changes, is_own};
 
-/// Requests that are under way at the same time.
+/// The maximum number of concurrent requests.
 const PARALLEL: usize = 4;
 
 /// Groups by namespace.
@@ -34,50 +34,50 @@ type Groups = BTreeMap<String, Vec<Group>>;
 pub trait Ruler: Send + Sync + 'static {
     /// The component's name.
     const NAME: &'static str;
-    /// What its metrics begin with: `mimir_rules`.
+    /// The prefix of its metrics, such as `mimir_rules`.
     const METRICS: &'static str;
-    /// The histogram of its requests.
+    /// The name of its request duration histogram.
     const TIMING: &'static str;
-    /// What its rules are written in.
+    /// The query language of its rules.
     const LANGUAGE: Language;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
 
-    /// What the arguments say.
+    /// Returns the settings from the arguments.
     fn settings(arguments: &Self::Arguments) -> Settings<'_>;
 }
 
-/// What a component is to keep where.
+/// The settings of a ruler component.
 pub struct Settings<'a> {
-    /// What all rulers have.
+    /// The arguments that all rulers share.
     pub common: &'a Common,
-    /// Below the address: where the ruler has its rules.
+    /// The path of the rules API, relative to the address.
     pub path: String,
-    /// How often to compare everything.
+    /// The interval of full reconciliations.
     pub sync_interval: Duration,
-    /// What the namespaces of the ruler begin with that are this component's.
+    /// The prefix of the ruler namespaces that this component manages.
     pub prefix: &'a str,
-    /// What is between the parts of their names.
+    /// The separator between the parts of a namespace name.
     pub separator: &'a str,
-    /// The same where nobody says anything else.
+    /// The default separator.
     pub default_separator: &'static str,
 }
 
-/// Keeps rules in a ruler.
+/// Syncs rules to a ruler.
 pub struct Rules<R> {
     service: Service,
     ruler: PhantomData<fn() -> R>,
 }
 
-/// How the component is doing.
+/// The debug information of the component.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct DebugInfo {
-    /// The rules that Kubernetes has.
+    /// The selected PrometheusRule objects.
     #[syntax(block)]
     prometheus_rule: Vec<RuleInfo>,
 }
 
-/// A PrometheusRule.
+/// A selected PrometheusRule object.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct RuleInfo {
     namespace: String,
@@ -128,7 +128,7 @@ impl<R: Ruler> Mirror for Rules<R> {
 }
 
 impl<R: Ruler> Rules<R> {
-    /// Makes the ruler's groups equal to what is wanted. One that is refused costs no other.
+    /// Reconciles the ruler's groups with `wanted`. A rejected group does not affect the others.
     async fn reconcile(&self, settings: &Settings<'_>, wanted: &Groups) -> Vec<Failure> {
         let mut present = match self.list(&settings.path).await {
             Ok(present) => present,
@@ -149,7 +149,7 @@ impl<R: Ruler> Rules<R> {
 
     /// All groups of the tenant.
     async fn list(&self, path: &str) -> Result<Groups, Failure> {
-        // Rulers answer 404 if there are none.
+        // Rulers respond with 404 if there are no groups.
         let Some(text) = self.service.ask(Method::GET, path, &[], Bytes::new()).await? else {
             return Ok(Groups::new());
         };
@@ -165,7 +165,7 @@ impl<R: Ruler> Rules<R> {
                 set.map_err(|failure| failure.of(&format!("group {} of {namespace}", group.name)))?;
                 tracing::info!(namespace, group = group.name, "the ruler has a new or changed group");
             }
-            // One that is not there counts as deleted.
+            // A group that does not exist counts as deleted.
             Change::Delete(namespace, group) => {
                 self.service.ask(Method::DELETE, path, &[namespace, group], Bytes::new()).await?;
                 tracing::info!(namespace, group, "a group was deleted from the ruler");
@@ -175,7 +175,7 @@ impl<R: Ruler> Rules<R> {
     }
 }
 
-/// What a ruler answers.
+/// Parses the ruler's list of groups.
 fn read(text: &[u8]) -> Result<Groups, Failure> {
     let groups = syntax::from_yaml(&String::from_utf8_lossy(text));
     let groups = groups

@@ -1,4 +1,4 @@
-//! The groups that a ruler should have, by its namespaces.
+//! Computes the desired groups of a ruler, by ruler namespace.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,10 +12,10 @@ use super::matchers::{Matcher, with_matchers};
 use super::{Groups, Ruler, Settings};
 use crate::Failure;
 
-/// Tenants whose series a group may see, as Alloy names it.
+/// The annotation that lists the tenants whose series a group may query, as in Alloy.
 const SOURCE_TENANTS: &str = "monitoring.grafana.com/source_tenants";
 
-/// What the ruler should have, and what of it can't be read.
+/// The desired groups, and the failures of those that are invalid.
 #[derive(Default)]
 pub(super) struct Wanted {
     pub groups: Groups,
@@ -56,8 +56,8 @@ fn read<R: Ruler>(settings: &Settings<'_>, group: &Value, rule: &PrometheusRule)
     let matchers = matchers(settings, &rule.metadata.labels)?;
     let of_group = std::mem::take(&mut group.labels);
     for rule in &mut group.rules {
-        // Rulers show a query that begins with white space wrongly indented (`marshalAndSend` in Mimir's
-        // `pkg/ruler/api.go`), so that it would never equal what was sent.
+        // Rulers return a query with leading white space incorrectly indented (`marshalAndSend` in Mimir's
+        // `pkg/ruler/api.go`), so it would never equal the one that was sent.
         rule.expr = with_matchers(rule.expr.trim_start(), &matchers, R::LANGUAGE);
         let own = std::mem::replace(&mut rule.labels, of_group.clone());
         rule.labels.extend(own);
@@ -70,7 +70,7 @@ fn matchers(settings: &Settings<'_>, labels: &Pairs) -> Result<Vec<Matcher>, Str
     let matcher = |matcher: &super::Matcher| {
         let value = match &*matcher.value_from_label {
             "" => matcher.value.clone(),
-            // A rule without it would see what it must not.
+            // Without this matcher, the rule could query data that it must not see.
             label => labels
                 .get(label)
                 .filter(|value| !value.is_empty())
@@ -82,9 +82,10 @@ fn matchers(settings: &Settings<'_>, labels: &Pairs) -> Result<Vec<Matcher>, Str
     settings.common.extra_query_matchers.matcher.iter().map(matcher).collect()
 }
 
-/// Whether a namespace of the ruler is this component's: it begins with the prefix and ends with the UID of
-/// an object. After the prefix comes a separator, or `alloy` would take what `alloy-b` has; also the usual
-/// one, or what was there before the separator was changed would stay.
+/// Returns whether this component manages a ruler namespace, which starts with the prefix and ends with an
+/// object UID. A separator must follow the prefix, so that `alloy` does not claim the namespaces of
+/// `alloy-b`. The default separator also matches, so that old namespaces are deleted after the separator
+/// changes.
 pub(super) fn is_own(settings: &Settings<'_>, namespace: &str) -> bool {
     let Some(rest) = namespace.strip_prefix(settings.prefix) else { return false };
     let uid = rest.get(rest.len().saturating_sub(UID.len())..).unwrap_or_default();
@@ -102,14 +103,14 @@ const UID: &str = "00000000-0000-0000-0000-000000000000";
 /// A difference between two states.
 #[derive(Debug, PartialEq)]
 pub(super) enum Change<'a> {
-    /// A group is new or another one.
+    /// A group is new or has changed.
     Set(&'a str, &'a Group),
-    /// A group is not wanted any more.
+    /// A group must be deleted.
     Delete(&'a str, &'a str),
 }
 
-/// What turns `present` into `wanted`. New groups come first: an object that was made anew has a namespace of
-/// its own in the ruler, and its alerts should not pause.
+/// Returns the changes that turn `present` into `wanted`. Additions come first, because a recreated object
+/// gets a new ruler namespace and its alerts should not be interrupted.
 pub(super) fn changes<'a>(wanted: &'a Groups, present: &'a Groups) -> Vec<Change<'a>> {
     let by_name = |groups: &'a Groups, namespace: &str| -> BTreeMap<&'a str, &'a Group> {
         groups.get(namespace).into_iter().flatten().map(|group| (&*group.name, group)).collect()
