@@ -29,7 +29,7 @@ pub struct Counters<T> {
     pub disk_errors: IntCounter,
     /// Sources that were paused for too long.
     pub pauses_expired: IntCounter,
-    /// Taken over from nodes that left.
+    /// Adopted from departing nodes.
     pub adopted: IntCounter,
     /// In partially rejected requests, and not accounted for by the response.
     pub unconfirmed: IntCounter,

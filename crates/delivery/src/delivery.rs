@@ -61,7 +61,7 @@ pub enum StartError {
     /// An invalid configuration value.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The directory of the disk queue can't be used.
+    /// The directory of the disk queue is unusable.
     #[error("can't use {} for the disk queue: {source}; it must be writable and belong to this endpoint alone", directory.display())]
     Disk {
         /// The queue directory.

@@ -9,7 +9,7 @@ use crate::response::Response;
 /// Encodes requests, sends them and classifies the responses. It makes no decisions: retrying, splitting,
 /// isolating and dropping follow the one policy in `shards`.
 pub trait Protocol: Send + Sync + 'static {
-    /// What the queue holds.
+    /// The payload type of the queue.
     type Payload: Payload;
     /// An encoded request.
     type Request: Send + Sync;

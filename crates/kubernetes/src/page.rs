@@ -17,7 +17,7 @@ const MAX_PAGE: usize = 64 << 20;
 
 /// One page of a list.
 pub struct Page<O> {
-    /// Its objects, without those that can't be read.
+    /// Its objects, excluding those that cannot be parsed.
     pub objects: Vec<O>,
     /// The continuation token, which is empty on the last page.
     pub next: String,

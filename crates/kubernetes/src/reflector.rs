@@ -44,7 +44,7 @@ impl Reflector {
         Self { api, kind, query, published, version: None, silent: 0, in_pages: false }
     }
 
-    /// Runs for ever.
+    /// Runs forever.
     pub async fn run(mut self) {
         let mut pauses = Pauses::default();
         loop {

@@ -16,17 +16,17 @@ pub struct Requirement {
 /// The test for the label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Test {
-    /// It has one of these values.
+    /// The label has one of these values.
     In(Vec<String>),
-    /// It has none of these values, or is not there.
+    /// The label has none of these values, or is missing.
     NotIn(Vec<String>),
-    /// It is there, even if it is empty.
+    /// The label exists, even if it is empty.
     Exists,
-    /// It is not there.
+    /// The label is missing.
     Absent,
-    /// It is a whole number above this one.
+    /// The label is an integer above this one.
     Above(i64),
-    /// It is a whole number below this one.
+    /// The label is an integer below this one.
     Below(i64),
 }
 

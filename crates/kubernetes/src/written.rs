@@ -11,7 +11,7 @@ use serde::Deserialize;
 use crate::object::nullable;
 use crate::selector::Requirement;
 
-/// Labels that objects must have.
+/// The label selector of an operator resource.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct LabelSelector {

@@ -82,7 +82,7 @@ struct State {
     known: Option<Encoding>,
 }
 
-/// What to do after a request was not understood.
+/// The action after the receiver rejected an encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Next {
     /// Resend in the current encoding.

@@ -113,7 +113,7 @@ pub(crate) struct Terms {
     pub(crate) timeout: Duration,
     pub(crate) limit: BodyLimit,
     pub(crate) fallback: Option<ScrapeProtocol>,
-    /// Bytes of memory that new series, histograms and exemplars may take.
+    /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(crate) max_memory: usize,
 }
 

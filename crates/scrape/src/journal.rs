@@ -19,7 +19,7 @@ const PROOF: Duration = Duration::from_secs(600);
 /// An event to log. It is displayed as a sentence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
-    /// Targets can't be scraped.
+    /// Scrapes of targets are failing.
     Down {
         /// The number of targets.
         targets: usize,
@@ -50,7 +50,7 @@ pub enum News {
     Clash(Clash),
 }
 
-/// Discovered label sets that can't be scraped.
+/// Discovered label sets that are not valid targets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DroppedTargets {
     /// The number of dropped label sets.

@@ -139,7 +139,7 @@ impl Metrics {
         })
     }
 
-    /// Adds what a scrape counted.
+    /// Adds the sample counts of a scrape.
     pub(crate) fn count(&self, counts: &Counts) {
         add([
             (&self.duplicates, counts.duplicates),

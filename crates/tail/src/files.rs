@@ -31,7 +31,7 @@ const CLEAN: Duration = Duration::from_secs(3600);
 /// a container that exited.
 const LEAVING: Duration = Duration::from_secs(2);
 
-/// What to read: a path, and the labels of its lines.
+/// A file to tail: its path, and the labels of its lines.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Target {
     /// The path of the file.

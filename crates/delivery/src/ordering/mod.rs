@@ -30,7 +30,7 @@ pub const MAX_ROUND_SOURCES: usize = 100_000;
 /// A node counts as delivering for this long after a successful request. It exceeds the default batch deadline.
 const DELIVERING_FOR: Duration = Duration::from_secs(6);
 
-/// What a node's requests to the receiver achieve.
+/// The recent outcome of the node's requests to the receiver.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Activity {
     /// The node has sent nothing lately.
@@ -45,7 +45,7 @@ pub enum Activity {
 /// The undelivered data of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BacklogReport {
-    /// What the node's requests achieve.
+    /// The recent outcome of the node's requests to the receiver.
     pub activity: Activity,
     /// The sources that have undelivered data, each with a lower bound of its time.
     pub oldest: Vec<(u64, i64)>,
@@ -56,7 +56,7 @@ pub struct BacklogReport {
 pub struct Round {
     /// The sources that wait for other nodes.
     pub sources: Vec<u64>,
-    /// What this node's requests achieve.
+    /// The recent outcome of the node's requests to the receiver.
     pub activity: Activity,
     /// Whether held data takes so much memory that the queue has stopped reading its log.
     pub is_full: bool,

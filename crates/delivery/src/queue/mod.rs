@@ -82,7 +82,7 @@ struct Item<P: Payload> {
     spill_at: Instant,
     /// When to send it, even if the request does not fill.
     due: Instant,
-    /// Rows that were acknowledged already: a large batch takes several requests.
+    /// The leading rows that are already acknowledged. A large batch needs several requests.
     sent_rows: usize,
     /// Later rows that were resolved out of order.
     gaps: Gaps,
@@ -175,7 +175,7 @@ pub(crate) struct Queue<P: Payload> {
     spool_sleeps: bool,
     /// Whether a disk write is in progress, during which batches must not leave the back.
     writing: bool,
-    /// Records that were acknowledged since they were last taken.
+    /// Records that were acknowledged since the spool last collected them.
     acknowledged: Vec<u64>,
     /// See [`Queue::take_safe`].
     safe: Vec<P>,

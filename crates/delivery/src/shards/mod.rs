@@ -44,7 +44,7 @@ use splits::{Cost, Splits};
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
 const SLOW: Duration = Duration::from_secs(2);
 
-/// What the shards of one queue share.
+/// The state that the shards of one queue share.
 pub(crate) struct Context<R: Protocol> {
     pub protocol: Arc<R>,
     /// The queue that the shards drain.

@@ -12,7 +12,7 @@ use crate::queue::{Position, Slice};
 /// between the failure and the probe, it may reject the overtaken samples of that one series.
 const MAX_OVERTAKEN: usize = 8;
 
-/// What a pass over a lane has seen of one source.
+/// The state of one source during a pass over a lane.
 struct Source {
     /// The start of the current payload.
     payload: Position,

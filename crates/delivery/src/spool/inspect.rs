@@ -60,7 +60,7 @@ pub struct Problem {
     pub offset: u64,
     /// The length of the affected range; 0 if it is unknown.
     pub bytes: u64,
-    /// What is wrong.
+    /// The cause.
     pub cause: Cause,
 }
 

@@ -55,7 +55,7 @@ pub(super) struct Records {
     at: u64,
 }
 
-/// What [`Records::next`] found.
+/// The result of [`Records::next`].
 pub(super) enum Next {
     /// The content of a record.
     Record(Vec<u8>),

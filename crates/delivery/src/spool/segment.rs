@@ -158,7 +158,7 @@ pub(super) struct Reader<P: Payload> {
     codec: P::Codec,
 }
 
-/// What [`Reader::next`] found.
+/// The result of [`Reader::next`].
 pub(super) enum Found {
     /// The header and the undecoded content of a payload record.
     Payload(Head, Vec<u8>),

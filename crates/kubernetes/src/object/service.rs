@@ -35,7 +35,7 @@ pub struct ServiceSpec {
     /// `ClusterIP`, `NodePort`, `LoadBalancer`, `ExternalName`
     #[serde(rename = "type", deserialize_with = "nullable")]
     pub kind: Box<str>,
-    /// `None` if it is headless.
+    /// The cluster IP, or the string `None` for a headless service.
     #[serde(rename = "clusterIP", deserialize_with = "nullable")]
     pub cluster_ip: Box<str>,
     /// The DNS name that an `ExternalName` service points to.

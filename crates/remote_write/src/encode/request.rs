@@ -37,7 +37,7 @@ pub struct Counted {
     pub dropped: Tally,
     /// Left out because it exceeds the endpoint's age limit.
     pub too_old: Tally,
-    /// Histograms that the version of remote write can't carry.
+    /// Histograms that the remote write version cannot represent.
     pub unsupported: usize,
     /// The latest timestamp that is sent, in milliseconds.
     pub latest: i64,
@@ -139,7 +139,7 @@ impl Request {
         Bytes::from(self.bytes).slice(start..)
     }
 
-    /// Appends what is in `scratch.plain`, compressed.
+    /// Compresses and appends `scratch.plain`.
     pub(super) fn add_plain(&mut self, scratch: &mut Scratch) {
         let plain = std::mem::take(&mut scratch.plain);
         self.bytes.extend_from_slice(scratch.pack(&plain));

@@ -301,7 +301,7 @@ impl Fragment {
         self.strides.len()
     }
 
-    /// The uncompressed size.
+    /// Returns the uncompressed size.
     pub fn plain_len(&self) -> usize {
         self.plain_len
     }

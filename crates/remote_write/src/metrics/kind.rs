@@ -7,7 +7,7 @@ use super::LABELS;
 
 /// The values of the `reason` label of `…_dropped_total`. The first three are from Prometheus.
 const REASONS: [&str; 5] = ["dropped_series", "too_old", UNSUPPORTED, DISK_FULL, CORRUPT];
-/// A histogram with custom buckets, which 1.0 can't carry.
+/// A histogram with custom buckets, which 1.0 cannot represent.
 pub(super) const UNSUPPORTED: &str = "nhcb_in_rw1_not_supported";
 /// The oldest data, dropped from a full disk.
 pub(super) const DISK_FULL: &str = "disk_full";

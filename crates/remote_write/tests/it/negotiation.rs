@@ -1,4 +1,4 @@
-//! Remote write 2.0 and zstd, and what happens if the receiver does not understand them.
+//! Tests remote write 2.0 and zstd, and the fallback when the receiver does not support them.
 
 use std::time::Duration;
 

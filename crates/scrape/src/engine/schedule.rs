@@ -20,7 +20,7 @@ impl Schedule {
         self.heap.peek().map(|Reverse((due, ..))| *due)
     }
 
-    /// Takes the earliest key and generation that is due.
+    /// Removes and returns the earliest key and generation that is due.
     pub(super) fn take(&mut self, now: i64) -> Option<(u64, u64)> {
         self.next().filter(|due| *due <= now)?;
         self.heap.pop().map(|Reverse((_, key, generation))| (key, generation))

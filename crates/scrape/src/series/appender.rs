@@ -49,7 +49,7 @@ pub(super) struct Appender<'a> {
     pub(super) seen: usize,
     pub(super) counts: Counts,
     pub(super) dropped: Dropped,
-    /// Bytes that new series, histograms and exemplars may take.
+    /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(super) max_memory: usize,
     /// The first breach of the bucket limit.
     pub(super) bucket_limit: Option<SeriesError>,

@@ -72,7 +72,7 @@ impl Columns {
         self.values[row].to_bits() != UNSEEN_BITS
     }
 
-    /// Whether the sample that came last is a histogram of this row.
+    /// Returns whether the most recent sample is a histogram of this row.
     pub(super) fn is_histogram(&self, row: u32) -> bool {
         let first = self.details.histograms.last().is_some_and(|(last, _)| *last == row);
         first || self.extras.last().is_some_and(|extra| extra.row == row && extra.histogram.is_some())

@@ -64,10 +64,10 @@ impl Parsers {
         self.parse(visit, Piece::Bytes(bytes))
     }
 
-    /// Parses what is left at the end of the body.
+    /// Parses the remaining input at the end of the body.
     ///
     /// # Errors
-    /// As [`Parsers::feed`].
+    /// See [`Parsers::feed`].
     pub(super) fn finish(&mut self, visit: &mut Appender<'_>) -> Result<(), SeriesError> {
         self.parse(visit, Piece::End)?;
         visit.dropped.exemplars_refused += self.text.refused_exemplars() as usize;

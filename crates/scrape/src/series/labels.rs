@@ -16,9 +16,9 @@ const EXPORTED: &str = "exported_";
 /// The type and unit labels of a series, for `enable_type_and_unit_labels`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Schema<'a> {
-    /// Empty for none.
+    /// The metric type, or empty if it is unknown.
     kind: &'static str,
-    /// Empty for none.
+    /// The unit, or empty if there is none.
     unit: &'a str,
 }
 

@@ -11,7 +11,7 @@ use super::error::SeriesError;
 use super::format::{Format, Parsers};
 use super::state::TargetSeries;
 
-/// What a scrape counted.
+/// The sample counts of a scrape.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Sample lines of the body, `scrape_samples_scraped`.

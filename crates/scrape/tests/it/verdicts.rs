@@ -44,7 +44,7 @@ fn bodies_get_the_verdict_of_prometheus() {
         let samples: usize = fields.next().unwrap().parse().unwrap();
         let body = body(fields.next().unwrap());
         let mut target = TargetSeries::new(1, labels.clone(), Arc::new(Rules::default()));
-        // Whole, again with the series known, and byte by byte.
+        // Feed the body whole, again with known series, and byte by byte.
         for piece in [usize::MAX, usize::MAX, 1] {
             let (taken, counts) = scrape(&mut target, &mut scratch, &body, piece);
             if counts.invalid == 0 {

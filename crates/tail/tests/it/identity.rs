@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::support::{Scene, header};
 
-/// Reads what is new and stores the position.
+/// Reads the new lines and stores the position.
 fn read(scene: &mut Scene) {
     scene.round();
     scene.sink.settle();

@@ -8,7 +8,7 @@ use crate::support::Scene;
 /// The number of lines that are read first, and the number of rotations after that.
 const CASES: [(usize, usize); 5] = [(0, 1), (0, 3), (30, 1), (30, 2), (30, 4)];
 
-/// Reads what is new and stores the position.
+/// Reads the new lines and stores the position.
 fn read(scene: &mut Scene) {
     scene.round();
     scene.sink.settle();

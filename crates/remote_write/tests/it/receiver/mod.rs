@@ -384,8 +384,8 @@ pub fn start(config: Config, receiver: &Receiver) -> (Delivery, Registry) {
     (delivery, registry)
 }
 
-/// The value of a metric, summed over what has `label` (`name=value`, or all if empty); histograms give their
-/// count.
+/// Sums a metric over the series with `label` (`name=value`), or over all series if it is empty. Histograms
+/// yield their count.
 pub fn metric(registry: &Registry, name: &str, label: &str) -> f64 {
     let families = registry.gather();
     let family =

@@ -5,7 +5,7 @@ use super::*;
 use crate::slots::Solo;
 use crate::testing::Server;
 
-/// Also the timeout: far more than a scrape takes on any machine.
+/// The scrape interval and timeout, far longer than a scrape takes on any machine.
 const INTERVAL: Duration = Duration::from_secs(60);
 
 /// A manually advanced wall clock.

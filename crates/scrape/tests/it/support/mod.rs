@@ -62,7 +62,7 @@ pub async fn fixed(headers: &'static str, body: impl Into<Vec<u8>>) -> String {
     .await
 }
 
-/// A target whose body begins with one piece and repeats another for ever.
+/// Starts a target whose body begins with `first` and repeats `piece` forever.
 pub async fn endless(headers: &'static str, first: Vec<u8>, piece: Vec<u8>) -> String {
     let (first, piece) = (Arc::new(first), Arc::new(piece));
     target(move |mut stream| {
