@@ -1,6 +1,8 @@
-//! The rules about keys, as functions and state machines without I/O: when a key is due ([`slots`]), who
-//! should own it ([`ring`], [`placement`]), who does ([`ownership`]), and who may work while the cluster is
-//! split ([`quorum`]). The crate `cluster` ties them to a network.
+//! Sharding logic as pure functions and sans-IO state machines.
+//!
+//! [`slots`] determines when a key is due, [`ring`] and [`placement`] which node should own it, [`ownership`]
+//! which node does own it, and [`quorum`] which nodes may work during a partition. The `cluster` crate
+//! connects them to a network.
 
 pub mod ownership;
 pub mod placement;
@@ -8,5 +10,5 @@ pub mod quorum;
 pub mod ring;
 pub mod slots;
 
-/// A node's, a zone's or a domain's name, shared because it occurs in every message and action.
+/// The name of a node, zone or domain. Reference-counted because it occurs in every message and action.
 pub type Name = std::sync::Arc<str>;

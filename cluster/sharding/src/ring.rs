@@ -1,5 +1,6 @@
-//! The ring: which node should own a key. A pure function of the nodes' names, equal on every node, version
-//! and architecture. Who is in the cluster, and who really holds a key, is decided elsewhere.
+//! The consistent hash ring that proposes an owner for each key. It is a pure function of the node names and
+//! is identical on every node, version and architecture. Membership and actual ownership are decided
+//! elsewhere.
 
 use std::{
     hash::{BuildHasher, Hash, Hasher},
@@ -11,10 +12,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Name;
 
-/// Tokens per node: load max/mean is about 1.1 at ten nodes; Alloy has as many.
+/// Tokens per node, the same as in Alloy. With ten nodes, the ratio of maximum to mean load is about 1.1.
 pub const TOKENS: u32 = 512;
 
-/// An immutable ring. Build a new one when the nodes change: 3 ms for 150 nodes, less from the one before.
+/// An immutable ring. Build a new one when the nodes change. That takes 3 ms for 150 nodes, and less when it
+/// is derived from the previous ring.
 #[derive(Debug, Clone)]
 pub struct Ring {
     nodes: Vec<Name>,
@@ -22,15 +24,15 @@ pub struct Ring {
     hashes: Vec<u64>,
     /// Tokens per node.
     count: u32,
-    /// Made when the first key is looked up: they take 20 KB a node, and most rings of a cluster that starts
-    /// are replaced before that.
+    /// Built lazily on the first lookup. Tokens take 20 KB per node, and most rings of a starting cluster are
+    /// replaced before they are used.
     tokens: Arc<OnceLock<Tokens>>,
 }
 
 #[derive(Debug)]
 struct Tokens {
     ring: HashRing<Token, Identity>,
-    /// The same, in order, to make the next ring of.
+    /// The same tokens in order, for deriving the next ring.
     sorted: Vec<Token>,
 }
 
@@ -53,7 +55,7 @@ impl Ring {
         Self::with_tokens(nodes.into_iter().map(Into::into).collect(), TOKENS)
     }
 
-    /// The same with another number of tokens per node. All nodes of a cluster must agree on it.
+    /// Creates a ring with `count` tokens per node. All nodes of a cluster must use the same count.
     pub(crate) fn with_tokens(mut nodes: Vec<Name>, count: u32) -> Self {
         nodes.sort_unstable();
         nodes.dedup();
@@ -65,16 +67,15 @@ impl Ring {
         self.tokens.get_or_init(|| tokens_of(&self.nodes, self.count, token_hash).into())
     }
 
-    /// The ring of another set of nodes, made out of this one: most of the tokens stay in their order. It
-    /// equals one that is built anew.
+    /// Derives the ring for another set of nodes, reusing the order of the remaining tokens. The result
+    /// equals a ring built from scratch.
     pub(crate) fn changed_to(&self, mut nodes: Vec<Name>, count: u32) -> Self {
         let Some(Tokens { sorted, .. }) = self.tokens.get() else { return Self::with_tokens(nodes, count) };
         nodes.sort_unstable();
         nodes.dedup();
         let place = |name: &Name| nodes.binary_search(name).ok().and_then(|index| u32::try_from(index).ok());
         let places: Vec<Option<u32>> = self.nodes.iter().map(place).collect();
-        // With equal tokens, one of which is not in this ring, or nobody in common, there is nothing to build
-        // on.
+        // Rebuild if a hash collision removed a token, or if no node remains.
         if sorted.len() != self.nodes.len() * count as usize || places.iter().all(Option::is_none) {
             return Self::with_tokens(nodes, count);
         }
@@ -106,7 +107,7 @@ impl Ring {
         self.owner_index(key).map(|index| &*self.nodes[index])
     }
 
-    /// The same as an index into [`Self::nodes`].
+    /// Returns the proposed owner as an index into [`Self::nodes`].
     #[must_use]
     pub fn owner_index(&self, key: u64) -> Option<usize> {
         // Keys are hashes already, but of the same family as tokens: hashing again keeps them apart.
@@ -114,9 +115,9 @@ impl Ring {
         self.tokens().ring.get(&point).map(|token| token.node as usize)
     }
 
-    /// The first node in `key`'s order of preference that `accepts` lets through, as an index into
-    /// [`Self::nodes`]. The owner comes first, then the others in an order of their own for each key, so that
-    /// what one node can't take spreads over all the rest.
+    /// Returns the first node in `key`'s order of preference that satisfies `accepts`, as an index into
+    /// [`Self::nodes`]. The owner comes first. The order of the others differs per key, so that the keys that
+    /// one node cannot hold are spread over all other nodes.
     #[must_use]
     pub fn first_accepted(&self, key: u64, accepts: impl Fn(usize) -> bool) -> Option<usize> {
         self.first_accepted_after(self.owner_index(key)?, key, accepts)
@@ -129,7 +130,7 @@ impl Ring {
         std::iter::once(owner).chain(others).collect()
     }
 
-    /// The same for a caller that has the owner's index at hand.
+    /// Like `first_accepted`, for a caller that already has the owner's index.
     pub(crate) fn first_accepted_after(
         &self,
         owner: usize,
@@ -145,8 +146,8 @@ impl Ring {
     }
 }
 
-/// The tokens of sorted nodes. Of tokens with equal hashes only that of the first name stays: the ring's
-/// binary search would find any of them.
+/// Builds the tokens of sorted nodes. On a hash collision only the first name's token is kept, because the
+/// ring's binary search could return any of them.
 fn tokens_of(nodes: &[Name], count: u32, hash: impl Fn(&str, u32) -> u64) -> Vec<Token> {
     let mut tokens: Vec<Token> = Vec::with_capacity(nodes.len() * count as usize);
     for (node, name) in (0_u32..).zip(nodes) {
@@ -157,7 +158,7 @@ fn tokens_of(nodes: &[Name], count: u32, hash: impl Fn(&str, u32) -> u64) -> Vec
     tokens
 }
 
-/// Hash of a node's token: xxh3 over the name, a byte that UTF-8 never has, and the little-endian index.
+/// Hashes a node's token: xxh3 over the name, a byte that never occurs in UTF-8, and the little-endian index.
 fn token_hash(name: &str, index: u32) -> u64 {
     let mut bytes = Vec::with_capacity(name.len() + 5);
     bytes.extend_from_slice(name.as_bytes());
@@ -196,8 +197,7 @@ impl Hash for Point {
     }
 }
 
-/// Hands hashes through, because the standard library's hashing of integers depends on the machine's byte
-/// order.
+/// Passes precomputed hashes through, because the standard library's integer hashing depends on byte order.
 #[derive(Debug, Clone, Copy, Default)]
 struct Identity;
 
@@ -209,7 +209,7 @@ impl BuildHasher for Identity {
     }
 }
 
-/// The hash that was handed through.
+/// A hasher that stores a precomputed hash.
 struct Passed(u64);
 
 impl Hasher for Passed {
@@ -246,8 +246,7 @@ mod tests {
 
     #[test]
     fn owners_are_fixed_for_all_time() {
-        // Computed with another implementation of xxh3: nodes of all versions and architectures must come to
-        // the same.
+        // Computed with an independent xxh3 implementation. All versions and architectures must agree.
         let ring = Ring::new(["a", "b", "c"]);
         let owners: String = (0..32).map(|key| ring.owner(key).unwrap()).collect();
         assert_eq!(owners, "aabbaaaaacbbcccababcaacaaaccbacb");

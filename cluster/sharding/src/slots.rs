@@ -1,13 +1,13 @@
-//! Time cut into slots: which slot of a key it is, when the next one begins, and a clock that smooths small
-//! steps. Pure arithmetic: readings come in as arguments; timers and the scraping itself are the caller's.
+//! Slot arithmetic, and a clock that smooths small wall clock steps. Clock readings are passed as arguments;
+//! the caller handles timers and scraping.
 
 use std::time::Duration;
 
 use xxhash_rust::xxh3::Xxh3;
 
-/// Slots begin at multiples of a hundredth of their interval, but of no more than this many milliseconds: to
-/// scrape some targets in a row costs a third less than to wake up for each, and nobody depends on an offset
-/// that comes out of a hash.
+/// Slots start at multiples of a hundredth of their interval, capped at this many milliseconds. Scraping
+/// several targets in a row costs a third less than waking up for each, and nothing depends on the exact
+/// hashed offset.
 const MAX_STEP_MS: u64 = 100;
 
 /// Offset in milliseconds of a key's slots within its interval: the same on every node, version and
@@ -16,7 +16,7 @@ const MAX_STEP_MS: u64 = 100;
 pub fn phase(cluster: &str, key: u64, interval_ms: u64) -> u64 {
     let mut hash = Xxh3::new();
     hash.update(cluster.as_bytes());
-    // A byte that UTF-8 never has, so that no name runs into a key.
+    // A separator that never occurs in UTF-8, so that name and key are unambiguous.
     hash.update(&[0xff]);
     hash.update(&key.to_le_bytes());
     let phase = hash.digest() % interval_ms.max(1);
@@ -31,19 +31,19 @@ pub struct SlotClock {
 }
 
 impl SlotClock {
-    /// The slots of `key`; an interval of 0 is taken as 1 ms.
+    /// Creates the slots of `key`. An interval of 0 is treated as 1 ms.
     #[must_use]
     pub fn new(cluster: &str, key: u64, interval_ms: u64) -> Self {
         Self { phase_ms: phase(cluster, key, interval_ms), interval_ms: interval_ms.max(1) }
     }
 
-    /// Milliseconds from slot to slot.
+    /// Returns the slot interval in milliseconds.
     #[must_use]
     pub fn interval_ms(&self) -> u64 {
         self.interval_ms
     }
 
-    /// The slot that `now_ms` lies in; 0 before the very first instant, at the epoch.
+    /// Returns the slot that contains `now_ms`, or 0 before the first slot after the epoch.
     #[must_use]
     pub fn slot_at(&self, now_ms: u64) -> u64 {
         now_ms.saturating_sub(self.phase_ms) / self.interval_ms
@@ -72,17 +72,17 @@ impl SlotClock {
     }
 }
 
-/// Offsets of the wall clock that are worth reporting, in milliseconds.
+/// Wall clock offsets above this many milliseconds are reported.
 pub const REPORTED_OFFSET_MS: u64 = 1_000;
-/// Forward offsets from here on are jumped: after a suspension the slots in between are lost in any case.
+/// Larger forward offsets are stepped instead of slewed. After a suspend, the slots in between are lost
+/// anyway.
 const JUMP: Duration = Duration::from_secs(10);
-/// Share of the elapsed time by which the clock is slewed: one tenth, so that intervals keep within 10 % of
-/// their length.
+/// The clock slews by a tenth of the elapsed time, so that intervals stay within 10% of their length.
 const SLEW_DIVISOR: u128 = 10;
 /// Backward offsets up to this many milliseconds are slewed, which keeps each series in order. Larger ones
 /// are jumped, because timestamps would otherwise stay in the future for twice as long as the offset.
 pub const MAX_SLEWED_BACK_MS: u64 = 60_000;
-/// The share for slewed backward offsets of more than [`JUMP`]: half of the elapsed time.
+/// Backward offsets above [`JUMP`] are slewed by half of the elapsed time.
 const STEEP_SLEW_DIVISOR: u128 = 2;
 
 /// Wall time that is derived from a monotonic clock and slewed towards the wall clock. It never stands
@@ -105,7 +105,7 @@ pub struct Reading {
 }
 
 impl Reading {
-    /// Whether the clock is so far from the wall clock that an operator should know.
+    /// Returns whether the offset from the wall clock is large enough to report.
     #[must_use]
     pub fn is_off(&self) -> bool {
         self.offset_ms.unsigned_abs() > REPORTED_OFFSET_MS
@@ -165,8 +165,7 @@ mod tests {
 
     #[test]
     fn phases_are_fixed_for_all_time() {
-        // Computed with another implementation of xxh3: nodes of all versions and architectures must come to
-        // the same.
+        // Computed with an independent xxh3 implementation. All versions and architectures must agree.
         assert_eq!(phase("prod", 1, 15_000), 11_100);
         assert_eq!(phase("prod", u64::MAX, 60_000), 13_200);
         assert_eq!(phase("", 1, 15_000), 5_600);

@@ -1,5 +1,5 @@
-//! What an ownership machine asks of its driver, and what it tells about itself: actions, the snapshot of
-//! keys, counters. Carrying actions out (sending, starting loops) is the driver's part.
+//! The outputs of an ownership machine: actions, key snapshots and counters. The driver executes the actions,
+//! for example by sending messages and starting loops.
 
 use bytes::Bytes;
 
@@ -7,65 +7,66 @@ use super::message::Envelope;
 use super::view::Name;
 use crate::placement::Basis;
 
-/// Something that the driver is to do, in the order given.
+/// An action for the driver. Actions must be executed in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
-    /// Send an envelope. Streams to one peer keep their order; what is lost is repeated by the machine. A
-    /// peer whose address is not known (yet) is no error: drop it.
+    /// Send an envelope. Streams to one peer preserve order, and the machine resends lost messages. If the
+    /// peer's address is not known yet, the driver drops the envelope without an error.
     Send {
-        /// Receiver's name.
+        /// The receiver's name.
         to: Name,
-        /// What to send.
+        /// The envelope to send.
         envelope: Envelope,
     },
-    /// Scrape a key from a slot on.
+    /// Start scraping a key at a given slot.
     Start(Start),
-    /// Stop scraping a key. With [`StopReason::Handover`] the driver begins no further slot and calls
-    /// [`super::Ownership::stopped`] as soon as it knows the last slot begun; other reasons need no answer.
+    /// Stop scraping a key. For [`StopReason::Handover`], the driver starts no further slot and calls
+    /// [`super::Ownership::stopped`] as soon as it knows the last started slot. Other reasons need no
+    /// response.
     Stop {
-        /// Domain of the key.
+        /// The key's domain.
         domain: Name,
         /// The key.
         key: u64,
-        /// Why.
+        /// The reason for stopping.
         reason: StopReason,
     },
-    /// This node was late, or is isolated: stop scraping every key of every domain at once, without answers.
-    /// The next [`super::View`] with `synced` must rest on an exchange with peers that began after this
-    /// action.
+    /// This node stalled or is isolated: stop scraping all keys of all domains immediately, without
+    /// responding. The next [`super::View`] with `synced` set must be based on a peer exchange that began
+    /// after this action.
     Fence {
-        /// Milliseconds between the last input and this one; 0 if the node was not late but is out of touch
-        /// with the majority.
+        /// Milliseconds between the previous input and this one, or 0 if the node lost quorum instead of
+        /// stalling.
         late_ms: u64,
     },
-    /// This node is terminating and nobody needs it any more. Comes once.
+    /// This node is terminating and no peer depends on it any more. Emitted once.
     Drained,
 }
 
-/// The order to scrape a key.
+/// An instruction to start scraping a key.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Start {
-    /// Domain of the key.
+    /// The key's domain.
     pub domain: Name,
     /// The key.
     pub key: u64,
-    /// First slot to scrape. If its instant has passed, it is the current one: scrape at once.
+    /// The first slot to scrape. If its start time has passed, it is the current slot and is due immediately.
     pub first_slot: u64,
-    /// How the key came here.
+    /// How this node acquired the key.
     pub reason: StartReason,
-    /// What the previous owner handed over through [`super::Stopped::state`].
+    /// The state that the previous owner passed through [`super::Stopped::state`].
     pub state: Option<Bytes>,
-    /// Slots between the last one that somebody is known to have begun and the first one here; `None` if
-    /// nobody knows.
+    /// The number of slots between the last one known to have started and `first_slot`, or `None` if unknown.
     pub gap: Option<u64>,
 }
 
-/// How a key came to its owner.
+/// How a node acquired a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StartReason {
-    /// Nobody held it and the ring (or the lack of another node that knows it) proposes this node.
+    /// The key had no owner, and this node is the ring's choice or the first candidate that has discovered
+    /// it.
     Free {
-        /// The node that was to hold it before and has left, if that is known.
+        /// The previously proposed owner that has left, if known.
         left: Option<Name>,
     },
     /// The previous owner handed it over.
@@ -73,58 +74,57 @@ pub enum StartReason {
         /// The previous owner.
         from: Name,
     },
-    /// The key was being handed over to a peer that declined it. If this node does not know it any more
-    /// either, it only keeps it, to end or to hand over its series.
+    /// A peer declined the handover. If this node has lost the key from discovery too, it only retains the
+    /// key in order to end or hand over its series.
     Returned {
         /// The peer that declined.
         by: Name,
     },
-    /// The key's interval changed while it was held here; the schedule is to be replaced.
+    /// The key's interval changed while this node held it, so the schedule must be replaced.
     Rescheduled,
 }
 
-/// Why a key is to be stopped.
+/// The reason for stopping a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StopReason {
-    /// A peer takes it: answer with [`super::Ownership::stopped`].
+    /// A peer is taking over the key. The driver must respond with [`super::Ownership::stopped`].
     Handover {
-        /// The peer that takes it.
+        /// The new owner.
         to: Name,
     },
-    /// It is no longer among the keys of its domain, and no peer that knows it has taken it; or the domain is
-    /// gone.
+    /// The key was removed from its domain and no peer took it over, or the domain was removed.
     Undiscovered,
-    /// After a healed partition two nodes held it, and the other one keeps it.
+    /// Two nodes held the key after a partition healed, and the other node keeps it.
     Duplicate {
         /// The node that keeps it.
         owner: Name,
     },
 }
 
-/// The driver's answer to a [`StopReason::Handover`].
+/// The driver's response to a [`StopReason::Handover`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Stopped {
     /// The key.
     pub key: u64,
-    /// Last slot whose scrape was begun, if any was since the start.
+    /// The last slot in which a scrape started, if any.
     pub last_slot: Option<u64>,
-    /// What the next owner needs to continue (layouts, acknowledged position), at most
-    /// [`super::MAX_STATE_BYTES`]; more is dropped and counted.
+    /// The state that the next owner needs to continue (layouts, acknowledged position). State larger than
+    /// [`super::MAX_STATE_BYTES`] is dropped and counted.
     pub state: Option<Bytes>,
 }
 
-/// Where a key stands on this node.
+/// The ownership phase of a key on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// Left to others.
+    /// Neither held nor claimed by this node.
     Idle,
     /// Being claimed.
     Wanting,
-    /// Scraped here.
+    /// Scraped by this node.
     Held,
-    /// Scraped here until it was no longer discovered, and left for a node that still knows it.
+    /// No longer discovered here, but retained for a peer that still discovers it.
     Left,
-    /// Being stopped for a peer.
+    /// Being stopped for a handover.
     Releasing,
     /// Handed over, not yet acknowledged.
     Granted,
@@ -133,90 +133,91 @@ pub enum Phase {
 /// One key in the snapshot of [`super::Ownership::owners`].
 #[derive(Debug, Clone, PartialEq)]
 pub struct Owner {
-    /// Domain of the key.
+    /// The key's domain.
     pub domain: Name,
     /// The key.
     pub key: u64,
-    /// Where it stands.
+    /// The key's phase.
     pub phase: Phase,
-    /// Who should hold it by this node's view: the ring's proposal, or the next node that knows the key.
-    /// `None` without any.
+    /// The proposed owner in this node's view: the ring's choice, or the next node that has discovered the
+    /// key. `None` if there is no such node.
     pub proposed: Option<Name>,
-    /// What that rests on.
+    /// The basis of the proposal.
     pub basis: Basis,
-    /// Milliseconds since the epoch since when this node holds it.
+    /// When this node acquired the key, in milliseconds since the epoch.
     pub since_ms: Option<u64>,
-    /// How it came to this node, while held.
+    /// How this node acquired the key. Set only while the key is held.
     pub reason: Option<StartReason>,
-    /// The last time that it came or went.
+    /// The key's most recent move to or from this node.
     pub last_move: Option<Move>,
 }
 
-/// Most nodes that are told to be in line for a key.
+/// The maximum number of candidates reported for a key.
 pub const MAX_CANDIDATES: usize = 5;
 
-/// A node in line for a key.
+/// A candidate owner of a key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidacy {
-    /// Its name.
+    /// The node's name.
     pub name: Name,
-    /// Why it is in this place of the line.
+    /// The reason for the node's position in the order of preference.
     pub basis: Basis,
-    /// Whether it is not known to lack the key: the first that knows it should hold it.
+    /// False if the node is known not to have discovered the key. The first candidate with `true` should hold
+    /// it.
     pub knows: bool,
 }
 
-/// A key's coming or going.
+/// A move of a key to or from this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Move {
     /// Milliseconds since the epoch.
     pub at_ms: u64,
-    /// Whether it came here (else it left).
+    /// True if the key arrived at this node, false if it left.
     pub arrived: bool,
     /// The other node, if there was one.
     pub peer: Option<Name>,
 }
 
-/// Upper bounds in milliseconds of the buckets of [`Counters::handover_latency`]; the last bucket has none.
+/// Upper bounds of the [`Counters::handover_latency`] buckets, in milliseconds. The last bucket is unbounded.
 pub const LATENCY_BOUNDS_MS: [u64; 7] = [10, 50, 100, 500, 1_000, 5_000, 10_000];
 
-/// Upper bounds in slots of the buckets of [`Counters::handover_gap`]; the last bucket has none.
+/// Upper bounds of the [`Counters::handover_gap`] buckets, in slots. The last bucket is unbounded.
 pub const GAP_BOUNDS: [u64; 6] = [0, 1, 2, 5, 10, 60];
 
-/// Totals since the start of the machine. Each only grows.
+/// Monotonic counters since the machine was created.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Keys taken over from a peer.
     pub moves_in: u64,
     /// Keys that a peer took and acknowledged.
     pub moves_out: u64,
-    /// Keys claimed while nobody held them.
+    /// Unowned keys that this node claimed.
     pub claims: u64,
-    /// Claims that went on without an answer of some live peer.
+    /// Claims that proceeded without a response from some live peer.
     pub claims_forced: u64,
-    /// Keys asked for, repetitions and each asked peer included.
+    /// Keys requested, counting each retry and each peer.
     pub wants_sent: u64,
-    /// Refusals received because the peer's view differed.
+    /// Rejections received because the peer's view differed.
     pub busy_received: u64,
-    /// Grants sent again for want of an acknowledgement.
+    /// Grants resent because no acknowledgement arrived.
     pub grants_resent: u64,
     /// Grants that a peer declined.
     pub grants_declined: u64,
-    /// States that were too large to hand over.
+    /// States dropped because they were too large to hand over.
     pub states_dropped: u64,
     /// Keys stopped because another node held them too.
     pub duplicates_stopped: u64,
-    /// Times that this node was late and fenced itself.
+    /// Times that this node fenced itself after a stall.
     pub fences: u64,
-    /// Messages for another incarnation of this node or from an older one of a peer.
+    /// Messages addressed to another incarnation of this node, or sent by an old incarnation of a peer.
     pub stale_messages: u64,
-    /// Handovers by time from the first want to the start, in the buckets of [`LATENCY_BOUNDS_MS`].
+    /// Handover counts by time from the first want to the start, bucketed by [`LATENCY_BOUNDS_MS`].
     pub handover_latency: [u64; LATENCY_BOUNDS_MS.len() + 1],
-    /// Sum of the same times in milliseconds.
+    /// The sum of the handover latencies in milliseconds.
     pub handover_latency_sum_ms: u64,
-    /// Handovers by the slots that nobody has: those between the last one that the old owner began and the
-    /// first one that this node is to begin, in the buckets of [`GAP_BOUNDS`].
+    /// Handover counts by the number of slots skipped between the old owner's last slot and this node's
+    /// first, bucketed by [`GAP_BOUNDS`].
     pub handover_gap: [u64; GAP_BOUNDS.len() + 1],
-    /// Sum of the same slots.
+    /// The sum of the skipped slots.
     pub handover_gap_sum: u64,
 }

@@ -1,11 +1,12 @@
-//! The asker's side: a key that this node should hold is asked for at every peer, and started when its owner
-//! grants it or when all peers have said that they neither hold nor want it.
+//! The claiming side of the protocol. A node requests a key that it should hold from every peer, and starts
+//! the key when the owner grants it or when all peers have responded that they neither hold nor want it.
 //!
-//! Why that is safe: of two nodes that want a key, each asks the other before it starts, and each refuses
-//! while it wants the key itself. A consent stays good as long as the claim lasts, because who gave it must
-//! ask the claimer before it can start. It does not if the token reaches that node by a grant: so a peer that
-//! handed a key on names the new owner, which is then asked anew; and when a peer that had not consented
-//! goes, everybody is asked anew, for it may have handed the key on before.
+//! This is safe because two nodes that want the same key each send a request to the other before starting,
+//! and each rejects requests while it wants the key itself. A consent remains valid for the whole claim,
+//! because the consenting node needs the claimer's consent before it can start the key. The exception is a
+//! token that reaches the consenting node through a grant. Therefore a peer that handed a key over names the
+//! new owner, which is then queried again. If a peer leaves before consenting, all peers are queried again,
+//! because it may have handed the key over first.
 
 use std::collections::BTreeMap;
 
@@ -18,31 +19,30 @@ use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::Name;
 
-/// After this long an unanswered want is repeated, in milliseconds.
+/// The delay before an unanswered want is resent, in milliseconds.
 const RESEND_MS: u64 = 1_000;
-/// After this long a promised grant that has not come is asked for again. Longer than a grant's own first
-/// repetitions.
+/// The delay before an announced grant is requested again. Longer than the first retries of the grant itself.
 const GRANT_PATIENCE_MS: u64 = 5_000;
-/// By how much two nodes' clocks may differ without a slot being scraped twice after a crash.
+/// The clock skew between two nodes up to which no slot is scraped twice after a crash.
 const MAX_SKEW_MS: u64 = 1_000;
-/// The pause between repeated wants doubles so many times.
+/// The maximum number of times that the backoff between wants doubles.
 const MAX_DOUBLINGS: u32 = 3;
 
-/// What the pointers of an answer mean for each key.
+/// The pointers of a response, resolved and grouped by key.
 pub(super) type Pointers = BTreeMap<u64, Vec<Lead>>;
 
-/// What a pointer demands before the key may be started.
+/// The condition that a pointer imposes before the key may start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Lead {
-    /// The key went to this peer: what it said before does not count.
+    /// The key moved to this peer, so the peer's earlier response is invalid.
     Ask(PeerId),
-    /// The key may be at a node that is believed dead here and alive there: wait until one side is proved
-    /// wrong.
+    /// The key may be on a node that is considered dead here but alive by the responder. The claim waits
+    /// until the views agree.
     Disputed,
 }
 
 impl Entry {
-    /// Begins to claim the key.
+    /// Starts claiming the key.
     pub(super) fn begin_claim(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         self.vouched = true;
         let mut want = Want {
@@ -62,8 +62,8 @@ impl Entry {
         }
     }
 
-    /// Goes on with a claim: drops peers that are gone, asks new ones and those whose time has come, and
-    /// starts if nobody's consent is missing any more.
+    /// Advances a claim: drops departed peers, sends requests to new peers, retries due requests, and starts
+    /// the key once all peers have consented.
     pub(super) fn pursue(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         let Lease::Wanting(want) = &mut self.lease else { return };
         let before = want.pending.len();
@@ -84,9 +84,9 @@ impl Entry {
         }
     }
 
-    /// Nobody holds the key: starts with the slot after the last one that somebody says to have scraped. If
-    /// nobody says so for the time in question, its owner may have died, and by its clock the next slot may
-    /// have begun.
+    /// Starts an unowned key in the slot after the last one reported as scraped. Without a recent report, the
+    /// previous owner may have crashed after starting the next slot by its own clock, so the start allows for
+    /// skew.
     fn start_free(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, want: &Want) {
         let Some(clock) = self.clock else { return };
         let current = clock.slot_at(cx.now.wall_ms);
@@ -103,8 +103,8 @@ impl Entry {
         self.lease(cx, start, None);
     }
 
-    /// This node should not hold the key after all. Peers may have been asked already: a node that goes on
-    /// living takes a grant that comes late, a terminating one must wait for it.
+    /// Cancels a claim. Requests may already be in flight: a running node accepts a late grant, while a
+    /// terminating node must wait for it.
     pub(super) fn give_up(&mut self, cx: &Context<'_>) {
         let Lease::Wanting(want) = &mut self.lease else { return };
         if cx.terminating() {
@@ -117,7 +117,7 @@ impl Entry {
         self.lease = Lease::Idle;
     }
 
-    /// Makes what waits for a peer's answer or decision due at once, because the cluster has changed.
+    /// Makes rejected requests due immediately and resets their backoff after a cluster change.
     pub(super) fn hurry(&mut self, mono_ms: u64) {
         if let Lease::Wanting(want) = &mut self.lease {
             want.due_ms = mono_ms;
@@ -127,7 +127,7 @@ impl Entry {
 }
 
 impl Want {
-    /// Asks every peer; consents given before do not count any more.
+    /// Sends the request to every peer and invalidates earlier consents.
     fn ask_all(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         self.pending.clear();
         self.horizon = cx.peers.horizon();
@@ -136,7 +136,7 @@ impl Want {
         }
     }
 
-    /// Asks peers that have come since the last time.
+    /// Sends the request to peers that joined since the last call.
     fn ask_new(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         let horizon = std::mem::replace(&mut self.horizon, cx.peers.horizon());
         for peer in cx.peers.ids().filter(|peer| *peer >= horizon) {
@@ -144,7 +144,7 @@ impl Want {
         }
     }
 
-    /// Asks a peer; an answer that it gave before does not count.
+    /// Sends the request to a peer and invalidates its earlier response.
     fn ask(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, peer: PeerId) {
         let now = cx.now.mono_ms;
         if self.pending.iter().any(|ask| ask.peer == peer && ask.min_claim == cx.sequence) {
@@ -161,8 +161,8 @@ impl Want {
         send(cx, domain, key, peer);
     }
 
-    /// Asks again where it is due, and passes over peers that have been silent, or spoken of one that can't
-    /// be reached, for too long.
+    /// Retries due requests. Skips peers that have been silent, or have pointed to an unreachable node, for
+    /// too long.
     fn repeat(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         let now = cx.now.mono_ms;
         let patience = if cx.standing.answers_required { u64::MAX } else { cx.settings.answer_timeout_ms };
@@ -182,7 +182,7 @@ impl Want {
         }
     }
 
-    /// A peer refused: plan when to ask again.
+    /// Schedules a retry with backoff after a rejection.
     fn postpone(&mut self, cx: &Context<'_>) {
         if self.due_ms <= cx.now.mono_ms {
             self.due_ms = cx.now.mono_ms.saturating_add(cx.settings.retry_ms << self.tries);
@@ -196,7 +196,7 @@ impl Ask {
         matches!(self.state, AskState::Sent { .. })
     }
 
-    /// Since when there has been no answer that means anything.
+    /// Returns the time since which the peer has given no conclusive response.
     fn unsettled_since(&self) -> Option<u64> {
         self.disputed_since.or(self.is_silent().then_some(self.silent_since))
     }
@@ -209,7 +209,7 @@ impl Ask {
         }
     }
 
-    /// Whether a grant may still come for what was asked.
+    /// Returns whether a grant may still arrive for this request.
     fn may_bring_grant(&self, now: u64) -> bool {
         match self.state {
             AskState::Sent { at } | AskState::Granting { at } => now.saturating_sub(at) < GRANT_PATIENCE_MS,
@@ -224,7 +224,7 @@ fn send(cx: &mut Context<'_>, domain: &Name, key: u64, peer: PeerId) {
 }
 
 impl Domain {
-    /// Takes a peer's answer to a want.
+    /// Handles a peer's response to a want.
     pub(super) fn on_answer(
         &mut self,
         cx: &mut Context<'_>,
@@ -273,7 +273,7 @@ impl Domain {
                 want.ask(cx, &self.name, key, *peer);
             }
         }
-        // In a large cluster most answers settle nothing yet: what else is due can wait for the tick.
+        // In a large cluster most responses do not complete the claim, so other due work waits for the tick.
         if want.pending.is_empty() {
             self.attend(cx, key);
         }
@@ -282,7 +282,7 @@ impl Domain {
     fn on_refusal(&mut self, cx: &mut Context<'_>, from: PeerId, claim: u64, key: u64, state: AskState) {
         let Some(entry) = self.keys.get_mut(&key) else { return };
         if entry.unknown_at.contains(&from) {
-            // It holds or wants what it once did not know.
+            // The peer now holds or wants a key that it previously had not discovered.
             cx.out.to(from, &self.name).queries.push(key);
         }
         let Lease::Wanting(want) = &mut entry.lease else { return };
@@ -294,7 +294,7 @@ impl Domain {
         }
     }
 
-    /// What was sent to a peer lately may be lost.
+    /// Resends recent messages to a peer, because they may have been lost.
     pub(super) fn repeat_to(&mut self, cx: &mut Context<'_>, peer: PeerId) {
         let keys: Vec<u64> =
             self.keys.iter_mut().filter_map(|(key, entry)| entry.forget_sent(peer).then_some(*key)).collect();
@@ -305,7 +305,7 @@ impl Domain {
 }
 
 impl Entry {
-    /// Makes everything that was sent to a peer due at once. Returns whether there was anything.
+    /// Makes all outstanding messages to a peer due immediately. Returns whether there were any.
     fn forget_sent(&mut self, peer: PeerId) -> bool {
         let queried = self.queried.take_if(|(queried, _)| *queried == peer).is_some();
         let confirmed = self.confirmed.take_if(|confirmed| *confirmed == peer).is_some();
@@ -325,19 +325,19 @@ impl Entry {
     }
 }
 
-/// Counts a handover that took so many milliseconds from the first want to the start.
+/// Records the latency of a handover, from the first want to the start.
 pub(super) fn count_latency(cx: &mut Context<'_>, elapsed_ms: u64) {
     cx.counters.handover_latency[bucket(&LATENCY_BOUNDS_MS, elapsed_ms)] += 1;
     cx.counters.handover_latency_sum_ms += elapsed_ms;
 }
 
-/// Counts a handover that left so many slots to nobody.
+/// Records the number of slots that a handover skipped.
 pub(super) fn count_gap(cx: &mut Context<'_>, slots: u64) {
     cx.counters.handover_gap[bucket(&GAP_BOUNDS, slots)] += 1;
     cx.counters.handover_gap_sum = cx.counters.handover_gap_sum.saturating_add(slots);
 }
 
-/// The place of a value among buckets with these upper bounds and one without.
+/// Returns the bucket index of a value, given the upper bounds of all buckets but the last.
 fn bucket(bounds: &[u64], value: u64) -> usize {
     bounds.iter().position(|bound| value <= *bound).unwrap_or(bounds.len())
 }

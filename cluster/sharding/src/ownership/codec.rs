@@ -1,9 +1,9 @@
-//! The bytes of an envelope: little-endian, lengths checked against bounds and against what is left before
-//! anything is allocated. Knows nothing of what messages mean.
+//! The wire encoding of envelopes. Integers are little-endian. Lengths are checked against their limits and
+//! the remaining input before anything is allocated. This module does not interpret messages.
 //!
 //! Layout: version `u8`, kind `u8`, two incarnations `u64`, domain (`u16` length, UTF-8), then the kind's
-//! fields. Lists carry a `u32` count. Within a version fields are only ever appended: a decoder ignores bytes
-//! behind those that it knows.
+//! fields. Lists carry a `u32` count. Within a version, fields are only appended, and a decoder ignores
+//! trailing bytes.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
@@ -17,13 +17,13 @@ use super::view::Name;
 /// Version of the layout.
 const VERSION: u8 = 1;
 
-/// Why bytes are no envelope. None of them is fatal: count and drop the frame.
+/// An error decoding an envelope. No variant is fatal: the caller counts and drops the frame.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeError {
-    /// A newer node speaks a layout that this one does not know.
+    /// A newer node used an unknown layout version.
     #[error("ownership message of version {0}, this node knows version {VERSION}: upgrade it")]
     Version(u8),
-    /// A newer node sends a kind of message that this one does not know.
+    /// A newer node sent an unknown message kind.
     #[error("ownership message of unknown kind {0}: a peer is newer than this node")]
     Kind(u8),
     /// The frame ends within a field.
@@ -31,19 +31,19 @@ pub enum DecodeError {
     Short {
         /// The field.
         field: &'static str,
-        /// Bytes that it needs.
+        /// The number of bytes required.
         needed: usize,
-        /// Bytes that are left.
+        /// The number of bytes remaining.
         left: usize,
     },
-    /// A length is over its bound.
+    /// A length exceeds its limit.
     #[error("ownership message: {field} has length {length}, at most {limit} are accepted")]
     TooLong {
         /// The field.
         field: &'static str,
         /// The declared length.
         length: usize,
-        /// The bound.
+        /// The limit.
         limit: usize,
     },
     /// A name is not UTF-8.
@@ -52,8 +52,8 @@ pub enum DecodeError {
 }
 
 impl Envelope {
-    /// The envelope's bytes, at most [`MAX_FRAME_BYTES`] if the message keeps its bounds. Names are cut at
-    /// 65,535 bytes.
+    /// Encodes the envelope. The result is at most [`MAX_FRAME_BYTES`] long if the message is within its
+    /// limits. Names are truncated to 65,535 bytes.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(64 + self.domain.len());
@@ -66,7 +66,7 @@ impl Envelope {
         out.freeze()
     }
 
-    /// Reads an envelope. Allocates no more than the frame is long.
+    /// Decodes an envelope. Allocates at most the length of the frame.
     ///
     /// # Errors
     /// See [`DecodeError`].
@@ -88,7 +88,7 @@ impl Envelope {
 }
 
 impl Message {
-    /// The number of its kind on the wire.
+    /// Returns the wire tag of the message kind.
     fn kind(&self) -> u8 {
         match self {
             Self::Want { .. } => 1,
@@ -173,7 +173,7 @@ fn put_pairs(out: &mut BytesMut, pairs: &[(u64, u64)]) {
     }
 }
 
-/// Counts are bounded far below `u32::MAX` by whoever makes a message.
+/// Writes a count. Message builders keep counts far below `u32::MAX`.
 fn put_count(out: &mut BytesMut, count: usize) {
     out.put_u32_le(u32::try_from(count).unwrap_or(u32::MAX));
 }
@@ -243,7 +243,7 @@ fn take_grants(input: &mut Input<'_>) -> Result<Vec<Grant>, DecodeError> {
     Ok(grants)
 }
 
-/// What is left of a frame.
+/// The unread remainder of a frame.
 struct Input<'a> {
     rest: &'a [u8],
 }
@@ -271,7 +271,7 @@ impl<'a> Input<'a> {
         self.array(field).map(u64::from_le_bytes)
     }
 
-    /// A declared count, checked against its bound and against the bytes that so many items need at least.
+    /// Reads a count and checks it against its limit and against the minimum size of that many items.
     fn count(&mut self, field: &'static str, limit: usize, item_bytes: usize) -> Result<usize, DecodeError> {
         let count = self.array(field).map(u32::from_le_bytes)? as usize;
         within(field, count, limit)?;

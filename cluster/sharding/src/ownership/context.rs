@@ -1,5 +1,5 @@
-//! What a domain's rules need beside the domain itself: clocks, peers, the proposal, own standing, and where
-//! results go.
+//! The context in which a domain processes an input: clocks, peers, the proposal, this node's status and the
+//! outbox.
 
 use std::sync::Arc;
 
@@ -11,28 +11,28 @@ use super::peers::{PeerId, Peers};
 use super::view::{Name, NodeState, Now, Settings};
 use crate::placement::{Proposal, Rank, Seat};
 
-/// An instant further ahead of one's own clock than this is a clock gone wrong, and is not waited for.
+/// A timestamp further ahead of the local clock than this indicates a faulty clock and is clamped.
 const MAX_AHEAD_MS: u64 = 5_000;
 
-/// Who should hold a key.
+/// The node that should hold a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Candidate {
     Me,
     Peer(PeerId),
-    /// No participant knows it.
+    /// No participant has discovered the key.
     Nobody,
 }
 
-/// What ring and table propose, and how the nodes' indices map to peers.
+/// The proposal from ring and table, with the mapping of its node indices to peers.
 #[derive(Debug)]
 pub(super) struct Placement {
     pub(super) proposal: Arc<Proposal>,
-    /// For each of the ring's nodes its number; `None` is this node.
+    /// The peer ID of each ring node. `None` is this node.
     pub(super) ids: Vec<Option<PeerId>>,
 }
 
 impl Placement {
-    /// Index of the first node in a key's order of preference that is not known to lack it.
+    /// Returns the index of the first node in a key's order of preference that is not known to lack the key.
     pub(super) fn first(&self, key: u64, entry: &Entry) -> Option<usize> {
         self.proposal.first_accepted(key, &entry.seat, |index| match self.ids[index] {
             None => entry.discovered(),
@@ -41,7 +41,7 @@ impl Placement {
     }
 }
 
-/// This node's own part in the cluster.
+/// This node's status in the cluster.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Standing {
     pub(super) state: Option<NodeState>,
@@ -49,17 +49,17 @@ pub(super) struct Standing {
     pub(super) synced: bool,
     /// Whether the cluster has ever been large enough.
     pub(super) ready: bool,
-    /// Since when this node is terminating (monotonic ms).
+    /// When this node began terminating (monotonic ms).
     pub(super) leaving_since: Option<u64>,
     /// Whether `Drained` was reported.
     pub(super) drained: bool,
-    /// Whether silent peers are waited for without end.
+    /// Whether claims wait indefinitely for silent peers.
     pub(super) answers_required: bool,
-    /// Wants with lower numbers were made before the last fence and are void.
+    /// Wants with lower numbers predate the last fence and are invalid.
     pub(super) floor: u64,
 }
 
-/// The surroundings of one input.
+/// The context for processing one input.
 pub(super) struct Context<'a> {
     pub(super) now: Now,
     pub(super) settings: &'a Settings,
@@ -68,41 +68,41 @@ pub(super) struct Context<'a> {
     pub(super) placement: &'a Placement,
     pub(super) out: &'a mut Outbox,
     pub(super) counters: &'a mut Counters,
-    /// Number of this input: it numbers the wants and queries that it sends.
+    /// The sequence number of this input, used to number the wants and queries that it sends.
     pub(super) sequence: u64,
     pub(super) mutant: Option<Mutant>,
-    /// How many more keys that this node has not discovered may be noted.
+    /// The remaining capacity for entries of undiscovered keys.
     pub(super) room_for_notes: usize,
 }
 
 impl Context<'_> {
-    /// Whether a deliberate fault is switched on.
+    /// Returns whether the given injected fault is enabled.
     pub(super) fn mutant(&self, mutant: Mutant) -> bool {
         self.mutant == Some(mutant)
     }
 
-    /// Whether this node may take part: claim keys and vouch for them.
+    /// Returns whether this node may claim keys and report them as discovered.
     pub(super) fn may_own(&self) -> bool {
         self.standing.state == Some(NodeState::Participant) && self.standing.synced && self.standing.ready
     }
 
-    /// Whether this node is on its way out.
+    /// Returns whether this node is terminating.
     pub(super) fn terminating(&self) -> bool {
         self.standing.state == Some(NodeState::Terminating)
     }
 
-    /// Whether this node has been on its way out for so long.
+    /// Returns whether this node has been terminating for at least `ms` milliseconds.
     pub(super) fn is_leaving_for(&self, ms: u64) -> bool {
         self.standing.leaving_since.is_some_and(|since| self.now.mono_ms.saturating_sub(since) >= ms)
     }
 
-    /// Where a key is to be, for [`Entry::seat`].
+    /// Returns a key's placement, for [`Entry::seat`].
     pub(super) fn seat(&self, domain: &str, key: u64) -> Seat {
         let domain = if self.mutant(Mutant::CopiesTogether) { Rank::of(domain).base() } else { domain };
         self.placement.proposal.seat(domain, key)
     }
 
-    /// Who should hold a key: the first in its order of preference that is not known to lack it.
+    /// Returns the first node in the key's order of preference that is not known to lack the key.
     pub(super) fn candidate(&self, key: u64, entry: &Entry) -> Candidate {
         match self.placement.first(key, entry).map(|index| self.placement.ids[index]) {
             Some(None) => Candidate::Me,
@@ -111,7 +111,7 @@ impl Context<'_> {
         }
     }
 
-    /// A peer's name; empty if it has just gone.
+    /// Returns a peer's name, or an empty name if the peer has been forgotten.
     pub(super) fn name(&self, peer: PeerId) -> Name {
         self.peers
             .get(peer)
@@ -120,7 +120,7 @@ impl Context<'_> {
             .unwrap_or_else(|| Name::from(""))
     }
 
-    /// A peer's instant, bounded by what clocks may differ.
+    /// Clamps a peer's timestamp to the plausible clock skew.
     pub(super) fn plausible(&self, last_ms: u64) -> u64 {
         last_ms.min(self.now.wall_ms.saturating_add(MAX_AHEAD_MS))
     }

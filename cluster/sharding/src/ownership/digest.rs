@@ -1,24 +1,23 @@
-//! What nodes tell each other to notice that they have discovered different keys: a number that is the same
-//! for the same keys of the same domains, whatever their order, and that is kept up to date key by key.
-//! Comparing it is the node's business.
+//! An incrementally updated, order-independent digest of the discovered keys of all domains.
+//!
+//! Nodes exchange and compare digests to detect that they have discovered different keys.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::machine::Ownership;
 
-/// A set of keys of any number of domains, in short. Two sets that differ have the same digest only by a
-/// chance of 2⁻⁶⁴.
+/// A digest of a set of keys from any number of domains. Different sets collide with probability 2⁻⁶⁴.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct KeysDigest {
-    /// How many keys there are.
+    /// The number of keys.
     pub count: u64,
-    /// The sum modulo 2⁶⁴ of the keys' hashes: of each the 64-bit xxh3 of its eight bytes, lowest first,
-    /// whose seed is the 64-bit xxh3 (of seed 0) of its domain's name.
+    /// The sum modulo 2⁶⁴ of the key hashes. Each hash is the 64-bit xxh3 of the key's eight little-endian
+    /// bytes, seeded with the 64-bit xxh3 (seed 0) of the domain name.
     pub sum: u64,
 }
 
 impl KeysDigest {
-    /// The digest of two sets that have no key of the same domain in common.
+    /// Returns the digest of the union of two disjoint sets.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self { count: self.count.wrapping_add(other.count), sum: self.sum.wrapping_add(other.sum) }
@@ -37,12 +36,12 @@ impl DomainDigest {
         Self { seed: xxh3_64(domain.as_bytes()), keys: KeysDigest::default() }
     }
 
-    /// A key that was not in the set is now.
+    /// Adds a key that is not in the set.
     pub(super) fn add(&mut self, key: u64) {
         self.keys = self.keys.and(KeysDigest { count: 1, sum: self.hash(key) });
     }
 
-    /// A key that was in the set is not any more.
+    /// Removes a key that is in the set.
     pub(super) fn remove(&mut self, key: u64) {
         self.keys = self.keys.and(KeysDigest { count: u64::MAX, sum: self.hash(key).wrapping_neg() });
     }
@@ -53,7 +52,7 @@ impl DomainDigest {
 }
 
 impl Ownership {
-    /// The keys that this node has discovered, in all domains.
+    /// Returns the digest of the keys that this node has discovered in all domains.
     #[must_use]
     pub fn keys_digest(&self) -> KeysDigest {
         self.domains.values().fold(KeysDigest::default(), |sum, domain| sum.and(domain.digest.keys))
@@ -83,8 +82,7 @@ mod tests {
         let mut machine = empty();
         assert_eq!(machine.keys_digest(), KeysDigest::default());
         set(&mut machine, "prometheus.scrape.a", &[1]);
-        // Computed with another implementation of xxh3: nodes of all versions and architectures must come to
-        // the same.
+        // Computed with an independent xxh3 implementation. All versions and architectures must agree.
         assert_eq!(machine.keys_digest(), KeysDigest { count: 1, sum: ONE });
         set(&mut machine, "prometheus.scrape.a", &[u64::MAX, 1, 1]);
         assert_eq!(machine.keys_digest(), KeysDigest { count: 2, sum: TWO });

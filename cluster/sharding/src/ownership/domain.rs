@@ -1,5 +1,5 @@
-//! The keys of one domain on this node, and what each of them needs next. How a key is claimed is in `claim`,
-//! how it is handed over in `handover`, how nodes learn who knows it in `knowledge`.
+//! The keys of one domain on this node, and the next step for each. Claiming is in `claim`, handovers are in
+//! `handover`, and tracking of which nodes have discovered a key is in `knowledge`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,29 +12,29 @@ use super::peers::PeerId;
 use super::view::{KeySpec, Name};
 use crate::slots::SlotClock;
 
-/// Pause before a query that brought no decision is repeated, in milliseconds.
+/// The delay before an inconclusive query is retried, in milliseconds.
 const QUERY_RETRY_MS: u64 = 1_000;
-/// A terminating node that finds nobody for its keys waits so many milliseconds: a viewer of its view may
-/// have become a participant, or one that was late may come back. Over the time that news take.
+/// How long a terminating node waits when no peer can take over its keys, in milliseconds. A viewer may have
+/// become a participant, or a stalled node may return. Longer than the gossip propagation time.
 const LINGER_MS: u64 = 5_000;
 
-/// Who gets the keys that this node no longer knows.
+/// What happens to keys that this node no longer discovers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Bequest {
-    /// Whoever still knows them, with their series.
+    /// Peers that still discover them may take them over with their series.
     ToPeers,
-    /// Nobody: what is known of their series is gone.
+    /// No handover takes place, because the state of their series is gone.
     Nothing,
 }
 
-/// One domain.
+/// The state of one domain.
 #[derive(Debug)]
 pub(super) struct Domain {
     pub(super) name: Name,
     pub(super) keys: BTreeMap<u64, Entry>,
-    /// Keys that `tick` must look at; those that need nothing are dropped from it when it does.
+    /// The keys that `tick` must process. It removes those that need no further work.
     pub(super) unsettled: BTreeSet<u64>,
-    /// Of the discovered keys.
+    /// The digest of the discovered keys.
     pub(super) digest: DomainDigest,
     /// Number of entries whose key is not discovered.
     notes: usize,
@@ -51,7 +51,7 @@ impl Domain {
         }
     }
 
-    /// Entries of keys that are not discovered.
+    /// Returns the number of entries for undiscovered keys.
     pub(super) fn notes(&self) -> usize {
         self.notes
     }
@@ -94,13 +94,13 @@ impl Domain {
         self.attend(cx, key);
     }
 
-    /// Gives up all keys: the component is gone, and with it what another node would need to go on with them.
+    /// Releases all keys without a handover, because the component and its handover state are gone.
     pub(super) fn abandon(&mut self, cx: &mut Context<'_>) {
         let keys: Vec<u64> = self.keys.keys().copied().collect();
         self.undiscover(cx, &keys, Bequest::Nothing);
     }
 
-    /// Drops keys from the discovered set: nobody scrapes what it has not discovered.
+    /// Removes keys from the discovered set. A node never scrapes a key that it has not discovered.
     fn undiscover(&mut self, cx: &mut Context<'_>, keys: &[u64], bequest: Bequest) {
         let mut vouched = Vec::new();
         for key in keys {
@@ -137,8 +137,8 @@ impl Domain {
         }
     }
 
-    /// The entry of a key that a peer speaks of; for a key that is not discovered one to keep notes in, if
-    /// there is room.
+    /// Returns the entry of a key that a peer mentioned. Creates one for an undiscovered key if capacity
+    /// remains.
     pub(super) fn noted(&mut self, cx: &mut Context<'_>, key: u64) -> Option<&mut Entry> {
         if !self.keys.contains_key(&key) {
             cx.room_for_notes = cx.room_for_notes.checked_sub(1)?;
@@ -148,7 +148,7 @@ impl Domain {
         self.keys.get_mut(&key)
     }
 
-    /// Looks at every key after peers, proposal or own standing have changed.
+    /// Re-evaluates every key after a change of the peers, the proposal or this node's status.
     pub(super) fn refresh(&mut self, cx: &mut Context<'_>) {
         for (key, entry) in &mut self.keys {
             entry.seat = cx.seat(&self.name, *key);
@@ -162,7 +162,7 @@ impl Domain {
         }
     }
 
-    /// Looks at the keys that are not settled.
+    /// Processes the keys that have pending work.
     pub(super) fn tick(&mut self, cx: &mut Context<'_>) {
         let keys: Vec<u64> = self.unsettled.iter().copied().collect();
         for key in keys {
@@ -170,7 +170,7 @@ impl Domain {
         }
     }
 
-    /// Does for a key what is due, and notes whether it needs attention later.
+    /// Performs the due work for a key and records whether more is pending.
     pub(super) fn attend(&mut self, cx: &mut Context<'_>, key: u64) {
         let Some(entry) = self.keys.get_mut(&key) else {
             self.unsettled.remove(&key);
@@ -183,13 +183,13 @@ impl Domain {
         }
     }
 
-    /// Drops notes that have served their time.
+    /// Removes expired entries of undiscovered keys.
     pub(super) fn prune(&mut self, mono_ms: u64) {
         self.keys.retain(|_, entry| !entry.is_spent(mono_ms));
         self.notes = self.keys.values().filter(|entry| !entry.discovered()).count();
     }
 
-    /// This node was late: it holds nothing any more.
+    /// Releases all keys because this node is fenced.
     pub(super) fn fence(&mut self, cx: &mut Context<'_>) {
         for (key, entry) in &mut self.keys {
             if matches!(
@@ -203,7 +203,8 @@ impl Domain {
         }
     }
 
-    /// Tokens on their way may arrive or not: this node no longer cares, and names who may have taken them.
+    /// Stops tracking in-flight tokens, which may or may not arrive, and records their recipients as possible
+    /// owners.
     pub(super) fn drop_tokens(&mut self, cx: &mut Context<'_>) {
         for entry in self.keys.values_mut() {
             let Lease::Granted(granted) = &entry.lease else { continue };
@@ -214,8 +215,8 @@ impl Domain {
         }
     }
 
-    /// Whether a terminating node may go as far as this domain is concerned: nothing is on its way, and what
-    /// it holds nobody else knows.
+    /// Returns whether this domain allows a terminating node to exit: no token is in flight, and no peer has
+    /// discovered the keys that it still holds.
     pub(super) fn is_drained(&self, cx: &Context<'_>) -> bool {
         let patient = cx.peers.any_may_take() && !cx.is_leaving_for(LINGER_MS);
         let unsettled = self.unsettled.iter().filter_map(|key| Some((*key, self.keys.get(key)?)));
@@ -228,7 +229,7 @@ impl Domain {
 }
 
 impl Entry {
-    /// Does what is due for this key. Returns whether it needs attention later.
+    /// Performs the due work for this key. Returns whether more is pending.
     pub(super) fn attend(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
         match (&self.lease, cx.candidate(key, self)) {
             (Lease::Granted(_), _) => {
@@ -255,7 +256,7 @@ impl Entry {
         }
     }
 
-    /// The same for a key that is held, idle, or waning.
+    /// Like `attend`, for a key that is held, idle or has a cancelled claim.
     fn attend_rest(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
         if !self.discovered() || !cx.standing.synced {
             return !matches!(self.lease, Lease::Idle);
@@ -279,7 +280,7 @@ impl Entry {
         }
     }
 
-    /// Asks a candidate about this key, at once the first time and then at intervals.
+    /// Queries a candidate about this key, immediately at first and then at intervals.
     fn query(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, peer: PeerId) {
         if cx.mutant(Mutant::NoQuery) {
             self.confirmed = Some(peer);
@@ -292,8 +293,8 @@ impl Entry {
         cx.out.to(peer, domain).queries.push(key);
     }
 
-    /// A key that has new slots, or is discovered again before another node has taken it, is scraped from its
-    /// next slot on.
+    /// Restarts a key at its next slot after its interval changed, or after it was rediscovered before
+    /// another node took it over.
     fn reschedule(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, clock: SlotClock) {
         let first_slot = clock.next_after(cx.now.wall_ms);
         match &mut self.lease {
@@ -315,13 +316,13 @@ impl Entry {
         }));
     }
 
-    /// Nobody scrapes the key any more, as far as this node knows.
+    /// Releases the key and ends its series, because no other node is known to continue them.
     fn end(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         self.release(cx.now.wall_ms, None);
         cx.out.act(Action::Stop { domain: domain.clone(), key, reason: StopReason::Undiscovered });
     }
 
-    /// The key is scraped here from now on.
+    /// Acquires the key and emits the start action.
     pub(super) fn lease(&mut self, cx: &mut Context<'_>, start: Start, peer: Option<Name>) {
         self.lease = Lease::Held(Box::new(Held {
             first_slot: start.first_slot,
@@ -335,14 +336,14 @@ impl Entry {
         cx.out.act(Action::Start(start));
     }
 
-    /// Notes that slots up to the current one may have been scraped here.
+    /// Records that this node may have scraped all slots up to the current one.
     pub(super) fn note_last(&mut self, wall_ms: u64) {
         if let (Lease::Held(_) | Lease::Releasing(_), Some(clock)) = (&self.lease, self.clock) {
             self.last_ms = Some(clock.instant(clock.slot_at(wall_ms)));
         }
     }
 
-    /// The key is not scraped here any more.
+    /// Returns the key to the idle state.
     pub(super) fn release(&mut self, wall_ms: u64, peer: Option<Name>) {
         if !matches!(self.lease, Lease::Wanting(_)) {
             self.moved = Some(Move { at_ms: wall_ms, arrived: false, peer });

@@ -1,5 +1,5 @@
-//! What a machine notes about one key: where it stands here, who knows it, where its token went. Only data
-//! and the small rules about it; the protocol is in `claim`, `handover` and `knowledge`.
+//! The per-key state of a machine: the local phase, which peers have discovered the key, and where its token
+//! went. The protocol is in `claim`, `handover` and `knowledge`.
 
 use bytes::Bytes;
 
@@ -9,48 +9,50 @@ use super::view::Name;
 use crate::placement::Seat;
 use crate::slots::SlotClock;
 
-/// How long it is remembered to whom a key was given or promised, and notes about undiscovered keys are kept:
-/// a multiple of the time in which views come to agree.
+/// The retention of trails and of entries for undiscovered keys. A multiple of the time that views need to
+/// converge.
 pub(super) const TRAIL_MS: u64 = 60_000;
-/// How long a key that its owner has lost sight of is kept for one that still knows it, in milliseconds. Who
-/// knows it asks as soon as it hears of that; a lost question is repeated after a second, and then the news
-/// may have to come around a broken stream.
+/// How long an owner retains a key that it no longer discovers for a peer that still does, in milliseconds.
+/// The peer requests the key as soon as it is notified. The value covers a retry of a lost request after one
+/// second, plus a broken stream.
 pub(super) const LEFT_MS: u64 = 5_000;
-/// Most entries of a trail. One is the rule; several come from views that disagree.
+/// The maximum length of a trail. One entry is typical; several result from diverging views.
 const MAX_TRAIL: usize = 4;
 
-/// One key. Keys that this node has not discovered have an entry only while there is something to remember.
+/// The state of one key. An undiscovered key has an entry only while there is state to retain.
 #[derive(Debug, Default)]
 pub(super) struct Entry {
     /// The key's slots, while it is discovered.
     pub(super) clock: Option<SlotClock>,
     pub(super) seat: Seat,
     pub(super) lease: Lease,
-    /// The peer that should hold it and has said that it knows it.
+    /// The proposed owner, if it has confirmed that it has discovered the key.
     pub(super) confirmed: Option<PeerId>,
-    /// Peers that have said that they do not know it.
+    /// Peers that reported that they have not discovered the key.
     pub(super) unknown_at: Vec<PeerId>,
-    /// The last query: whom, and when to repeat it (monotonic ms).
+    /// The recipient of the last query, and when to retry it (monotonic ms).
     pub(super) queried: Option<(PeerId, u64)>,
-    /// Statuses of earlier queries say nothing about a duplicate: the key was not held here.
+    /// Responses to queries with lower numbers cannot prove a duplicate, because the key was not held here
+    /// yet.
     pub(super) query_floor: u64,
     trail: Vec<Trail>,
-    /// Instant (ms since the epoch) of the last slot that may have been scraped here.
+    /// The start of the last slot that may have been scraped here (ms since the epoch).
     pub(super) last_ms: Option<u64>,
-    /// The last want that was granted: repeated grants for it or an earlier one are old news.
+    /// The number of the last granted want. Grants for this or an earlier want are duplicates.
     pub(super) took: u64,
-    /// The last want whose grant was declined: the sender goes by that, however often it comes.
+    /// The number of the last want whose grant was declined. Resent grants must get the same response,
+    /// because the sender acts on it.
     pub(super) declined: u64,
-    /// Whether peers were told that this node knows the key, and are to be told when it no longer does.
+    /// Whether peers know that this node has discovered the key, and must be notified when that changes.
     pub(super) vouched: bool,
     /// Monotonic ms until which the entry is kept if the key is not discovered.
     pub(super) note_until: u64,
-    /// The peer that should have held it and has gone.
+    /// The previously proposed owner, if it has left.
     pub(super) left: Option<Name>,
     pub(super) moved: Option<Move>,
 }
 
-/// Where a key's token stands, as this node sees it. Not the [`crate::Lease`] that a scrape loop asks.
+/// The state of a key's token on this node. Unrelated to the [`crate::Lease`] that a scrape loop checks.
 #[derive(Debug, Default)]
 pub(super) enum Lease {
     #[default]
@@ -67,39 +69,40 @@ pub(super) enum Lease {
 pub(super) struct Want {
     /// Peers whose consent is missing.
     pub(super) pending: Vec<Ask>,
-    /// Peers with numbers from here on have not been asked.
+    /// Peers with this or a higher ID have not been sent the request.
     pub(super) horizon: PeerId,
-    /// Monotonic ms of the beginning.
+    /// When the claim began (monotonic ms).
     pub(super) began_ms: u64,
-    /// When peers that refused are asked again (monotonic ms), and how often that was.
+    /// When to retry the peers that rejected the request (monotonic ms). `tries` is the backoff exponent.
     pub(super) due_ms: u64,
     pub(super) tries: u32,
-    /// Latest instant of a slot that somebody says to have scraped.
+    /// The start of the latest slot that a peer reported as scraped.
     pub(super) last_ms: Option<u64>,
     pub(super) left: Option<Name>,
 }
 
-/// A peer's missing consent.
+/// An outstanding request for a peer's consent.
 #[derive(Debug)]
 pub(super) struct Ask {
     pub(super) peer: PeerId,
-    /// Answers to wants with lower numbers do not count.
+    /// Responses to wants with lower numbers are ignored.
     pub(super) min_claim: u64,
     pub(super) state: AskState,
-    /// Since when the peer is silent (monotonic ms).
+    /// When the peer became silent (monotonic ms).
     pub(super) silent_since: u64,
-    /// Since when it says that the key is free but for a node that is believed dead here (monotonic ms).
+    /// When the peer first reported the key as free but pointed to a node considered dead here (monotonic
+    /// ms).
     pub(super) disputed_since: Option<u64>,
 }
 
-/// How an ask stands; times are monotonic ms.
+/// The state of a request. Times are monotonic ms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AskState {
     Sent {
         at: u64,
     },
     Refused,
-    /// The peer has said that a grant follows.
+    /// The peer announced a grant.
     Granting {
         at: u64,
     },
@@ -113,37 +116,37 @@ pub(super) struct Held {
     pub(super) reason: StartReason,
 }
 
-/// A key that was held here and is not discovered any more. It is not scraped, but its token is still here: a
-/// node whose discovery is later than this one's takes it with its series; if none does, these end.
+/// A key that was held here and is no longer discovered. It is not scraped, but this node retains its token,
+/// so that a node whose discovery lags can take it over with its series. Otherwise the series end.
 #[derive(Debug)]
 pub(super) struct Left {
     pub(super) first_slot: u64,
-    /// The slots as they were.
+    /// The key's last schedule.
     pub(super) clock: SlotClock,
-    /// Monotonic ms.
+    /// When the retention ends (monotonic ms).
     pub(super) until_ms: u64,
 }
 
-/// A key being stopped for a peer.
+/// A key being stopped for a handover.
 #[derive(Debug)]
 pub(super) struct Release {
     pub(super) to: PeerId,
     pub(super) claim: u64,
     pub(super) first_slot: u64,
-    /// The slots that the driver's answer refers to.
+    /// The schedule that the driver's response refers to.
     pub(super) clock: SlotClock,
 }
 
-/// A token on its way to a peer.
+/// A token in flight to a peer.
 #[derive(Debug)]
 pub(super) struct Granted {
     pub(super) to: PeerId,
     pub(super) claim: u64,
     pub(super) last_ms: u64,
-    /// The slots that it had here.
+    /// The key's schedule on this node.
     pub(super) clock: SlotClock,
     pub(super) state: Option<Bytes>,
-    /// When to send it again (monotonic ms), and how often that was.
+    /// When to resend the grant (monotonic ms). `tries` counts the attempts.
     pub(super) due_ms: u64,
     pub(super) tries: u32,
 }
@@ -152,7 +155,8 @@ pub(super) struct Granted {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Trail {
     pub(super) peer: PeerId,
-    /// It took the key from here; else it was only told that the key is free.
+    /// True if the peer took the key from this node, false if it only received a response that the key is
+    /// free.
     pub(super) taken: bool,
     until_ms: u64,
 }
@@ -179,8 +183,7 @@ impl Entry {
         }
     }
 
-    /// Drops what was noted about peers that are gone. A token on its way to one of them is nobody's from now
-    /// on.
+    /// Removes state about departed peers. A token in flight to such a peer becomes unowned.
     pub(super) fn forget_gone(&mut self, peers: &Peers) {
         if let Some(peer) = self.confirmed.filter(|peer| !peers.is_alive(*peer)) {
             self.confirmed = None;
@@ -196,7 +199,7 @@ impl Entry {
         }
     }
 
-    /// Notes that a peer may hold the key.
+    /// Records that a peer may hold the key.
     pub(super) fn point_at(&mut self, peer: PeerId, taken: bool, mono_ms: u64) {
         let taken = taken || self.trail.iter().any(|trail| trail.peer == peer && trail.taken);
         self.trail.retain(|trail| trail.peer != peer && trail.until_ms > mono_ms);
@@ -213,19 +216,19 @@ impl Entry {
         self.trail.iter().copied().filter(move |trail| trail.until_ms > mono_ms)
     }
 
-    /// The token is here: nobody else can have it.
+    /// Clears the trail, because this node holds the token.
     pub(super) fn clear_trail(&mut self) {
         self.trail.clear();
     }
 
-    /// Whether there is nothing left to remember.
+    /// Returns whether the entry can be removed.
     pub(super) fn is_spent(&self, mono_ms: u64) -> bool {
         !self.discovered() && matches!(self.lease, Lease::Idle) && self.note_until <= mono_ms
     }
 }
 
 impl Want {
-    /// The consent that is missing from a peer, if an answer with this number counts for it.
+    /// Returns the index of the pending request to `peer`, if a response numbered `claim` is valid for it.
     pub(super) fn pending_from(&self, peer: PeerId, claim: u64) -> Option<usize> {
         self.pending.iter().position(|ask| ask.peer == peer && claim >= ask.min_claim)
     }

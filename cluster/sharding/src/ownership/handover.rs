@@ -1,8 +1,8 @@
-//! The owner's side and the token on its way: answering wants, stopping, granting, acknowledging, taking.
+//! The handover protocol: responding to wants, and stopping, granting, acknowledging and accepting tokens.
 //!
-//! A token leaves a node only after its driver has stopped and said which slot was the last. It is sent until
-//! the new owner has acknowledged or declined it or is gone; only then may the former owner call the key
-//! free, and it names the new owner.
+//! A token leaves a node only after the driver has stopped the key and reported its last slot. The grant is
+//! resent until the new owner acknowledges it, declines it or leaves. Only then may the former owner report
+//! the key as free, with a pointer to the new owner.
 
 use super::action::{Action, Start, StartReason, StopReason, Stopped};
 use super::claim::{count_gap, count_latency};
@@ -14,31 +14,31 @@ use super::mutant::Mutant;
 use super::peers::PeerId;
 use super::view::Name;
 
-/// First pause before an unacknowledged grant is repeated, in milliseconds; it doubles up to eight times as
-/// much, so that large states are not sent over and over on a slow link.
+/// The initial backoff before an unacknowledged grant is resent, in milliseconds. It doubles up to eight
+/// times this value, so that large states are not resent constantly on a slow link.
 const RESEND_MS: u64 = 500;
 const MAX_DOUBLINGS: u32 = 3;
-/// Most keys of a domain that are stopped and not acknowledged at a time. The others go on being scraped and
-/// are asked for again, so a large move neither stops everything at once nor fills the queues.
+/// The maximum number of stopped, unacknowledged keys per domain. Other keys continue to be scraped and are
+/// requested again, so a large move neither stops everything at once nor fills the queues.
 const MAX_RELEASING: usize = 4_096;
-/// While unacknowledged states take this many bytes, no more keys are let go.
+/// No more keys are released while unacknowledged states occupy this many bytes.
 const MAX_UNACKED_BYTES: usize = 64 << 20;
 
-/// What a node says to a peer that wants a key.
+/// The response to a want for one key.
 enum Verdict {
     Free { last_ms: Option<u64>, trail: Vec<Trail> },
     Busy,
     Granting,
 }
 
-/// What a node says to a peer that grants it a key.
+/// The response to a grant.
 enum Reception {
     Taken,
     Declined,
 }
 
 impl Domain {
-    /// Answers a peer that wants keys.
+    /// Responds to a peer's want.
     pub(super) fn on_want(&mut self, cx: &mut Context<'_>, from: PeerId, claim: u64, keys: &[u64]) {
         let mut answer = Answer { claim, ..Answer::default() };
         let mut room = self.room();
@@ -57,7 +57,7 @@ impl Domain {
         cx.out.to(from, &self.name).answer = Some(answer);
     }
 
-    /// How many more keys may be on their way now.
+    /// Returns how many more keys may be in flight.
     fn room(&self) -> usize {
         let leases = self.unsettled.iter().filter_map(|key| self.keys.get(key)).map(|entry| &entry.lease);
         let (keys, bytes) = leases.fold((0, 0), |(keys, bytes), lease| match lease {
@@ -75,11 +75,11 @@ impl Domain {
         let Some(entry) = self.noted(cx, key) else {
             return Verdict::Free { last_ms: None, trail: Vec::new() };
         };
-        // Who asks for a key knows it.
+        // A peer that requests a key has discovered it.
         entry.unknown_at.retain(|peer| *peer != from);
         let candidate = cx.candidate(key, entry);
         if let Lease::Left(left) = &mut entry.lease {
-            // Somebody knows it, and may have to wait for others' keys.
+            // Extend the retention: a peer has discovered the key but may have to wait for other handovers.
             left.until_ms = cx.now.mono_ms.saturating_add(LEFT_MS);
         }
         match &entry.lease {
@@ -92,7 +92,7 @@ impl Domain {
                 Verdict::Granting
             }
             Lease::Wanting(_) if cx.mutant(Mutant::WrongTieBreak) => entry.call_free(cx, from),
-            // Of two that want a key the one that should hold it stays; while views differ both may.
+            // If two nodes want a key, the proposed owner keeps its claim. While views differ, both may.
             Lease::Wanting(_) if candidate == Candidate::Me || cx.terminating() => Verdict::Busy,
             Lease::Wanting(_) => {
                 entry.lease = Lease::Idle;
@@ -105,7 +105,7 @@ impl Domain {
         }
     }
 
-    /// The driver has stopped keys for the peers that take them.
+    /// Grants the keys that the driver has stopped for a handover.
     pub(super) fn on_stopped(&mut self, cx: &mut Context<'_>, stopped: Vec<Stopped>) {
         for Stopped { key, last_slot, state } in stopped {
             let Some(entry) = self.keys.get_mut(&key) else { continue };
@@ -123,13 +123,13 @@ impl Domain {
                 tries: 0,
             };
             entry.lease = Lease::Granted(Box::new(granted));
-            // The new owner may have gone meanwhile: then the token is nobody's.
+            // If the new owner has left in the meantime, the token becomes unowned.
             entry.forget_gone(cx.peers);
             self.attend(cx, key);
         }
     }
 
-    /// A peer has taken or declined tokens.
+    /// Handles a peer's acknowledgement of accepted and declined tokens.
     pub(super) fn on_ack(
         &mut self,
         cx: &mut Context<'_>,
@@ -154,7 +154,7 @@ impl Domain {
         }
     }
 
-    /// A peer hands over tokens.
+    /// Handles tokens granted by a peer.
     pub(super) fn on_grant(&mut self, cx: &mut Context<'_>, from: PeerId, grants: Vec<Grant>) {
         for grant in grants {
             let (key, claim) = (grant.key, grant.claim);
@@ -173,7 +173,7 @@ impl Domain {
 }
 
 impl Entry {
-    /// The key is not here as far as this node is concerned; from now on it points others to the asker.
+    /// Reports the key as free, and records the requester so that later responses point to it.
     fn call_free(&mut self, cx: &Context<'_>, from: PeerId) -> Verdict {
         let trail: Vec<Trail> = match cx.mutant(Mutant::NoTrail) {
             true => Vec::new(),
@@ -194,7 +194,7 @@ impl Entry {
         cx.out.act(Action::Stop { domain: domain.clone(), key, reason });
     }
 
-    /// Sends the token (again) if it is due.
+    /// Sends or resends the grant if it is due.
     pub(super) fn resend_grant(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) {
         let Lease::Granted(granted) = &mut self.lease else { return };
         let again = granted.tries > 0;
@@ -216,8 +216,8 @@ impl Entry {
         matches!(&self.lease, Lease::Granted(granted) if granted.to == peer && granted.claim == claim)
     }
 
-    /// The new owner declined: this node goes on scraping, unless it may not. If it has lost sight of the key
-    /// too, it keeps the series a while for somebody else.
+    /// Resumes scraping after the new owner declined, unless this node is fenced. If the key is no longer
+    /// discovered here either, its series are retained for a while for another node.
     fn take_back(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64, from: PeerId) {
         let Lease::Granted(granted) = std::mem::take(&mut self.lease) else { return };
         self.last_ms = Some(granted.last_ms);
@@ -243,8 +243,8 @@ impl Entry {
         }
     }
 
-    /// Takes a token, or says why not. A key that is known is taken even if it is not wanted any more:
-    /// somebody must hold it.
+    /// Accepts or declines a token. A discovered key is accepted even if it is no longer wanted, because some
+    /// node must hold it.
     fn receive(&mut self, cx: &mut Context<'_>, domain: &Name, from: PeerId, grant: Grant) -> Reception {
         if grant.claim <= self.took {
             return Reception::Taken;
@@ -259,7 +259,7 @@ impl Entry {
         };
         self.took = self.took.max(grant.claim);
         let began_ms = match &self.lease {
-            // After a healed partition there may be two tokens; this one ends here.
+            // After a partition heals there may be two tokens. Discard the incoming one.
             Lease::Held(_) | Lease::Left(_) | Lease::Releasing(_) | Lease::Granted(_) => {
                 return Reception::Taken;
             }

@@ -1,8 +1,10 @@
-//! Who knows which key. Nodes discover on their own, so the ring may propose a node that does not know a key;
-//! then the next in the key's order of preference that knows it is to hold it. Everybody who knows a key and
-//! is not first in that order asks the first, follows the order while the answer is "unknown", and remembers
-//! who said that it knows. An owner that should not hold its key keeps asking the proposed owner until that
-//! one takes the key, or says that it holds it too.
+//! Tracks which nodes have discovered which keys.
+//!
+//! Each node runs its own discovery, so the ring may propose a node that lacks a key. The next node in the
+//! key's order of preference that has discovered it should then hold it. A node that has discovered a key but
+//! is not first in that order queries the first node, continues along the order while the response is
+//! "unknown", and remembers the node that confirmed. An owner that is not the proposed owner keeps querying
+//! the proposed owner until that node takes the key or reports that it holds it too.
 
 use super::action::{Action, StopReason};
 use super::context::{Candidate, Context};
@@ -13,7 +15,7 @@ use super::mutant::Mutant;
 use super::peers::PeerId;
 
 impl Domain {
-    /// Tells a peer which keys this node knows and holds.
+    /// Responds with the queried keys that this node has discovered and holds.
     pub(super) fn on_query(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, keys: &[u64]) {
         let (mut held, mut known, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
         for key in keys {
@@ -33,7 +35,7 @@ impl Domain {
         cx.out.to(from, &self.name).status = Some(Message::Status { round, held, known, unknown });
     }
 
-    /// Takes what a peer says about keys that it was asked about.
+    /// Handles a peer's response to a query.
     pub(super) fn on_status(
         &mut self,
         cx: &mut Context<'_>,
@@ -59,7 +61,8 @@ impl Domain {
         self.attend(cx, key);
     }
 
-    /// A peer holds a key, and should. If this node holds it too, it was one of two owners and stops.
+    /// Handles a report that the proposed owner holds a key. If this node holds it too, it stops its
+    /// duplicate.
     fn on_held(&mut self, cx: &mut Context<'_>, from: PeerId, round: u64, key: u64) {
         let Some(entry) = self.keys.get_mut(&key) else { return };
         let duplicate = matches!(entry.lease, Lease::Held(_)) && round >= entry.query_floor;
@@ -76,7 +79,7 @@ impl Domain {
         self.attend(cx, key);
     }
 
-    /// A peer does not know keys (any more).
+    /// Records that a peer has not discovered the keys, or no longer discovers them.
     pub(super) fn on_unknown(&mut self, cx: &mut Context<'_>, from: PeerId, keys: &[u64]) {
         for key in keys {
             let Some(entry) = self.keys.get_mut(key).filter(|entry| entry.discovered()) else { continue };
@@ -88,8 +91,8 @@ impl Domain {
         }
     }
 
-    /// Asks those to whom keys are left whether they still know them, and the others whether they know them
-    /// by now: what they sent when it changed may be lost.
+    /// Queries peers again about the keys that they confirmed or lacked, because a notification of a change
+    /// may have been lost.
     pub(super) fn audit(&self, cx: &mut Context<'_>) {
         for (key, entry) in &self.keys {
             for peer in entry.doubtful() {
@@ -100,7 +103,7 @@ impl Domain {
 }
 
 impl Entry {
-    /// Peers whose knowledge decides about this key.
+    /// Returns the peers whose discovery state determines this key's owner.
     fn doubtful(&self) -> impl Iterator<Item = PeerId> {
         let confirmed = self.confirmed.filter(|_| matches!(self.lease, Lease::Idle));
         self.unknown_at.iter().copied().chain(confirmed).filter(|_| self.discovered())

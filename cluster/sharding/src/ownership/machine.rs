@@ -1,5 +1,5 @@
-//! The machine's inputs: each takes a reading of the clocks, first checks whether this node was late, then
-//! does its part and returns what is to be done.
+//! The inputs of the ownership machine. Each takes a clock reading, checks whether this node has stalled,
+//! processes the input and returns the resulting actions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,12 +16,12 @@ use super::view::{KeySpec, Name, Node, NodeState, Now, Settings, View};
 use crate::placement::{Proposal, Table};
 use crate::ring::Ring;
 
-/// Most domains, those included that only peers speak of.
+/// The maximum number of domains, including those that only peers mention.
 const MAX_DOMAINS: usize = 4_096;
-/// Most keys noted, over all domains, that this node has not discovered. What peers ask beyond is answered
-/// and not remembered.
+/// The maximum number of entries for undiscovered keys across all domains. Further requests are answered but
+/// not recorded.
 const MAX_NOTES: usize = 1 << 17;
-/// Milliseconds between two searches for notes that have served their time.
+/// The interval between scans for expired entries, in milliseconds.
 const PRUNE_MS: u64 = 10_000;
 
 /// The ownership machine of one node, for any number of domains.
@@ -40,12 +40,12 @@ pub struct Ownership {
     sequence: u64,
     next_audit_ms: u64,
     next_prune_ms: u64,
-    /// A deliberate fault; only tests can set one.
+    /// An injected fault. Only tests can set one.
     mutant: Option<Mutant>,
 }
 
 impl Ownership {
-    /// A machine that knows nobody and holds nothing.
+    /// Creates a machine with no peers and no keys.
     #[must_use]
     pub fn new(settings: Settings, now: Now) -> Self {
         Self {
@@ -72,13 +72,13 @@ impl Ownership {
         }
     }
 
-    /// Takes the membership's current view. Cheap if nothing changed; else every key is looked at once.
+    /// Sets the current membership view. Cheap if nothing changed; otherwise every key is re-evaluated once.
     #[must_use]
     pub fn set_view(&mut self, now: Now, view: View) -> Vec<Action> {
         let fences = self.counters.fences;
         let mut out = self.enter(now);
         let before = (self.standing.state, self.standing.synced, self.standing.ready);
-        // A view that comes together with the news that this node was late is older than that news.
+        // A view passed in the call that detects a stall predates the fence.
         self.standing.synced = view.synced && self.counters.fences == fences;
         self.standing.ready |= view.ready;
         let (me, incarnation) = (&self.settings.me, self.settings.incarnation);
@@ -95,8 +95,8 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// Takes the table that corrects the ring. Every key is looked at once; keys move as after a change of
-    /// nodes.
+    /// Sets the placement table that overrides the ring. Every key is re-evaluated once, and keys move as
+    /// they do after a membership change.
     #[must_use]
     pub fn set_table(&mut self, now: Now, table: Arc<Table>) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -107,18 +107,18 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// The table that this node goes by.
+    /// Returns the placement table in use.
     pub fn table(&self) -> &Arc<Table> {
         &self.table
     }
 
-    /// What ring and table propose.
+    /// Returns the proposal from ring and table.
     pub fn proposal(&self) -> &Arc<Proposal> {
         &self.placement.proposal
     }
 
-    /// Takes the keys that this node has discovered in a domain, whole. Before the first call for a domain
-    /// this node leaves its keys to others. Of specs with the same key the first counts.
+    /// Replaces the discovered keys of a domain. Until the first call for a domain, this node leaves its keys
+    /// to other nodes. If a key occurs more than once, the first spec is used.
     #[must_use]
     pub fn set_keys(&mut self, now: Now, domain: &str, keys: &[KeySpec]) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -128,7 +128,7 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// Takes a domain away: its component is gone or no longer clustered. Keys held in it are stopped.
+    /// Removes a domain whose component was removed or is no longer clustered, and stops its held keys.
     #[must_use]
     pub fn remove_domain(&mut self, now: Now, domain: &str) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -139,7 +139,7 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// Takes a message of a peer. Messages of or for another life are counted and dropped.
+    /// Handles a peer's message. Messages from or to another incarnation are counted and dropped.
     #[must_use]
     pub fn receive(&mut self, now: Now, from: &str, envelope: Envelope) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -156,8 +156,8 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// A peer is known to be dead before the view shows it. Lasts until it is heard of again or the view has
-    /// lost it.
+    /// Marks a peer as dead before the view reflects it. The mark lasts until the peer sends a message or
+    /// leaves the view.
     #[must_use]
     pub fn peer_gone(&mut self, now: Now, name: &str) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -168,7 +168,7 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// The stream to a peer was opened anew: what was sent before may be lost and is repeated.
+    /// Resends outstanding messages after the stream to a peer was reopened, because they may have been lost.
     #[must_use]
     pub fn peer_connected(&mut self, now: Now, name: &str) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -179,8 +179,7 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// The driver's answer to [`super::StopReason::Handover`], for any number of keys: they are granted in
-    /// one message.
+    /// Handles the driver's response to [`super::StopReason::Handover`]. The keys are granted in one message.
     #[must_use]
     pub fn stopped(&mut self, now: Now, domain: &str, stopped: Vec<Stopped>) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -191,9 +190,8 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// This node is out of touch with the majority: it gives up everything, tokens on their way included,
-    /// since others may have found the keys free. Nothing is claimed before a view that is synchronised
-    /// again.
+    /// Releases all keys after this node lost quorum, including in-flight tokens, since other nodes may have
+    /// claimed the keys. No key is claimed until the next synchronised view.
     #[must_use]
     pub fn isolate(&mut self, now: Now) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -205,13 +203,12 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// Whether a claim waits for the answer of every node of the view, however long it takes, instead of
-    /// passing over the silent.
+    /// Sets whether a claim waits indefinitely for every node in the view instead of skipping silent nodes.
     pub fn require_answers(&mut self, required: bool) {
         self.standing.answers_required = required;
     }
 
-    /// Lets time pass: call it about every 100 ms, also when nothing happens.
+    /// Advances time. Call this about every 100 ms, even when idle.
     #[must_use]
     pub fn tick(&mut self, now: Now) -> Vec<Action> {
         let mut out = self.enter(now);
@@ -238,8 +235,8 @@ impl Ownership {
         self.leave(out)
     }
 
-    /// The monotonic millisecond until which scrapes may be begun. A scrape loop must look at it before each
-    /// scrape: a loop that wakes up from a stall may run before the machine has seen that the node was late.
+    /// Returns the monotonic time in milliseconds until which scrapes may start. A scrape loop must check it
+    /// before each scrape, because after a stall the loop may run before the machine has detected the stall.
     #[must_use]
     pub fn scrape_until_ms(&self) -> u64 {
         if self.mutant == Some(Mutant::NoFence) {
@@ -248,7 +245,7 @@ impl Ownership {
         self.last.mono_ms.saturating_add(self.settings.fence_after_ms)
     }
 
-    /// Begins an input: takes the time and finds out whether this node was late.
+    /// Begins processing an input: records the time and fences the node if it stalled.
     fn enter(&mut self, now: Now) -> Outbox {
         let mut out = Outbox::default();
         let late_ms = now.mono_ms.saturating_sub(self.last.mono_ms);
@@ -261,8 +258,8 @@ impl Ownership {
         out
     }
 
-    /// Gives up everything: others may have taken it meanwhile. Claims made so far are void; new ones wait
-    /// for a new view.
+    /// Releases all keys, since other nodes may have taken them over. Existing claims become invalid, and new
+    /// claims wait for a new view.
     fn fence(&mut self, late_ms: u64, out: &mut Outbox) {
         if self.mutant == Some(Mutant::NoFence) {
             return;
@@ -275,7 +272,7 @@ impl Ownership {
         domains.values_mut().for_each(|domain| domain.fence(&mut cx));
     }
 
-    /// Ends an input.
+    /// Finishes processing an input and returns its actions.
     fn leave(&mut self, mut out: Outbox) -> Vec<Action> {
         let terminating = self.standing.state == Some(NodeState::Terminating);
         if terminating && !self.standing.drained {
@@ -288,7 +285,7 @@ impl Ownership {
         out.finish(&self.peers, self.settings.incarnation, self.sequence)
     }
 
-    /// The domains, and everything else that they need.
+    /// Splits the machine into its domains and their context.
     fn parts<'a>(&'a mut self, out: &'a mut Outbox) -> (&'a mut BTreeMap<Name, Domain>, Context<'a>) {
         let notes: usize = self.domains.values().map(Domain::notes).sum();
         let context = Context {
@@ -306,7 +303,7 @@ impl Ownership {
         (&mut self.domains, context)
     }
 
-    /// Brings peers and proposal in line with the view. Returns whether that changed anything.
+    /// Updates the peers and the proposal from the view. Returns whether anything changed.
     fn apply_view(&mut self) -> bool {
         let mut nodes: BTreeMap<Name, Node> = BTreeMap::new();
         for node in self.view.nodes.iter().filter(|node| node.name != self.settings.me) {
@@ -340,13 +337,13 @@ impl Ownership {
         changed
     }
 
-    /// Looks at every key anew.
+    /// Re-evaluates every key.
     fn refresh(&mut self, out: &mut Outbox) {
         let (domains, mut cx) = self.parts(out);
         domains.values_mut().for_each(|domain| domain.refresh(&mut cx));
     }
 
-    /// The life that sent an envelope, unless that life or its receiver's is over.
+    /// Returns the sender's ID, or `None` if the sender's or receiver's incarnation is outdated.
     fn sender(&mut self, from: &str, envelope: &Envelope) -> Option<PeerId> {
         if self.mutant == Some(Mutant::AnyIncarnation) {
             return self.peers.id(from);
@@ -355,8 +352,7 @@ impl Ownership {
         for_me.then(|| self.peers.heard(from, envelope.from_incarnation, self.last.mono_ms)).flatten()
     }
 
-    /// The nodes that an answer points to; those that are not known yet become acquaintances and will be
-    /// asked.
+    /// Resolves the pointers of a response. Unknown nodes become acquaintances and will be sent the request.
     fn introductions(&mut self, message: &Message) -> Pointers {
         let mut pointers = Pointers::new();
         let Message::Answer(Answer { pointers: named, .. }) = message else { return pointers };
@@ -364,8 +360,8 @@ impl Ownership {
             let lead = match self.peers.introduced(&pointer.name, pointer.incarnation, self.last.mono_ms) {
                 Introduction::Ended => continue,
                 Introduction::Disputed => Lead::Disputed,
-                // A node that was only promised the key has been asked as all others were, and its word
-                // counts.
+                // A node that was only promised the key received the request like all others, so its response
+                // is valid.
                 Introduction::Known(_) if !pointer.taken => continue,
                 Introduction::Known(peer) => Lead::Ask(peer),
             };
@@ -374,7 +370,7 @@ impl Ownership {
         pointers
     }
 
-    /// Takes account of peers that a message has made known or shown to be over.
+    /// Applies peer additions and removals that a message caused.
     fn admit(&mut self, known: (PeerId, u64), out: &mut Outbox) {
         if known == (self.peers.horizon(), self.peers.retirements()) {
             return;
@@ -394,7 +390,7 @@ impl Ownership {
                 .or_insert_with(|| Domain::new(envelope.domain.clone()));
         }
         let (domains, mut cx) = self.parts(out);
-        // Too many domains: answer truthfully that nothing is known of this one, and remember nothing.
+        // At the domain limit, respond from an empty temporary domain and store nothing.
         let mut passing = Domain::new(envelope.domain.clone());
         let domain = domains.get_mut(&envelope.domain).unwrap_or(&mut passing);
         let cx = &mut cx;
@@ -403,7 +399,7 @@ impl Ownership {
             Message::Answer(answer) if answer.claim <= cx.sequence => {
                 domain.on_answer(cx, from, &answer, pointers)
             }
-            // An answer to what was never asked.
+            // Ignore a response to a request that was never sent.
             Message::Answer(_) => {}
             Message::Grant(grants) => domain.on_grant(cx, from, grants),
             Message::Ack { taken, declined } => domain.on_ack(cx, from, &taken, &declined),
@@ -422,7 +418,7 @@ fn named((name, zone): (&Name, &Name)) -> (Name, Name) {
 
 #[cfg(test)]
 impl Ownership {
-    /// The same machine with a deliberate fault.
+    /// Sets an injected fault.
     pub(crate) fn with_mutant(mut self, mutant: Option<Mutant>) -> Self {
         self.mutant = mutant;
         self

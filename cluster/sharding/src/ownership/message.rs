@@ -1,25 +1,26 @@
-//! What ownership machines say to each other. The bytes are in `codec`, the meaning in the machine.
+//! The messages that ownership machines exchange. `codec` encodes them and the machine interprets them.
 //!
-//! A *token* is the right to scrape a key; there is one per key. `Want` asks for it, `Grant` carries it,
-//! `Ack` confirms it. `Query` and `Status` tell who knows a key and who holds it; `Forgot` takes knowledge
-//! back.
+//! A *token* is the right to scrape a key; there is one per key. `Want` requests it, `Grant` carries it and
+//! `Ack` confirms it. `Query` and `Status` establish which nodes have discovered and hold a key. `Forgot`
+//! reports that a key is no longer discovered.
 
 use bytes::Bytes;
 
 use super::view::Name;
 
-/// Most keys in one frame: 128 KiB of keys.
+/// The maximum number of keys in one frame (128 KiB of keys).
 pub const MAX_KEYS: usize = 16_384;
-/// Longest state that is handed over with a key, in bytes.
+/// The maximum size of the state handed over with a key, in bytes.
 pub const MAX_STATE_BYTES: usize = 4 << 20;
-/// Longest encoded envelope in bytes. A transport must carry frames of this size.
+/// The maximum size of an encoded envelope in bytes. A transport must support frames of this size.
 pub const MAX_FRAME_BYTES: usize = 8 << 20;
-/// Longest name of a node or a domain in bytes, bounded by its length field.
+/// The maximum length of a node or domain name in bytes, limited by its length field.
 pub const MAX_NAME_BYTES: usize = u16::MAX as usize;
-/// Most pointers in one answer: one per node that the answerer made a promise to.
+/// The maximum number of pointers in one response. There is one per node that was given or promised keys.
 pub const MAX_POINTERS: usize = 1_024;
 
-/// A message with the lives of both nodes, so that nothing said to or by an earlier life counts.
+/// A message with the incarnations of both nodes, so that messages from or to an earlier incarnation are
+/// ignored.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Envelope {
     /// Incarnation of the sender.
@@ -32,14 +33,14 @@ pub struct Envelope {
     pub message: Message,
 }
 
-/// What one machine says to another. Each kind holds at most [`MAX_KEYS`] keys in all.
+/// A message between two machines. Each holds at most [`MAX_KEYS`] keys in total.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Message {
-    /// The sender should own the keys by its view and asks for them.
+    /// Requests keys that the sender should own according to its view.
     Want {
-        /// Number of the question, growing with time, repeated in the answer.
+        /// An increasing request number, echoed in the response.
         claim: u64,
-        /// Keys asked for.
+        /// The requested keys.
         keys: Vec<u64>,
     },
     /// The reply to a `Want`.
@@ -48,30 +49,30 @@ pub enum Message {
     Grant(Vec<Grant>),
     /// The reply to a `Grant`.
     Ack {
-        /// (key, claim) of grants taken, now or earlier.
+        /// (key, claim) of grants accepted now or earlier.
         taken: Vec<(u64, u64)>,
-        /// (key, claim) of grants that the sender has not taken and never will.
+        /// (key, claim) of grants that the sender has permanently declined.
         declined: Vec<(u64, u64)>,
     },
-    /// Does the receiver, which the ring proposes, know and hold the keys?
+    /// Queries whether the receiver, which is the proposed owner, has discovered and holds the keys.
     Query {
-        /// Number of the question, growing with time, repeated in the status.
+        /// An increasing request number, echoed in the response.
         round: u64,
-        /// Keys asked about.
+        /// The queried keys.
         keys: Vec<u64>,
     },
     /// The reply to a `Query`.
     Status {
         /// The query's number.
         round: u64,
-        /// Keys that the sender holds, and should by its own view.
+        /// Keys that the sender holds and should hold according to its view.
         held: Vec<u64>,
-        /// Keys that it has discovered and does not hold, or not for good.
+        /// Keys that the sender has discovered but does not hold, or holds only temporarily.
         known: Vec<u64>,
-        /// Keys that it has not discovered or could not own.
+        /// Keys that the sender has not discovered or may not own.
         unknown: Vec<u64>,
     },
-    /// The sender has no longer discovered the keys, which it had claimed to know.
+    /// Reports that the sender no longer discovers keys that it previously reported as discovered.
     Forgot {
         /// The keys.
         keys: Vec<u64>,
@@ -83,42 +84,42 @@ pub enum Message {
 pub struct Answer {
     /// The want's number.
     pub claim: u64,
-    /// Keys that the sender neither holds nor wants. Whoever `pointers` name must be asked as well.
+    /// Keys that the sender neither holds nor wants. The nodes in `pointers` must consent as well.
     pub free: Vec<u64>,
     /// Keys that the sender holds or wants, or gave to a peer that has not confirmed yet.
     pub busy: Vec<u64>,
-    /// Keys whose `Grant` to the asker is on its way or about to be.
+    /// Keys whose `Grant` to the requester is in flight or about to be sent.
     pub granting: Vec<u64>,
-    /// (key, instant in ms since the epoch) of the last slot that the sender itself scraped, for free keys
-    /// that it held lately.
+    /// (key, start time in ms since the epoch) of the last slot that the sender scraped, for free keys that
+    /// it held recently.
     pub last: Vec<(u64, u64)>,
     /// Nodes that may hold some of the free keys.
     pub pointers: Vec<Pointer>,
 }
 
-/// A node that may hold keys, because the answerer gave or promised them to it.
+/// A node that may hold keys because the responder gave or promised them to it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Pointer {
     /// The node.
     pub name: Name,
     /// Its incarnation.
     pub incarnation: u64,
-    /// Whether it took the keys from the answerer (else it was only told that they are free). Then answers
-    /// that the asker had from it earlier say nothing.
+    /// True if the node took the keys from the responder, which invalidates its earlier responses to the
+    /// requester. False if it only received a response that the keys are free.
     pub taken: bool,
     /// The keys.
     pub keys: Vec<u64>,
 }
 
-/// A key's token on its way to the next owner.
+/// A key's token in transit to the next owner.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Grant {
     /// The key.
     pub key: u64,
     /// Number of the want that it grants.
     pub claim: u64,
-    /// Instant in ms since the epoch of the last slot begun; the receiver starts behind it.
+    /// The start time of the last started slot, in ms since the epoch. The receiver starts after that slot.
     pub last_ms: u64,
-    /// What the previous owner hands on.
+    /// The previous owner's state for the key.
     pub state: Option<Bytes>,
 }

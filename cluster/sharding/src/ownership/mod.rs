@@ -1,11 +1,12 @@
-//! Who scrapes a key: a sans-IO machine that claims keys which the ring proposes, takes them over from their
-//! owners and hands them on. Events and time go in, actions come out; gossip, streams and scrape loops belong
-//! to the driver.
+//! A sans-IO state machine that decides which node scrapes each key. It claims the keys that the ring
+//! proposes and hands keys over between nodes. It consumes events and time and produces actions; the driver
+//! handles gossip, streams and scrape loops.
 //!
-//! Each key has one *token*, the right to scrape it. The ring only says who *should* have it. The parts:
-//! `machine` takes the inputs, `domain` looks after keys, `claim` asks for tokens, `handover` gives and takes
-//! them, `knowledge` finds out who knows a key, `digest` puts all keys in short; `peers` and `entry` hold
-//! what is noted, `outbox` packs messages, `codec` makes bytes of them.
+//! Each key has one *token*, the right to scrape it. The ring only determines which node *should* have it.
+//!
+//! `machine` receives the inputs, `domain` manages keys, `claim` requests tokens, `handover` transfers them,
+//! `knowledge` tracks which nodes have discovered a key, and `digest` summarises all keys. `peers` and
+//! `entry` hold state, `outbox` batches messages and `codec` encodes them.
 
 mod action;
 mod claim;

@@ -1,31 +1,30 @@
-//! Deliberate faults for the simulation, which must notice each of them. Outside tests they can't be switched
-//! on.
+//! Injected faults that the simulation must detect. They can only be enabled in tests.
 
-/// A rule of the protocol that is broken on purpose.
+/// A deliberately broken protocol rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mutant {
-    /// A claim starts without waiting for any answer.
+    /// A claim starts without waiting for any response.
     NoAnswerAwaited,
-    /// A node that was late goes on as if nothing had happened.
+    /// A node continues after a stall without fencing itself.
     NoFence,
     /// Grants are sent once and never again.
     NoGrantResend,
-    /// Of two nodes that want a key both give way to each other and to themselves.
+    /// Two nodes that want the same key both consent and both keep their claims.
     WrongTieBreak,
-    /// Slots begin at a phase that depends on the node.
+    /// The slot phase depends on the node.
     PhaseByHost,
-    /// Nodes do not tell to whom they gave or promised a key.
+    /// Nodes do not report the peers to which they gave or promised a key.
     NoTrail,
-    /// A free key is scraped in the slot that has begun already.
+    /// A free key is scraped in the slot that has already started.
     CurrentSlotOnClaim,
-    /// Proposed owners are not asked whether they know a key.
+    /// Proposed owners are not queried about whether they have discovered a key.
     NoQuery,
-    /// An owner that loses sight of a key ends its series at once.
+    /// An owner that no longer discovers a key ends its series immediately.
     NothingLeft,
-    /// Copies of a key go where its first one is.
+    /// All replicas of a key are placed on the same node as the first.
     CopiesTogether,
-    /// Of two owners of a key the one that hears of the other goes on.
+    /// A duplicate owner continues after it detects the other owner.
     DuplicateKept,
-    /// Messages to and from earlier incarnations count.
+    /// Messages to and from earlier incarnations are accepted.
     AnyIncarnation,
 }

@@ -1,5 +1,4 @@
-//! Collects what one input of the machine brings about, and packs what goes to the same peer into frames that
-//! keep their bounds.
+//! Collects the results of one machine input and batches the messages for each peer into bounded frames.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +19,7 @@ pub(super) struct Outbox {
     mail: BTreeMap<(PeerId, Name), Mail>,
 }
 
-/// What goes to one peer about one domain.
+/// The pending messages for one peer and domain.
 #[derive(Debug, Default)]
 pub(super) struct Mail {
     pub(super) wants: Vec<u64>,
@@ -39,12 +38,12 @@ impl Outbox {
         self.actions.push(action);
     }
 
-    /// The mail to a peer about a domain.
+    /// Returns the pending messages for a peer and domain.
     pub(super) fn to(&mut self, peer: PeerId, domain: &Name) -> &mut Mail {
         self.mail.entry((peer, domain.clone())).or_default()
     }
 
-    /// All actions: first those that are local, then the mail. `sequence` numbers wants and queries.
+    /// Returns all actions: local actions first, then sends. `sequence` numbers the wants and queries.
     pub(super) fn finish(self, peers: &Peers, incarnation: u64, sequence: u64) -> Vec<Action> {
         let mut actions = self.actions;
         for ((peer, domain), mail) in self.mail {
@@ -64,7 +63,8 @@ impl Outbox {
 }
 
 impl Mail {
-    /// Acknowledgements and answers come first: they may free the receiver for what follows.
+    /// Builds the messages. Acknowledgements and responses come first, because they may unblock the receiver
+    /// for the rest.
     fn messages(self, sequence: u64) -> Vec<Message> {
         let mut messages = Vec::new();
         if !self.taken.is_empty() || !self.declined.is_empty() {
@@ -102,8 +102,8 @@ fn grant_frames(grants: Vec<Grant>) -> Vec<Vec<Grant>> {
 }
 
 impl Answer {
-    /// Adds a free key with the nodes that may hold it after all. If there is no room for another node the
-    /// key counts as busy, which is always safe.
+    /// Adds a free key with the nodes that may still hold it. If the pointer limit is reached, the key is
+    /// reported as busy, which is always safe.
     pub(super) fn add_free(&mut self, key: u64, last_ms: Option<u64>, trail: &[Trail], peers: &Peers) {
         let named: Vec<_> =
             trail.iter().filter_map(|trail| Some((peers.get(trail.peer)?, trail.taken))).collect();

@@ -1,31 +1,32 @@
-//! The peers that a machine knows: nodes of its view, and acquaintances that were heard of before the view
-//! shows them. Gives each life of a peer a number of its own, so that nothing noted about an earlier life can
-//! count for a later one.
+//! The peers known to a machine: the nodes in its view, and *acquaintances*, which are peers learned from
+//! messages before they appear in the view. Each incarnation of a peer gets its own ID, so that state about
+//! an earlier incarnation never applies to a later one.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::view::{Name, Node, NodeState};
 
-/// How long an acquaintance that is silent and in no view is kept: over the time that gossip takes, since
-/// claims wait for it.
+/// The retention of a silent acquaintance that is not in the view. Longer than the gossip propagation time,
+/// but short because claims wait for the acquaintance.
 const ACQUAINTANCE_MS: u64 = 4_000;
-/// How long it is remembered that a life has ended.
+/// How long an ended incarnation is remembered.
 const DEPARTED_MS: u64 = 300_000;
-/// Most acquaintances, and most ended lives remembered: as many as the names that a node remembers.
+/// The maximum number of acquaintances, and of remembered ended incarnations. Equal to the number of names
+/// that a node remembers.
 const MAX_STRANGERS: usize = 4_096;
-/// Names of how many ended lives are kept, to tell after whose end a key was claimed.
+/// The number of names of ended incarnations that are kept to report a claimed key's previous owner.
 const MAX_GRAVES: usize = 256;
 
-/// One life (name and incarnation) of a peer. Never used again, and growing in the order of first sight.
+/// Identifies one incarnation of a peer. IDs increase in order of first contact and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct PeerId(u32);
 
-/// What is known of a peer.
+/// The state of a peer.
 #[derive(Debug, Clone)]
 pub(super) struct Peer {
     pub(super) name: Name,
     pub(super) incarnation: u64,
-    /// Its state by the view, or for an acquaintance the monotonic millisecond until which it is kept.
+    /// The peer's state in the view or, for an acquaintance, its expiry time (monotonic ms).
     standing: Standing,
 }
 
@@ -35,25 +36,25 @@ enum Standing {
     Acquaintance { until_ms: u64 },
 }
 
-/// What to make of a peer that another one names.
+/// The status of a peer that another peer pointed to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Introduction {
-    /// It can be asked.
+    /// The peer can be sent requests.
     Known(PeerId),
-    /// It has started anew since: that life is over for certain.
+    /// The peer has restarted, so that incarnation has definitely ended.
     Ended,
-    /// Here it is believed dead. Either that is late news to the other, or its coming back is late news here.
+    /// This node considers the peer dead. Either node's information may be outdated.
     Disputed,
 }
 
-/// All known peers, without oneself.
+/// All known peers, excluding this node.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
     by_id: BTreeMap<PeerId, Peer>,
     by_name: BTreeMap<Name, PeerId>,
-    /// Ended lives: incarnation, and when to forget it.
+    /// Ended incarnations by name: the incarnation and its expiry time.
     departed: BTreeMap<Name, (u64, u64)>,
-    /// Lives that the driver reported dead although the view still has them.
+    /// Incarnations that the driver reported as dead although they are still in the view.
     gone: BTreeMap<Name, u64>,
     graves: VecDeque<(PeerId, Name)>,
     next: u32,
@@ -61,7 +62,8 @@ pub(super) struct Peers {
 }
 
 impl Peers {
-    /// Takes the nodes of a view (without oneself, one entry per name). Returns whether anything changed.
+    /// Applies the nodes of a view (excluding this node, one entry per name). Returns whether anything
+    /// changed.
     pub(super) fn apply(&mut self, nodes: &BTreeMap<Name, Node>, mono_ms: u64) -> bool {
         self.gone
             .retain(|name, incarnation| nodes.get(name).is_some_and(|node| node.incarnation == *incarnation));
@@ -79,7 +81,7 @@ impl Peers {
         changed
     }
 
-    /// Whether a known peer is to go, given its entry in the view.
+    /// Returns whether a known peer must be removed, given its entry in the view.
     fn is_lost(&self, peer: &Peer, node: Option<&Node>) -> bool {
         match node {
             Some(node) if node.incarnation == peer.incarnation => self.gone.contains_key(&peer.name),
@@ -95,7 +97,7 @@ impl Peers {
         }
         let standing = Standing::Node(node.state);
         if let Some(peer) = self.by_name.get(&node.name).and_then(|id| self.by_id.get_mut(id)) {
-            // A view that still has an earlier life than the one heard of says nothing about the later one.
+            // A view entry for an earlier incarnation does not affect the later one.
             let changed = peer.incarnation == node.incarnation && peer.standing != standing;
             if changed {
                 peer.standing = standing;
@@ -107,8 +109,8 @@ impl Peers {
         true
     }
 
-    /// A message came from a peer. `None` if that life is over or there are too many strangers; else its
-    /// number.
+    /// Records a message from a peer and returns its ID. Returns `None` if that incarnation has ended or the
+    /// peer limit is reached.
     pub(super) fn heard(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Option<PeerId> {
         if self.gone.get(name) == Some(&incarnation) {
             self.gone.remove(name);
@@ -116,7 +118,7 @@ impl Peers {
         self.meet(name, incarnation, mono_ms, |ended| ended > incarnation)
     }
 
-    /// A peer was named by another one, which believes it alive.
+    /// Resolves a peer that another peer pointed to and considers alive.
     pub(super) fn introduced(&mut self, name: &str, incarnation: u64, mono_ms: u64) -> Introduction {
         let living = self.by_name.get(name).and_then(|id| self.by_id.get(id)).map(|peer| peer.incarnation);
         let ended = self.departed.get(name).map(|(ended, _)| *ended);
@@ -152,14 +154,14 @@ impl Peers {
         Some(self.add(Name::from(name), incarnation, Standing::Acquaintance { until_ms }))
     }
 
-    /// An acquaintance spoke: keep it longer.
+    /// Extends the retention of an acquaintance that sent a message.
     pub(super) fn keep(&mut self, id: PeerId, mono_ms: u64) {
         if let Some(Peer { standing: Standing::Acquaintance { until_ms }, .. }) = self.by_id.get_mut(&id) {
             *until_ms = mono_ms.saturating_add(ACQUAINTANCE_MS);
         }
     }
 
-    /// The driver knows that a peer is dead. Returns whether it was known.
+    /// Marks a peer as dead. Returns whether the peer was known.
     pub(super) fn mark_gone(&mut self, name: &str, mono_ms: u64) -> bool {
         let Some(id) = self.by_name.get(name).copied() else {
             return false;
@@ -171,7 +173,7 @@ impl Peers {
         true
     }
 
-    /// Drops acquaintances that were not heard of for long. Returns whether there were any.
+    /// Removes expired acquaintances. Returns whether there were any.
     pub(super) fn expire(&mut self, mono_ms: u64) -> bool {
         self.departed.retain(|_, (_, until_ms)| *until_ms > mono_ms);
         let silent: Vec<PeerId> = self
@@ -193,17 +195,17 @@ impl Peers {
             .map(|(id, peer)| (*id, &peer.name))
     }
 
-    /// Whether anybody but terminating nodes is known.
+    /// Returns whether any known peer is not terminating.
     pub(super) fn any_may_take(&self) -> bool {
         self.by_id.values().any(|peer| peer.standing != Standing::Node(NodeState::Terminating))
     }
 
-    /// Everybody who may hold a key. Viewers are among them: they may have become participants since.
+    /// Returns all peers that may hold a key. This includes viewers, which may have become participants.
     pub(super) fn ids(&self) -> impl Iterator<Item = PeerId> {
         self.by_id.keys().copied()
     }
 
-    /// A peer's number by its name.
+    /// Looks up a peer's ID by name.
     pub(super) fn id(&self, name: &str) -> Option<PeerId> {
         self.by_name.get(name).copied()
     }
@@ -213,22 +215,22 @@ impl Peers {
         self.by_id.get(&id)
     }
 
-    /// Whether a life is still going on.
+    /// Returns whether an incarnation is still alive.
     pub(super) fn is_alive(&self, id: PeerId) -> bool {
         self.by_id.contains_key(&id)
     }
 
-    /// The name of a peer whose life ended a short while ago.
+    /// Returns the name of a recently ended incarnation.
     pub(super) fn epitaph(&self, id: PeerId) -> Option<Name> {
         self.graves.iter().find(|(grave, _)| *grave == id).map(|(_, name)| name.clone())
     }
 
-    /// How many lives have ended so far.
+    /// Returns the number of incarnations that have ended so far.
     pub(super) fn retirements(&self) -> u64 {
         self.retirements
     }
 
-    /// The number that the next new peer gets: all peers known now have lower ones.
+    /// Returns the ID that the next new peer will get. All current peers have lower IDs.
     pub(super) fn horizon(&self) -> PeerId {
         PeerId(self.next)
     }

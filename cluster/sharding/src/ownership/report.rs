@@ -1,4 +1,4 @@
-//! What a machine tells about itself: where each key stands, and totals.
+//! Introspection of a machine: the status of each key, and counters.
 
 use super::action::{Candidacy, Counters, MAX_CANDIDATES, Owner};
 use super::entry::{Entry, Lease};
@@ -7,7 +7,7 @@ use super::view::Name;
 use crate::placement::{Basis, Weighed};
 
 impl Ownership {
-    /// Where each key stands that this node has discovered or holds, by domain and key.
+    /// Returns the status of each key that this node has discovered or holds, ordered by domain and key.
     pub fn owners(&self) -> impl Iterator<Item = Owner> {
         let entries = self
             .domains
@@ -17,14 +17,14 @@ impl Ownership {
         shown.map(|(domain, key, entry)| self.owner(&domain.name, key, entry))
     }
 
-    /// Where one key stands.
+    /// Returns the status of one key.
     #[must_use]
     pub fn owner_of(&self, domain: &str, key: u64) -> Option<Owner> {
         let domain = self.domains.get(domain)?;
         domain.keys.get(&key).map(|entry| self.owner(&domain.name, key, entry))
     }
 
-    /// Keys that this node holds, not weighed.
+    /// Returns the keys that this node holds, without weights.
     pub fn held(&self) -> Vec<Weighed> {
         let mut held = Vec::new();
         for (name, domain) in &self.domains {
@@ -38,7 +38,7 @@ impl Ownership {
         held
     }
 
-    /// Nodes in the order in which they should hold a key, by this node's view; at most [`MAX_CANDIDATES`].
+    /// Returns up to [`MAX_CANDIDATES`] candidate owners of a key, in this node's order of preference.
     pub fn candidates(&self, domain: &str, key: u64) -> Vec<Candidacy> {
         let proposal = &self.placement.proposal;
         let entry = self.domains.get(domain).and_then(|domain| domain.keys.get(&key));

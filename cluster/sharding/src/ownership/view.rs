@@ -1,6 +1,5 @@
-//! What an ownership machine is told about the cluster and about its own keys: the membership view, the keys
-//! of a domain, the two clocks. How a view comes about (gossip, failure detection) is membership's business,
-//! not this module's.
+//! The input types of an ownership machine: the membership view, the keys of a domain and the two clocks.
+//! Membership builds the view from gossip and failure detection.
 
 use std::collections::BTreeMap;
 
@@ -10,50 +9,48 @@ use crate::ring::TOKENS;
 /// One reading of both clocks, taken by the caller at the moment of the input that it accompanies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds of a clock that never steps; it drives timeouts and the fence. Its origin does not
-    /// matter.
+    /// Milliseconds on a monotonic clock with an arbitrary origin. Drives timeouts and fencing.
     pub mono_ms: u64,
     /// Milliseconds since the Unix epoch by [`crate::slots::SteadyClock`]; it drives slots.
     pub wall_ms: u64,
 }
 
-/// How far a node takes part. The order of a life is `Viewer`, `Participant`, `Terminating`.
+/// A node's lifecycle state. The order is `Viewer`, `Participant`, `Terminating`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeState {
-    /// Watches and owns nothing: it has not loaded its configuration or discovered its targets.
+    /// The node owns no keys, because it has not loaded its configuration or discovered its targets.
     Viewer,
-    /// Is in the ring.
+    /// The node is in the ring.
     Participant,
-    /// Is out of the ring, keeps what it holds until somebody takes it, and grants whatever it is asked for.
+    /// The node has left the ring. It keeps its keys until peers take them over, and grants every request.
     Terminating,
 }
 
-/// A live node of the cluster, oneself included.
+/// A live node of the cluster, possibly this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
     /// Unique within the cluster.
     pub name: Name,
-    /// Grows with each start of the node. A peer with a new incarnation is another peer: it holds nothing of
-    /// what the old one held.
+    /// Increases with each start of the node. A new incarnation is a different peer and inherits no keys.
     pub incarnation: u64,
-    /// How far it takes part.
+    /// The node's lifecycle state.
     pub state: NodeState,
 }
 
 /// The cluster as this node's membership sees it. Nodes that are dead or gone are absent.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct View {
-    /// Live nodes; oneself is among them under the name of [`super::Settings::me`]. Order and duplicates do
-    /// not matter (of two entries with one name the higher incarnation counts).
+    /// The live nodes, including this one under [`super::Settings::me`]. Order is irrelevant. Of two entries
+    /// with the same name, the higher incarnation is used.
     pub nodes: Vec<Node>,
-    /// Where nodes are (availability zones, racks), by name: copies of a key go to different ones. Nodes
-    /// without a zone are apart from all others.
+    /// The zone (availability zone, rack) of each node by name. Replicas of a key are placed in different
+    /// zones. A node without a zone shares a zone with no other node.
     pub zones: BTreeMap<Name, Name>,
-    /// Whether the view is complete: at least one full exchange with a peer (or the knowledge that there is
-    /// none) since the start, and since the last [`super::Action::Fence`]. Nothing is claimed before.
+    /// Whether the view is complete: a full exchange with a peer has taken place, or no peer exists, since
+    /// the start and since the last [`super::Action::Fence`]. No key is claimed before then.
     pub synced: bool,
-    /// Whether a new cluster has reached its minimum size. It only delays the first claim: once it was true
-    /// it is not looked at again, so a cluster that shrinks never stops scraping for it.
+    /// Whether a new cluster has reached its minimum size. This only delays the first claim: the value is
+    /// latched once true, so a shrinking cluster does not stop scraping.
     pub ready: bool,
 }
 
@@ -62,33 +59,34 @@ pub struct View {
 pub struct KeySpec {
     /// Hash of what is scraped, the same on every node.
     pub key: u64,
-    /// Milliseconds from slot to slot; 0 is taken as 1.
+    /// The slot interval in milliseconds. 0 is treated as 1.
     pub interval_ms: u64,
 }
 
-/// Who a machine is and how patient. The defaults are those of [`Settings::new`].
+/// The identity and timeouts of a machine. See [`Settings::new`] for the defaults.
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// Cluster name: part of every key's phase.
     pub cluster: String,
-    /// Own name, as peers see it in their views.
+    /// This node's name, as it appears in its peers' views.
     pub me: Name,
-    /// Own incarnation, as peers see it in their views.
+    /// This node's incarnation, as it appears in its peers' views.
     pub incarnation: u64,
-    /// A gap between two inputs of at least this many milliseconds means that this node was late: it stops
-    /// scraping and claims anew. Must be below the time in which peers declare a silent node dead, and well
-    /// above the caller's tick.
+    /// A gap of at least this many milliseconds between two inputs is a stall: the node stops scraping and
+    /// claims its keys again. Must be below the peers' failure detection time and well above the caller's
+    /// tick.
     pub fence_after_ms: u64,
-    /// First pause in milliseconds before a refused want is repeated; it doubles up to eight times as much.
+    /// The initial backoff in milliseconds before a rejected want is retried. It doubles up to eight times
+    /// this value.
     pub retry_ms: u64,
-    /// How long in milliseconds a live peer may leave a want unanswered before the claim goes on without it.
-    /// Without this bound one unreachable peer would keep free keys unscraped; with it, a key whose owner is
-    /// behind a cut link may get a second owner.
+    /// The timeout in milliseconds after which a claim proceeds without a live peer's response. Without it,
+    /// one unreachable peer would keep free keys unscraped. With it, a key whose owner is behind a failed
+    /// link may get a second owner.
     pub answer_timeout_ms: u64,
-    /// Milliseconds between two rounds that ask proposed owners again whether they still know the keys that
-    /// are left to them.
+    /// The interval in milliseconds between audits, which verify that proposed owners still discover their
+    /// keys.
     pub audit_ms: u64,
-    /// Tokens per node of the ring; fewer only to build rings faster in simulations.
+    /// Ring tokens per node. Only simulations lower this, to build rings faster.
     pub(crate) ring_tokens: u32,
 }
 

@@ -1,4 +1,4 @@
-//! What would become of the cluster if nodes came or went: the same steps that it would take, on paper.
+//! Predicts the effect of adding or removing nodes by simulating the steps that the cluster would take.
 
 use std::collections::BTreeMap;
 
@@ -6,38 +6,38 @@ use super::{HEAVIEST, Memory, Proposal, Report, Table, Weighed, plan};
 use crate::Name;
 use crate::ring::Ring;
 
-/// Tables that are planned in advance at most: with a giant among many thousand light keys its node gives
-/// them away table by table.
+/// The maximum number of tables to simulate. A node that holds a giant and thousands of light keys needs
+/// several tables to shed them.
 const MAX_TABLES: usize = 64;
 
-/// A key that would go from one node to another.
+/// A predicted move of a key between nodes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Move {
-    /// Its domain.
+    /// The key's domain.
     pub domain: Name,
     /// The key.
     pub key: u64,
-    /// Its work in a minute, in units of its component, if it was measured.
+    /// The key's work per minute in its component's units, if measured.
     pub weight: Option<u64>,
-    /// Who holds it.
+    /// The current owner.
     pub from: Name,
-    /// Who would.
+    /// The predicted owner.
     pub to: Name,
 }
 
-/// A cluster after a change of nodes.
+/// The predicted result of a membership change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Forecast {
-    /// Keys and load (work in a minute) of each node before.
+    /// The key count and load (work per minute) of each node before the change.
     pub before: BTreeMap<Name, (usize, u64)>,
-    /// And after.
+    /// The key count and load of each node after the change.
     pub after: BTreeMap<Name, (usize, u64)>,
-    /// What would move.
+    /// The predicted moves.
     pub moves: Vec<Move>,
 }
 
-/// Predicts where keys would be if `add` came and `remove` went. Reports are those of all present nodes, with
-/// every key.
+/// Predicts key placement after adding `add` and removing `remove`. `reports` must cover all current nodes
+/// and list every key.
 pub fn forecast(
     current: &Proposal,
     table: &Table,
@@ -46,7 +46,7 @@ pub fn forecast(
     remove: &[Name],
 ) -> Forecast {
     let present = current.ring().nodes().iter().filter(|name| !remove.contains(name));
-    // First the others take over by ring and backups, at once; then the author evens out.
+    // Keys first move immediately according to ring and backups. Then the table author rebalances.
     let at_once = Proposal::new(Ring::new(present.chain(add).cloned()), &current.zones(), table);
     let nodes = at_once.ring().nodes().to_vec();
     let keys: Vec<(&Name, &Weighed)> =
@@ -86,7 +86,7 @@ impl Forecast {
     }
 }
 
-/// Who takes a key at once. One that only its owner knows stays there.
+/// Returns the owner of a key immediately after the change. A key that only its owner has discovered stays.
 fn new_owner(current: &Proposal, at_once: &Proposal, owner: &Name, key: &Weighed) -> Option<usize> {
     let stray = key.settled && current.owner_name(&key.domain, key.key) != Some(owner);
     let stays = stray.then(|| at_once.ring().nodes().binary_search(owner).ok()).flatten();
@@ -97,7 +97,7 @@ fn owner_by(proposal: &Proposal, key: &Weighed) -> Option<usize> {
     proposal.owner(&key.domain, key.key).map(|node| node as usize)
 }
 
-/// Who holds each key after the tables that the author would write.
+/// Returns the owner of each key after the tables that the author would write.
 fn evened_out(
     mut proposal: Proposal,
     table: &Table,

@@ -1,6 +1,7 @@
-//! Who carries what, on paper, and which keys would have to go elsewhere for all to have their share. Sticky
-//! by construction: a key stays where it is unless a node is far from its share, and then as little as
-//! possible goes, from who has most to who has least.
+//! Models the load of each node and computes the moves that balance it.
+//!
+//! Placement is sticky: keys move only when a node is far from its share, and then as little weight as
+//! possible moves, from the most to the least loaded node.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
@@ -11,32 +12,33 @@ use super::{Memory, Proposal, Rank, Report, Table, Weighed};
 use crate::Name;
 use crate::ring::Ring;
 
-/// A node that is within so many percent of its share is left alone. The promise is 15; what lies between is
-/// for weights that are older than the last scrape.
+/// A node within this percentage of its share is not rebalanced. The guarantee is 15%; the margin allows for
+/// weights that are older than the last scrape.
 const TRIGGER_PERCENT: u64 = 12;
-/// How close to its share another one comes: the rest of the way would be many moves for little.
+/// The percentage to which a rebalanced node approaches its share. Getting closer would need many moves for
+/// little gain.
 const GOAL_PERCENT: u64 = 8;
-/// A key of this part of a share or more is a giant. Giants are spread first, as if there was nothing else:
-/// what is light makes room.
+/// A key that weighs at least a share divided by this is a *giant*. Giants are spread first, ignoring light
+/// keys, which are moved afterwards.
 const GIANT_PART: u64 = 2;
-/// Of what it weighs, a key that moves must make the two nodes more even by this part. Keys whose weights
-/// sway would go to and fro.
+/// A move must improve the balance of the two nodes by the key's weight divided by this. Otherwise keys with
+/// fluctuating weights would oscillate.
 const GAIN_PART: u64 = 8;
-/// Keys that a node gives away by one table at most. What is left follows with the next: handing over costs
-/// both nodes some work.
+/// The maximum number of keys that a node gives up per table, because handovers cost both nodes work. The
+/// rest moves with the next table.
 const MAX_GIVEN: usize = 1024;
-/// Nodes of a zone that are offered a node's keys in vain before the zone is passed over: copies of all of
-/// them are there.
+/// The number of nodes in a zone that may be unable to accept a node's keys before the zone is skipped, on
+/// the assumption that it has replicas of all of them.
 const OFFERS_PER_ZONE: usize = 4;
 
 /// A key, with the node that should hold it.
 pub(super) struct Item<'a> {
     pub(super) domain: &'a Name,
-    /// The domain without the number of its copy.
+    /// The domain without its replica number.
     base: &'a str,
     pub(super) key: u64,
     pub(super) weight: u64,
-    /// Whether that was ever measured.
+    /// Whether the weight was ever measured.
     pub(super) measured: bool,
     pub(super) node: usize,
     pub(super) zone: Option<&'a str>,
@@ -49,34 +51,35 @@ impl Item<'_> {
         self.node != self.home
     }
 
-    /// Whether it is where the ring alone would have it. Of a second copy that is not known: it depends on
-    /// where the first one is.
+    /// Returns whether the ring alone would place the item on its node. Always false for further replicas,
+    /// whose placement depends on the first.
     pub(super) fn is_at_home_by(&self, ring: &Ring) -> bool {
         self.base.len() == self.domain.len() && ring.owner_index(self.key) == Some(self.node)
     }
 }
 
-/// Who carries what.
+/// The modelled load of each node.
 pub(super) struct Loads<'a> {
     proposal: &'a Proposal,
     pub(super) items: Vec<Item<'a>>,
-    /// Items that are copies of one another, where there are copies.
+    /// Items grouped by replicated key. Empty if there are no replicas.
     copies: HashMap<(&'a str, u64), Vec<usize>>,
     /// Items of each node by weight.
     pub(super) sorted: Vec<BTreeSet<(u64, usize)>>,
     pub(super) loads: Vec<u64>,
-    /// Nodes that neither give nor take, because too little is known of what they hold or could hold.
+    /// Nodes excluded from rebalancing because too little is known about the keys that they hold or could
+    /// hold.
     left_out: Vec<bool>,
-    /// Nodes that have more than their share and nothing that would help elsewhere, or have given enough.
+    /// Nodes above their share that have no useful move left or have reached the move limit.
     stuck: Vec<bool>,
     given: Vec<usize>,
-    /// Nodes that were far from their share, and are to come close to it.
+    /// Nodes that were far from their share and are being moved towards it.
     uneven: Vec<bool>,
-    /// What a giant weighs at least.
+    /// The minimum weight of a giant.
     giant: u64,
     /// The weight of each node's giants.
     giants: Vec<u64>,
-    /// A share, unless a node's giants are more.
+    /// The fair share of a node whose giants do not exceed it.
     pub(super) level: u64,
     #[cfg(test)]
     by_mean: bool,
@@ -95,8 +98,8 @@ impl<'a> Loads<'a> {
             .enumerate()
             .flat_map(|(reporter, report)| report.keys.iter().map(move |key| (reporter, key)));
         let mut keys: Vec<(usize, &Weighed)> = keys.collect();
-        // In an order of their own, so that who plans with the same gets the same. Of two that hold a key the
-        // first counts: one of them is about to stop.
+        // Sort so that the same input yields the same plan. If two nodes hold a key, the first is used; one
+        // of them is about to stop.
         keys.sort_unstable_by_key(|(reporter, key)| (key.key, &key.domain, *reporter));
         keys.dedup_by_key(|(_, key)| (key.key, &key.domain));
         let item = |(reporter, key): (usize, &'a Weighed)| {
@@ -157,8 +160,8 @@ impl<'a> Loads<'a> {
         books
     }
 
-    /// Moves keys until all have their share or nothing helps. Each move makes a sum of squares smaller, of
-    /// the giants or then of the loads, so it ends.
+    /// Moves keys until all nodes have their share or no move helps. This terminates because each move
+    /// reduces a sum of squares, first of the giants and then of the loads.
     pub(super) fn even_out(&mut self, memory: &Memory) {
         while let Some((item, to)) = self.next_giant(memory) {
             self.transfer(item, to);
@@ -170,29 +173,29 @@ impl<'a> Loads<'a> {
         }
     }
 
-    /// Whether there may be more to do than one table can.
+    /// Returns whether a node reached the move limit, so that another table may be needed.
     pub(super) fn is_unfinished(&self) -> bool {
         self.given.iter().any(|given| *given >= MAX_GIVEN)
     }
 
-    /// Whether a node may give and take more by this table.
+    /// Returns whether a node may give or receive more keys in this table.
     pub(super) fn may_trade(&self, node: usize) -> bool {
         !self.left_out[node] && self.given[node] < MAX_GIVEN
     }
 
-    /// Finds the share among all nodes anew; the loads that are close to it.
+    /// Recomputes the share across all nodes and returns the range of loads that are close to it.
     pub(super) fn goal(&mut self) -> RangeInclusive<u64> {
         self.stuck.fill(false);
         self.find_level();
         self.level - self.percent(GOAL_PERCENT)..=self.level + self.percent(GOAL_PERCENT)
     }
 
-    /// What a node has beyond its share.
+    /// Returns a node's load above its share.
     fn excess(&self, node: usize) -> u64 {
         self.loads[node].saturating_sub(self.level.max(self.giants[node]))
     }
 
-    /// Nodes that may give or take.
+    /// Returns the nodes that may give or receive keys.
     fn open(&self) -> impl Iterator<Item = usize> + '_ {
         (0..self.loads.len()).filter(|node| !self.left_out[*node] && !self.stuck[*node])
     }
@@ -209,8 +212,8 @@ impl<'a> Loads<'a> {
         );
     }
 
-    /// Whether a node is far from its share, or was and is not yet close. One with giants is to hold little
-    /// else.
+    /// Returns whether a node is far from its share, or was and is not close yet. A node with giants should
+    /// hold little else.
     fn is_off(&self, node: usize) -> bool {
         let slack = self.percent(if self.uneven[node] { GOAL_PERCENT } else { TRIGGER_PERCENT });
         let load = self.loads[node];
@@ -221,7 +224,7 @@ impl<'a> Loads<'a> {
         self.level * percent / 100
     }
 
-    /// A giant and who should take it, if a node has several that are more than a share.
+    /// Returns a giant and its destination if a node has several giants that together exceed a share.
     fn next_giant(&mut self, memory: &Memory) -> Option<(usize, usize)> {
         loop {
             let from = self.open().max_by_key(|node| (self.giants[*node], Reverse(*node)))?;
@@ -240,26 +243,26 @@ impl<'a> Loads<'a> {
         }
     }
 
-    /// A light item and who should take it, if somebody has too much or too little.
+    /// Returns a light item and its destination if a node is overloaded or underloaded.
     fn next_light(&mut self, memory: &Memory) -> Option<(usize, usize)> {
         loop {
             let off: Vec<usize> = self.open().filter(|node| self.is_off(*node)).collect();
             let by_excess = |node: &usize| (self.excess(*node), Reverse(*node));
-            // Whoever has too much gives to all others. If nobody has, those with too little take from
-            // whoever has most.
+            // An overloaded node gives to any other node. If there is none, underloaded nodes receive from
+            // the most loaded node.
             let over = off.iter().copied().filter(|node| self.excess(*node) > 0).max_by_key(by_excess);
             let from = over.or_else(|| self.open().max_by_key(by_excess)).filter(|_| !off.is_empty())?;
             let others = self
                 .open()
                 .filter(|to| self.loads[*to] < self.loads[from] && (over.is_some() || off.contains(to)));
             let found = self.find_new_owner(others.map(|to| (self.loads[to], 0, to)), |to| {
-                // What begins must be worth more than what goes on.
+                // Starting a rebalance requires a larger gain than continuing one.
                 let has_begun = self.uneven[from] || self.uneven[to];
                 let slack = self.percent(if has_begun { GOAL_PERCENT } else { TRIGGER_PERCENT });
                 let most = worthwhile(self.loads[from] - self.loads[to], slack).min(self.giant - 1);
                 let room = (self.level + self.percent(GOAL_PERCENT)).saturating_sub(self.loads[to]);
                 let fitting = self.excess(from).min(room).min(most);
-                // If nothing fits wholly, then the lightest that makes it better at all.
+                // If no item fits, use the lightest one that improves the balance.
                 self.heaviest(from, to, 1..=fitting, memory)
                     .or_else(|| self.lightest(from, to, fitting + 1..=most, memory))
             });
@@ -274,7 +277,7 @@ impl<'a> Loads<'a> {
         }
     }
 
-    /// Offers what a node holds to others, those with least first.
+    /// Finds a destination for one of a node's items, trying the least loaded nodes first.
     fn find_new_owner(
         &self,
         others: impl Iterator<Item = (u64, u64, usize)>,
@@ -316,7 +319,7 @@ impl<'a> Loads<'a> {
         self.between(from, weights).find(|item| self.accepts(to, &self.items[*item], memory))
     }
 
-    /// A node's items of these weights, by weight.
+    /// Returns a node's items in a weight range, ordered by weight.
     fn between(
         &self,
         node: usize,
@@ -326,7 +329,8 @@ impl<'a> Loads<'a> {
         self.sorted[node].range((end.min(*weights.start()), 0)..(end, 0)).map(|(_, item)| *item)
     }
 
-    /// Whether a node may have an item: it knows it, and the copies are as far apart as before.
+    /// Returns whether a node may receive an item: it is not known to lack the key, and the replicas stay as
+    /// far apart as before.
     pub(super) fn accepts(&self, to: usize, item: &Item<'_>, memory: &Memory) -> bool {
         let near = |node: usize| {
             self.siblings(item).filter(|other| self.proposal.share_a_zone(*other, node)).count()
@@ -336,12 +340,12 @@ impl<'a> Loads<'a> {
         apart && !memory.refuses(item.domain, item.key, &self.proposal.ring().nodes()[to])
     }
 
-    /// The nodes that hold other copies of a key.
+    /// Returns the nodes that hold the other replicas of a key.
     pub(super) fn siblings<'b>(&'b self, item: &'b Item<'_>) -> impl Iterator<Item = usize> + 'b {
         self.other_copies(item).map(|copy| copy.node)
     }
 
-    /// The other copies of a key.
+    /// Returns the other replicas of a key.
     pub(super) fn other_copies<'b>(&'b self, item: &'b Item<'_>) -> impl Iterator<Item = &'b Item<'a>> + 'b {
         let copies = self.copies.get(&(item.base, item.key)).map_or(&[][..], Vec::as_slice);
         copies.iter().map(|copy| &self.items[*copy]).filter(|copy| copy.domain != item.domain)
@@ -361,20 +365,20 @@ impl<'a> Loads<'a> {
             self.giants[from] -= weight;
             self.giants[to] += weight;
         }
-        // Otherwise what the nodes hold together is the same, and so is the level.
+        // Otherwise the total load is unchanged, and so is the level.
         if weight >= self.giant || self.stuck[from] {
             self.find_level();
         }
     }
 }
 
-/// The most that a key may weigh that goes from a node to one that has less by `gap`: afterwards that one
-/// must still have less, so that keys whose weights sway don't go to and fro.
+/// Returns the maximum weight of a key that may move to a node whose load is lower by `gap`. The move must
+/// leave a margin, so that keys with fluctuating weights do not oscillate.
 fn worthwhile(gap: u64, slack: u64) -> u64 {
     gap.saturating_sub(slack).min(gap - gap / (GAIN_PART + 1))
 }
 
-/// Items with equal keys in copies of one domain, where there is more than one.
+/// Groups items by base domain and key. Returns an empty map if no domain is replicated.
 fn copies<'a>(items: &[Item<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> {
     if items.iter().all(|item| item.base.len() == item.domain.len()) {
         return HashMap::new();
@@ -386,8 +390,8 @@ fn copies<'a>(items: &[Item<'a>]) -> HashMap<(&'a str, u64), Vec<usize>> {
     copies
 }
 
-/// The node that a reported key counts for: its proposed owner. If its present owner takes itself for that,
-/// others have been asked and do not know the key.
+/// Returns the node to which a reported key is attributed, normally its proposed owner. If the current owner
+/// considers itself the proposed owner, the preferred nodes lack the key and it stays.
 fn whereabouts(proposal: &Proposal, reporter: usize, key: &Weighed, memory: &mut Memory) -> usize {
     let proposed = proposal.owner(&key.domain, key.key).map_or(reporter, |node| node as usize);
     if key.settled && proposed != reporter {
@@ -398,8 +402,8 @@ fn whereabouts(proposal: &Proposal, reporter: usize, key: &Weighed, memory: &mut
     proposed
 }
 
-/// The median of what was measured in each domain, for keys that were not. A mean would take each for a small
-/// giant where there is one.
+/// Returns the median measured weight of each domain, as the estimate for unmeasured keys. A mean would be
+/// inflated by giants.
 fn typical_weights(reports: &[Report]) -> BTreeMap<&Name, u64> {
     let mut measured: BTreeMap<&Name, Vec<u64>> = BTreeMap::new();
     for key in reports.iter().flat_map(|report| &report.keys) {

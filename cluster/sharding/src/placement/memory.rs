@@ -1,39 +1,38 @@
-//! What an author of tables has learned from the reports so far.
+//! What the table author has learned from earlier reports.
 
 use std::collections::HashMap;
 
 use super::table::MAX_PLACES;
 use crate::Name;
 
-/// Outlives a plan, and is lost with the author: the next one learns anew.
+/// State that persists between plans. It is not transferred, so a new author starts empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Memory {
-    /// Nodes that do not know a key, though ring or table named them for it.
+    /// Nodes that lack a key although the ring or table proposed them for it.
     refusals: HashMap<(Name, u64), Vec<Name>>,
-    /// What keys weighed when they were last measured: whoever has just taken one does not know it before its
-    /// first scrape.
+    /// The last measured weight of each key. A new owner does not know the weight before its first scrape.
     weights: HashMap<Name, HashMap<u64, u64>>,
-    /// How many keys nodes had discovered, as far as they tell, when it last was notably more than before.
+    /// The number of keys that each node reported as discovered, as of its last significant increase.
     discovered: HashMap<Name, u64>,
-    /// A deliberate fault, which the simulation must notice: shares are the mean of all, as they once were.
+    /// An injected fault that the simulation must detect: use the mean load as the share.
     #[cfg(test)]
     pub(super) shares_by_mean: bool,
 }
 
 impl Memory {
-    /// With the deliberate fault or without.
+    /// Creates a memory with or without the injected fault.
     #[cfg(test)]
     pub(super) fn with_shares_by_mean(shares_by_mean: bool) -> Self {
         Self { shares_by_mean, ..Self::default() }
     }
 
-    /// Takes how many keys each node has discovered. Returns whether one has its first, so that there is
-    /// somebody more to share with.
+    /// Records how many keys each node has discovered. Returns whether a node has discovered its first keys
+    /// and can now share the load.
     pub fn set_discovered(&mut self, counts: impl Iterator<Item = (Name, u64)>) -> bool {
         let before = std::mem::take(&mut self.discovered);
         let mut awake = false;
         for (name, count) in counts {
-            // A tenth more, or a node that was not there: it may know now what it did not know.
+            // A new node, or one with 10% more keys, may now have discovered keys that it lacked.
             let known = before
                 .get(&name)
                 .copied()
@@ -48,7 +47,7 @@ impl Memory {
         awake
     }
 
-    /// Whether a node has told that it has discovered nothing.
+    /// Returns whether a node reported that it has discovered no keys.
     pub(super) fn knows_nothing(&self, node: &Name) -> bool {
         self.discovered.get(node) == Some(&0)
     }
@@ -62,7 +61,7 @@ impl Memory {
         }
     }
 
-    /// A node holds a key, so it knows it.
+    /// Records that a node holds a key and has therefore discovered it.
     pub(super) fn holds(&mut self, domain: &Name, key: u64, node: &Name) {
         if !self.refusals.is_empty()
             && let Some(nodes) = self.refusals.get_mut(&(domain.clone(), key))
@@ -76,7 +75,7 @@ impl Memory {
             && self.refusals.get(&(domain.clone(), key)).is_some_and(|nodes| nodes.contains(node))
     }
 
-    /// How many keys each node did not know.
+    /// Returns the number of keys that each node lacked.
     pub(super) fn refusals(&self) -> HashMap<&Name, usize> {
         let mut counts = HashMap::new();
         self.refusals.values().flatten().for_each(|node| *counts.entry(node).or_default() += 1);
@@ -87,7 +86,7 @@ impl Memory {
         self.weights.get(domain)?.get(&key).copied()
     }
 
-    /// Takes what is known now in place of what was known before.
+    /// Replaces the remembered weights.
     pub(super) fn learn<'a>(&mut self, weights: impl Iterator<Item = (&'a Name, u64, u64)>) {
         self.weights.values_mut().for_each(HashMap::clear);
         for (domain, key, weight) in weights {

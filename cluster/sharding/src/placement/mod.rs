@@ -1,14 +1,14 @@
-//! Who should hold a key: the ring, corrected by a small table that weighs. The ring spreads keys evenly by
-//! number, which says little where one target has 500 samples and another 100,000. So the table names a node
-//! for each key that is heavy, and for as many light ones as it takes to even out the rest. All of it is a
-//! pure function of what goes in; who writes the table and how it travels is `cluster`'s part, and that a
-//! changed proposal loses and doubles nothing is the work of `ownership`.
+//! Key placement: the ring, overridden by a small weight-aware table.
 //!
-//! `table` is the table itself, `rank` tells copies of a key apart, `proposal` asks table and ring, `report`
-//! tells what a node holds and what it weighs, `plan` writes the next table: `loads` evens out on paper,
-//! `zones` brings keys to their zones,
-//! `share` says what is even, `memory` is what the author knows beyond the reports. `forecast` says what
-//! would become of the cluster if nodes came or went.
+//! The ring spreads keys evenly by count, which does not balance load when one target has 500 samples and
+//! another 100,000. The table therefore assigns a node to each heavy key, and to as many light keys as are
+//! needed to balance the rest. Everything here is a pure function. `cluster` selects the table's author and
+//! distributes the table, and `ownership` ensures that a changed proposal loses or duplicates no scrape.
+//!
+//! `table` defines the table, `rank` distinguishes replicas, `proposal` combines table and ring, and `report`
+//! describes a node's keys and weights. `plan` writes the next table: `loads` balances a model of the
+//! cluster, `zones` moves keys to their zones, `share` defines a fair share, and `memory` holds state between
+//! plans. `forecast` predicts the effect of adding or removing nodes.
 
 mod forecast;
 mod loads;

@@ -1,6 +1,8 @@
-//! Writes the next table: evens out the loads and says what must be listed for that. Heavy keys are in the
-//! table even where they agree with the ring, because what the ring moves when a node comes or goes is only
-//! fair by number; each has a backup, chosen so that what a node leaves behind falls evenly on the others.
+//! Plans the next table: balances the loads and selects the keys to list.
+//!
+//! Heavy keys are listed even where they agree with the ring, because the ring only balances key counts when
+//! a node joins or leaves. Each listed key has a backup, chosen so that a departed node's load is spread
+//! evenly.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,20 +11,19 @@ use super::table::{HEAVY_PART, MAX_PLACES, Place};
 use super::{Memory, Proposal, Report, Table, zones};
 use crate::Name;
 
-/// A table to come, and what it is good for.
+/// A planned table and its effect.
 #[derive(Debug)]
 pub struct Plan {
     /// The table.
     pub table: Table,
-    /// Keys that go to another node by it.
+    /// The number of keys that the table moves.
     pub moved: usize,
-    /// Whether the next table will go on with it.
+    /// Whether the next table must continue the rebalance.
     pub is_part: bool,
 }
 
-/// Plans the table that follows `previous`, from the reports of all nodes of the proposal's ring, in their
-/// order. Who is asked twice with the same gets the same. `None` if there is nothing to plan with: fewer than
-/// two nodes, or nothing measured.
+/// Plans the table that follows `previous`. `reports` must match the nodes of the proposal's ring, in order.
+/// The result is deterministic. Returns `None` if there are fewer than two nodes or no key is measured.
 pub fn plan(
     proposal: &Proposal,
     previous: &Table,
@@ -37,7 +38,7 @@ pub fn plan(
     }
     let mut loads = Loads::new(proposal, previous, reports, memory);
     loads.even_out(memory);
-    // A node that doesn't would give away again what it was given for its zone.
+    // Keys moved to their zone would be moved away again if their new owner does not report zones.
     if reports.iter().all(|report| report.tells_zones) {
         zones::bring_home(&mut loads, proposal, memory);
     }
@@ -53,14 +54,14 @@ pub fn plan(
     })
 }
 
-/// Whether most keys have not been measured: soon after a start, or because most targets are down.
+/// Returns whether most keys are unmeasured, as after a start or when most targets are down.
 pub fn mostly_unmeasured(reports: &[Report]) -> bool {
     let keys = || reports.iter().flat_map(|report| &report.keys);
     let measured = keys().filter(|key| key.weight.is_some()).count();
     measured * 2 < keys().count().max(1)
 }
 
-/// What the table says: of heavy keys all, of light ones those that are not where the ring would have them.
+/// Builds the table entries: all heavy keys, and the light keys that deviate from the ring.
 fn places(loads: &Loads<'_>, proposal: &Proposal, previous: &Table) -> BTreeMap<Name, HashMap<u64, Place>> {
     let heavy = (loads.level / HEAVY_PART).max(1);
     let mut places: BTreeMap<Name, HashMap<u64, Place>> = BTreeMap::new();
@@ -71,7 +72,7 @@ fn places(loads: &Loads<'_>, proposal: &Proposal, previous: &Table) -> BTreeMap<
             let item = &loads.items[*index];
             let is_placed =
                 |item: &Item<'_>| item.has_moved() || previous.place(item.domain, item.key).is_some();
-            // Where the ring has a copy depends on where the others are: it stays if one of them goes.
+            // A replica's ring position depends on the other replicas, so pin it if one of them moves.
             let strayed = || is_placed(item) || loads.other_copies(item).any(is_placed);
             *weight >= heavy || (strayed() && !item.is_at_home_by(proposal.ring()))
         };
@@ -89,7 +90,7 @@ fn places(loads: &Loads<'_>, proposal: &Proposal, previous: &Table) -> BTreeMap<
     places
 }
 
-/// Who carries least, were it to take what it was named for already.
+/// Selects the least loaded node as backup, counting the keys for which it already is the backup.
 fn backup(loads: &Loads<'_>, item: &Item<'_>, extra: &[u64]) -> usize {
     let is_free =
         |other: &usize| *other != item.node && !loads.siblings(item).any(|sibling| sibling == *other);

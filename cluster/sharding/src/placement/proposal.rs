@@ -1,5 +1,5 @@
-//! The answer to "who should hold this key": the table where it names a node, the ring otherwise; for the
-//! second and third copy of a key, somebody else than for the ones before.
+//! Determines the proposed owner of a key: the table's entry if there is one, otherwise the ring's. Each
+//! further replica of a key is placed on a different node.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,34 +9,35 @@ use super::{Rank, Table};
 use crate::Name;
 use crate::ring::Ring;
 
-/// What a proposal rests on.
+/// The basis of a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Basis {
-    /// The key's place on the ring.
+    /// The key's position on the ring.
     Ring,
     /// The table names this node.
     Table,
-    /// The table names a node that is not there, and this one for that case.
+    /// The node in the table is absent, and this node is its backup.
     Backup,
-    /// The node that should hold it does not know it, and this one is the next that does.
+    /// The preferred node has not discovered the key, and this is the next node that has.
     Fallback,
 }
 
-/// A node by its index in the ring, and why.
+/// A node's index in the ring, and the basis for selecting it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Spot {
     node: u32,
     basis: Basis,
 }
 
-/// Where a key is to be. Looked up when ring or table change: a lookup in a large ring misses the cache.
+/// The placement of a key. Computed only when the ring or table changes, because a lookup in a large ring
+/// misses the CPU cache.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Seat {
-    /// Index of the node that should hold it, unless there is none.
+    /// The index of the proposed owner, if any.
     pub(crate) owner: Option<u32>,
-    /// Nodes that should hold other copies of it: they hold this one never.
+    /// The proposed owners of the lower-ranked replicas. They never hold this replica.
     pub(crate) others: Box<[u32]>,
-    /// Which copy this is.
+    /// The replica number.
     rank: u32,
 }
 
@@ -44,7 +45,7 @@ pub(crate) struct Seat {
 #[derive(Debug)]
 pub struct Proposal {
     ring: Ring,
-    /// The zone of each of the ring's nodes, if it has told one.
+    /// The zone of each ring node, if it reported one.
     zones: Vec<Option<Name>>,
     spots: HashMap<Name, HashMap<u64, Spot>>,
 }
@@ -67,18 +68,19 @@ impl Proposal {
         Self { zones, spots, ring }
     }
 
-    /// The nodes that it speaks of.
+    /// Returns the ring.
     pub fn ring(&self) -> &Ring {
         &self.ring
     }
 
-    /// Where nodes are, by name.
+    /// Returns the zone of each node by name.
     pub fn zones(&self) -> BTreeMap<Name, Name> {
         let named = self.ring.nodes().iter().zip(&self.zones);
         named.filter_map(|(name, zone)| Some((name.clone(), zone.clone()?))).collect()
     }
 
-    /// Hash of the nodes' names and zones: two nodes with the same propose the same by the same table.
+    /// Returns a hash of the node names and zones. Nodes with the same hash and table compute the same
+    /// proposal.
     pub fn nodes_hash(&self) -> u64 {
         let mut hash = Xxh3::new();
         for (name, zone) in self.ring.nodes().iter().zip(&self.zones) {
@@ -90,7 +92,7 @@ impl Proposal {
         hash.digest()
     }
 
-    /// Where a key is to be.
+    /// Returns the placement of a key.
     pub(crate) fn seat(&self, domain: &str, key: u64) -> Seat {
         let rank = Rank::of(domain);
         if rank.number == 0 {
@@ -104,23 +106,23 @@ impl Proposal {
         Seat { owner, others: others.into(), rank: rank.number }
     }
 
-    /// Index of the node that should hold a key, unless there is none.
+    /// Returns the index of a key's proposed owner, if any.
     pub(crate) fn owner(&self, domain: &str, key: u64) -> Option<u32> {
         self.seat(domain, key).owner
     }
 
-    /// The same by name.
+    /// Returns the name of a key's proposed owner, if any.
     pub(crate) fn owner_name(&self, domain: &str, key: u64) -> Option<&Name> {
         self.owner(domain, key).map(|node| &self.ring.nodes()[node as usize])
     }
 
-    /// What that rests on.
+    /// Returns the basis of a key's proposal.
     pub(crate) fn basis(&self, domain: &str, key: u64) -> Basis {
         let seat = self.seat(domain, key);
         self.choose(domain, key, seat.rank, &seat.others).map_or(Basis::Ring, |spot| spot.basis)
     }
 
-    /// The first node that `accepts` lets through, beginning with the one whose seat it is.
+    /// Returns the first node that satisfies `accepts`, starting with the seat's owner.
     pub(crate) fn first_accepted(
         &self,
         key: u64,
@@ -131,7 +133,7 @@ impl Proposal {
         self.ring.first_accepted_after(seat.owner? as usize, salted(key, seat.rank), free)
     }
 
-    /// All nodes that may hold a key, in the order in which they should.
+    /// Returns all nodes that may hold a key, in order of preference.
     pub(crate) fn line(&self, key: u64, seat: &Seat) -> Vec<usize> {
         let Some(owner) = seat.owner else { return Vec::new() };
         let mut line = self.ring.preference(owner as usize, salted(key, seat.rank));
@@ -139,7 +141,7 @@ impl Proposal {
         line
     }
 
-    /// Where the node of this index is.
+    /// Returns the zone of the node with this index.
     pub(crate) fn zone(&self, node: usize) -> Option<&str> {
         self.zones[node].as_deref()
     }
@@ -149,8 +151,8 @@ impl Proposal {
         self.zones[one].is_some() && self.zones[one] == self.zones[other]
     }
 
-    /// Who should hold a copy, if these hold the ones before: not one of them, and in a zone of its own if
-    /// there is one.
+    /// Selects the owner of a replica, excluding `others`, which hold the earlier replicas. Prefers a zone
+    /// that has no replica yet.
     fn choose(&self, domain: &str, key: u64, rank: u32, others: &[u32]) -> Option<Spot> {
         let free = |index: usize| !others.iter().any(|other| *other as usize == index);
         if let Some(spot) = self.spot(domain, key).filter(|spot| free(spot.node as usize)) {
@@ -177,8 +179,8 @@ impl Proposal {
     }
 }
 
-/// The key by which a copy is placed: each copy has a place of its own on the ring, so that one that moves
-/// leaves the others alone.
+/// Returns the key that places a replica. Each replica has its own ring position, so moving one does not
+/// affect the others.
 fn salted(key: u64, rank: u32) -> u64 {
     if rank == 0 {
         return key;

@@ -1,15 +1,15 @@
-//! Copies of a domain: the same keys, held by other nodes. Which copy a domain is shows in its name, so that
-//! every node knows it of every domain.
+//! Replicas of a domain: the same keys, held by other nodes. The replica number is part of the domain name,
+//! so every node can derive it.
 
 use std::borrow::Cow;
 
-/// Between a domain's name and the number of its copy. No component ID has it.
+/// Separates a domain's name from its replica number. Component IDs never contain it.
 const SEPARATOR: char = '#';
 
-/// Most copies of a domain, the first included.
+/// The maximum number of replicas of a domain, including the first.
 pub const MAX_RANKS: u32 = 5;
 
-/// Which copy of a domain, from 0 for the first.
+/// A domain's replica number, starting at 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Rank<'a> {
     base: &'a str,
@@ -17,7 +17,7 @@ pub(crate) struct Rank<'a> {
 }
 
 impl<'a> Rank<'a> {
-    /// The rank of a domain. A name that does not end in a number that a copy has is a first copy.
+    /// Parses the rank of a domain. A name without a valid replica number has rank 0.
     pub(crate) fn of(domain: &'a str) -> Self {
         let copy =
             domain.rsplit_once(SEPARATOR).and_then(|(base, number)| Some((base, number.parse().ok()?)));
@@ -27,7 +27,7 @@ impl<'a> Rank<'a> {
         }
     }
 
-    /// The domain of another copy.
+    /// Returns the domain name of another replica.
     pub(crate) fn sibling(&self, number: u32) -> Cow<'a, str> {
         match number {
             0 => Cow::Borrowed(self.base),
@@ -35,20 +35,21 @@ impl<'a> Rank<'a> {
         }
     }
 
-    /// The name that all copies share.
+    /// Returns the name that all replicas share.
     pub(crate) fn base(&self) -> &'a str {
         self.base
     }
 }
 
-/// The name of a copy of a domain, to claim it by: the keys of copies with other numbers are held by other
-/// nodes, in other zones if there are some. `rank` is less than [`MAX_RANKS`]; 0 is the domain itself.
+/// Returns the name under which a replica of a domain is claimed. Different replicas of a key are held by
+/// different nodes, in different zones if possible. `rank` must be less than [`MAX_RANKS`]; 0 is the domain
+/// itself.
 #[must_use]
 pub fn domain_of_rank(domain: &str, rank: u32) -> String {
     if rank == 0 { domain.to_owned() } else { format!("{domain}{SEPARATOR}{rank}") }
 }
 
-/// The domain of which this one is a copy, or itself.
+/// Returns a domain name without its replica number.
 #[must_use]
 pub fn domain_without_rank(domain: &str) -> &str {
     Rank::of(domain).base

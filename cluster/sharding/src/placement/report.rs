@@ -1,4 +1,4 @@
-//! What a node tells the author of the table: the keys that it holds and what they weigh.
+//! The report that a node sends to the table author: its keys and their weights.
 
 use std::collections::BTreeSet;
 
@@ -8,46 +8,45 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::{Table, Version};
 use crate::Name;
 
-/// Keys that a node lists at most for the author, its heaviest ones; the others are told as a sum. Enough to
-/// even a node out to a thousandth, and a hundredth of a cluster of 150 nodes with 15,000 targets.
+/// The number of heaviest keys that a report lists; the others are reported as a sum. This is enough to
+/// balance a node to a thousandth, and a hundredth of a cluster of 150 nodes with 15,000 targets.
 pub const HEAVIEST: usize = 1024;
 
 /// A key that a node holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Weighed {
-    /// Its domain.
+    /// The key's domain.
     pub domain: Name,
     /// The key.
     pub key: u64,
-    /// Work in a minute, in units of the component's choice, the same on all nodes (samples, for scrapes).
-    /// `None` if it has not been measured yet.
+    /// Work per minute in a unit that the component defines, the same on all nodes (samples, for scrapes).
+    /// `None` if not measured yet.
     pub weight: Option<u64>,
-    /// Whether the present owner is the proposed one too, by its own view. Otherwise the key is on its way to
-    /// another node.
+    /// Whether the current owner considers itself the proposed owner. If not, the key is about to move.
     pub settled: bool,
-    /// Where that is which the key stands for, if it is known and a node is there.
+    /// The zone of the key's target, if it is known and contains a node.
     pub zone: Option<Name>,
 }
 
-/// What a node holds.
+/// The keys that a node holds.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The table that this node goes by.
+    /// The version of the table that the node uses.
     pub version: Version,
     /// Hash of the nodes of its ring.
     pub nodes: u64,
-    /// The heaviest keys, and those that have a place in the table.
+    /// The heaviest keys, and those listed in the table.
     pub keys: Vec<Weighed>,
-    /// Weight of all others together.
+    /// The total weight of all other keys.
     pub rest: u64,
-    /// Earlier releases don't tell the zones of their keys.
+    /// Whether the report includes key zones. Earlier releases omit them.
     pub tells_zones: bool,
 }
 
 impl Report {
-    /// A report of these keys by a node in `zone` that goes by this table. Listed are those to which the
-    /// table gives a place, since what the next one does not name goes back to where the ring has it; of the
-    /// others the `limit` heaviest, and as many that belong in another zone.
+    /// Builds the report of a node in `zone` that uses `table`. It lists all keys in the table, because a key
+    /// that the next table omits returns to its ring position. Of the other keys, it lists the `limit`
+    /// heaviest and up to `limit` that belong in another zone.
     pub fn new(table: &Table, nodes: u64, zone: Option<&str>, keys: Vec<Weighed>, limit: usize) -> Self {
         let mut rest = 0;
         let (mut listed, mut others): (Vec<_>, Vec<_>) = match keys.len() > limit {
@@ -56,7 +55,7 @@ impl Report {
         };
         if others.len() > limit {
             others.sort_unstable_by_key(|key| (std::cmp::Reverse(key.weight.unwrap_or(0)), key.key));
-            // Other ones with each table, or those that can't go to their zones would hide the rest.
+            // Shuffle per table, so that keys that cannot move to their zones do not hide the rest.
             let epoch = table.version().epoch;
             others[limit..].sort_by_cached_key(|key| xxh3_64_with_seed(&key.key.to_le_bytes(), epoch));
             let is_misplaced =
@@ -68,8 +67,8 @@ impl Report {
         Self { version: table.version(), nodes, keys: listed, rest, tells_zones: true }
     }
 
-    /// Whether there are keys that are neither listed nor weighed, as far as can be told: then the node's
-    /// load is not known. That is so after it has taken many at once, until it has scraped them.
+    /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
+    /// happens after a node acquires many keys at once, until it has scraped them.
     pub(crate) fn hides_unmeasured(&self, table: &Table) -> bool {
         let others = || self.keys.iter().filter(|key| table.place(&key.domain, key.key).is_none());
         self.rest == 0
@@ -78,12 +77,12 @@ impl Report {
             && others().count() >= HEAVIEST
     }
 
-    /// The weight of all that the node holds, as far as it was measured.
+    /// Returns the total measured weight of the node's keys.
     pub fn load(&self) -> u64 {
         self.keys.iter().filter_map(|key| key.weight).sum::<u64>() + self.rest
     }
 
-    /// Its bytes, for the author.
+    /// Encodes the report.
     pub fn encode(&self) -> Vec<u8> {
         let mut domains: Vec<wire::Domain> = Vec::new();
         let zones: BTreeSet<&str> = self.keys.iter().filter_map(|key| key.zone.as_deref()).collect();
@@ -94,7 +93,7 @@ impl Report {
                 domains.len() - 1
             });
             domains[at].keys.push(key.key);
-            // 0 stands for what was not measured: a weight of nothing is told as 1.
+            // 0 means unmeasured, so a weight of 0 is encoded as 1.
             domains[at].weights.push(key.weight.map_or(0, |weight| weight.max(1)));
             domains[at].settled.push(key.settled);
             let zone = zones.iter().position(|zone| Some(&**zone) == key.zone.as_deref());
@@ -113,7 +112,7 @@ impl Report {
         .encode_to_vec()
     }
 
-    /// `None` if the bytes make no sense.
+    /// Decodes a report. Returns `None` if the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let wire = wire::Report::decode(bytes).ok()?;
         let mut keys = Vec::with_capacity(wire.domains.iter().map(|domain| domain.keys.len()).sum());
@@ -173,7 +172,7 @@ mod wire {
         pub(super) weights: Vec<u64>,
         #[prost(bool, repeated, tag = "4")]
         pub(super) settled: Vec<bool>,
-        /// Numbers of the report's zones from 1 on, 0 for none. Earlier releases don't tell.
+        /// One-based indices into the report's zones, or 0 for no zone. Earlier releases omit this.
         #[prost(uint32, repeated, tag = "5")]
         pub(super) zones: Vec<u32>,
     }

@@ -1,10 +1,11 @@
-//! What a node's fair share is. The mean of all says little where one key weighs more than everything else:
-//! its node has more than the mean whatever it gives away, and the others have less even if nothing is left
-//! to give. So a share is found as water finds its level: a node whose giants stand out of the water holds
-//! only those, and the rest is spread over the others.
+//! Computes a node's fair share by water-filling.
+//!
+//! The mean is unsuitable when one key outweighs all others: its node always exceeds the mean, and the other
+//! nodes never reach it. Instead, a node whose giants exceed the level holds only those, and the remaining
+//! load is spread over the other nodes.
 
-/// The load that each node has whose giants are not more than that, if what the nodes hold together is spread
-/// evenly. `giants` has the weight of each node's giants, `total` what they hold.
+/// Returns the load of each node whose giants do not exceed that load, when the total is spread evenly.
+/// `giants` is the weight of each node's giants, and `total` is the load of all nodes.
 pub(super) fn level(mut giants: Vec<u64>, total: u64) -> u64 {
     giants.sort_unstable_by_key(|weight| std::cmp::Reverse(*weight));
     let mut rest = total;

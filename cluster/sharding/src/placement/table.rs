@@ -1,4 +1,4 @@
-//! The table of keys that have a node by name: what it holds, which of two counts, and its bytes.
+//! The placement table: explicit key-to-node assignments, their versioning and their encoding.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,44 +8,47 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::Name;
 
-/// Most keys in a table: 25 bytes each on the wire. A cluster of 150 nodes needs ten for each of them.
+/// The maximum number of keys in a table, at 25 bytes each on the wire. A cluster of 150 nodes needs ten per
+/// node.
 pub(crate) const MAX_PLACES: usize = 1 << 17;
 
-/// A key of this part of a share or more is in the table. Lighter ones are even enough by their number.
+/// A key that weighs at least a share divided by this is always listed. Lighter keys balance well enough by
+/// count.
 pub(super) const HEAVY_PART: u64 = 64;
 
-/// Which table it is. Of two the greater counts, on every node; the one before the first is the default.
+/// A table version. The greater version wins on every node. The default precedes the first table.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// Grows by one with each table that is written.
     pub epoch: u64,
-    /// Hash of the content: tells apart what two authors wrote who did not see each other.
+    /// A hash of the content. Distinguishes tables from two authors that could not see each other.
     pub digest: u64,
 }
 
-/// Where a key is to be.
+/// The assignment of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Place {
     /// Index of the node's name.
     pub node: u32,
-    /// Index of the node that is to have it while the first one is not in the ring.
+    /// Index of the node that holds the key while the first one is not in the ring.
     pub backup: u32,
-    /// What it weighed when the table was written, see [`super::Weighed`].
+    /// The key's weight when the table was written. See [`super::Weighed`].
     pub weight: u64,
 }
 
-/// A table as its author wrote it. Immutable.
+/// An immutable placement table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Table {
     version: Version,
     author: String,
     nodes: Vec<Name>,
     places: BTreeMap<Name, HashMap<u64, Place>>,
-    /// As it came, so that it goes on with the same digest whatever a later version has put into it.
+    /// The original encoding. It is forwarded unchanged, so that fields added by later versions keep the
+    /// digest intact.
     encoded: Bytes,
 }
 
-/// Why bytes are no table.
+/// An error decoding a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TableError {
     #[error("they do not decode")]
@@ -69,7 +72,7 @@ impl Table {
         Self { version, author: author.to_owned(), nodes, places, encoded }
     }
 
-    /// Which table it is.
+    /// Returns the table's version.
     pub fn version(&self) -> Version {
         self.version
     }
@@ -99,12 +102,12 @@ impl Table {
         self.places.iter()
     }
 
-    /// Where a key is to be, if the table names it.
+    /// Returns a key's assignment, if the table lists it.
     pub fn place(&self, domain: &str, key: u64) -> Option<&Place> {
         self.places.get(domain)?.get(&key)
     }
 
-    /// Whether two tables say the same, whoever wrote them and when.
+    /// Returns whether two tables have the same assignments, ignoring author, version and weights.
     pub fn says_the_same(&self, other: &Self) -> bool {
         let named = |table: &Self| -> BTreeMap<(Name, u64), (Name, Name)> {
             let of = |index: u32| table.nodes[index as usize].clone();
@@ -119,12 +122,12 @@ impl Table {
         named(self) == named(other)
     }
 
-    /// Its bytes, without the version.
+    /// Returns the encoded table, without the version.
     pub fn encoded(&self) -> &Bytes {
         &self.encoded
     }
 
-    /// Reads a table of an epoch. Its digest is computed, not believed.
+    /// Decodes the table of an epoch. The digest is computed locally.
     pub fn decode(epoch: u64, encoded: Bytes) -> Result<Self, TableError> {
         let wire = wire::Table::decode(encoded.clone()).map_err(|_| TableError::Malformed)?;
         if wire.domains.iter().map(|domain| domain.keys.len()).sum::<usize>() > MAX_PLACES {
@@ -146,7 +149,7 @@ impl Table {
     }
 }
 
-/// Sorted by key, so that the same table has the same bytes.
+/// Converts to the wire format, sorted by key so that the encoding is deterministic.
 fn to_wire(author: &str, nodes: &[Name], places: &BTreeMap<Name, HashMap<u64, Place>>) -> wire::Table {
     let domains = places.iter().map(|(name, places)| {
         let mut sorted: Vec<_> = places.iter().collect();
@@ -181,7 +184,7 @@ mod wire {
         pub(super) domains: Vec<Domain>,
     }
 
-    /// One place for each key, field by field.
+    /// The assignments of one domain, as parallel arrays.
     #[derive(Clone, PartialEq, Eq, prost::Message)]
     pub(super) struct Domain {
         #[prost(string, tag = "1")]

@@ -1,4 +1,4 @@
-//! Clusters on paper: nodes come and go and hold what table and ring propose, and an author plans from their
+//! Tests on modelled clusters: nodes join, leave and hold the proposed keys, and an author plans from their
 //! reports.
 
 mod zones;
@@ -11,16 +11,16 @@ use super::*;
 use crate::Name;
 use crate::ring::Ring;
 
-/// Rounds of planning within which a cluster must have come to rest.
+/// The number of planning rounds within which a cluster must converge.
 const ROUNDS: usize = 4;
 
 struct Cluster {
     nodes: Vec<Name>,
-    /// The ring of the last nodes asked for: building one is most of the work.
+    /// The most recently built ring, cached because building it dominates the run time.
     ring: std::cell::RefCell<Ring>,
     /// Weight by key.
     keys: BTreeMap<u64, u64>,
-    /// One in so many pairs of node and key are strangers to each other; 0 for none.
+    /// One in this many (node, key) pairs is undiscovered. 0 means none.
     strangers: u64,
     table: Table,
     memory: Memory,
@@ -41,8 +41,8 @@ fn name(index: usize) -> Name {
     Name::from(format!("collector-{index}"))
 }
 
-/// The mix of the promise: nine in ten targets have 500 samples, nearly one in ten 5,000, one in a hundred
-/// 100,000.
+/// Returns the mix for which balance is guaranteed: 90% of targets have 500 samples, 9% have 5,000 and 1%
+/// have 100,000.
 fn mix(count: u64, seed: u64) -> BTreeMap<u64, u64> {
     let weight = |index: u64| match hash(&[seed, index, 1]) % 100 {
         0 => 100_000,
@@ -82,7 +82,7 @@ impl Cluster {
         Proposal::new(ring.clone(), &self.zones, &self.table)
     }
 
-    /// Who holds each key once everything has come to rest, as the ownership machines have it.
+    /// Returns the owner of each key once the ownership machines have converged.
     fn owners(&self) -> BTreeMap<u64, Name> {
         let proposal = self.proposal();
         let owner = |key: u64| {
@@ -114,7 +114,7 @@ impl Cluster {
             .collect()
     }
 
-    /// Lets the author plan until nothing moves any more. Returns how many rounds moved something.
+    /// Plans until no key moves. Returns the number of rounds that moved keys.
     fn rest(&mut self) -> usize {
         for round in 0..=ROUNDS {
             let plan =
@@ -136,8 +136,8 @@ impl Cluster {
         loads
     }
 
-    /// The largest load over what is promised for it: 0.15 × the mean more than that, or than the node's
-    /// largest key.
+    /// Returns the highest ratio of a node's load to its guaranteed limit. The limit is 0.15 × the mean above
+    /// the mean or the node's largest key, whichever is greater.
     fn worst(&self) -> f64 {
         let owners = self.owners();
         let loads = self.loads();
@@ -169,7 +169,7 @@ fn sorted(names: impl IntoIterator<Item = Name>) -> Vec<Name> {
     names.into_iter().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The clusters of the promise: nodes, targets.
+/// The cluster sizes that the guarantee covers: (nodes, targets).
 const CLUSTERS: [(usize, u64); 4] = [(10, 5_000), (50, 2_000), (150, 3_000), (150, 15_000)];
 
 #[test]
@@ -272,7 +272,7 @@ fn one_node_less_moves_little_and_keeps_the_promise() {
             cluster.nodes.retain(|node| *node != name(gone));
             cluster.rest();
             let moved = cluster.moved_since(&before, nodes);
-            // Where one key is more than a share, whoever takes it has to give away a share of its own.
+            // If one key exceeds a share, its new owner has to give up a share of its own.
             let mean = cluster.keys.values().sum::<u64>() / nodes as u64;
             let displaced = if mean < 100_000 { 1.0 } else { 0.0 };
             let bound = 1.5 * share.max(1.0) + displaced;
@@ -344,7 +344,7 @@ fn without_measures_or_company_nothing_is_planned() {
     assert!(planned(&cluster, &reports).is_none());
 }
 
-/// Who should hold each copy of each key.
+/// Returns the proposed owner of each replica of each key.
 fn copies(proposal: &Proposal, keys: &[u64], ranks: u32) -> Vec<Vec<Option<Name>>> {
     let owner = |key: u64, rank: u32| proposal.owner_name(&domain_of_rank(&domain(), rank), key).cloned();
     keys.iter().map(|key| (0..ranks).map(|rank| owner(*key, rank)).collect()).collect()
@@ -367,7 +367,8 @@ fn copies_of_a_key_are_on_different_nodes_and_in_different_zones() {
     }
     let mean = 3 * 2_000 / 9;
     assert!(loads.values().all(|load| (mean * 7 / 10..=mean * 13 / 10).contains(load)), "{loads:?}");
-    // With fewer zones than copies nodes differ at least, and with fewer nodes the last copies have nobody.
+    // With fewer zones than replicas, the nodes still differ. With fewer nodes, the last replicas have no
+    // owner.
     let crowded = Proposal::new(Ring::new(nodes[..2].to_vec()), &zones, &Table::default());
     assert!(
         copies(&crowded, &keys(), 3)

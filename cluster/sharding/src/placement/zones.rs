@@ -1,6 +1,6 @@
-//! Brings keys to nodes of their own zone, as far as loads stay even: a node that takes one gives keys back
-//! that are not of its zone. Each exchange brings more weight home and makes no load less even than is
-//! wanted, so it ends, and evening out has nothing to undo.
+//! Moves keys to nodes in their own zone as long as loads stay balanced. A node that receives a key returns
+//! keys that are not from its zone. Each exchange increases the weight held in its own zone and keeps loads
+//! within the balance goal, so the process terminates and balancing does not undo it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -10,7 +10,7 @@ use super::loads::Loads;
 use super::table::{HEAVY_PART, MAX_PLACES};
 use super::{Memory, Proposal};
 
-/// Nodes of its zone that are offered a key: those with most to give back.
+/// The number of nodes in a key's zone to try, starting with those that hold the least in-zone load.
 const OFFERS: usize = 4;
 
 pub(super) fn bring_home(loads: &mut Loads<'_>, proposal: &Proposal, memory: &Memory) {
@@ -40,7 +40,7 @@ struct Exchange<'a, 'b> {
     /// Each node's items that are not of its zone, by weight.
     guests: Vec<BTreeSet<(u64, usize)>>,
     guest_loads: Vec<u64>,
-    /// How many of each node's items may need a place in the table.
+    /// The number of each node's items that may need a table entry.
     places: Vec<usize>,
 }
 
@@ -60,7 +60,8 @@ impl<'a, 'b> Exchange<'a, 'b> {
         this
     }
 
-    /// A key that was never measured stays: it may be a giant.
+    /// Returns whether an item is outside its zone and may move. Unmeasured keys stay, because they may be
+    /// giants.
     fn is_guest(&self, item: usize) -> bool {
         let item = &self.loads.items[item];
         item.measured && (item.zone.is_none() || item.zone != self.proposal.zone(item.node))
@@ -82,8 +83,8 @@ impl<'a, 'b> Exchange<'a, 'b> {
         }
     }
 
-    /// What `to` gives back for an item, so that both nodes stay near a share, or between their present
-    /// loads.
+    /// Selects the items that `to` returns in exchange for an item, so that both loads stay near a share or
+    /// between their current values.
     fn in_return(&self, item: usize, to: usize) -> Option<Vec<usize>> {
         let loads = &*self.loads;
         let item = &loads.items[item];
@@ -105,7 +106,7 @@ impl<'a, 'b> Exchange<'a, 'b> {
             given += weight;
             below = (weight, guest).min((limit - given + 1, 0));
         }
-        // What the table has no room for would go back to where the ring has it.
+        // Keys that do not fit in the table would return to their ring positions.
         let room = MAX_PLACES / self.places.len();
         (self.places[to] < room && self.places[item.node] + back.len() <= room).then_some(back)
     }

@@ -1,29 +1,29 @@
-//! What is noted about one life of another node: what it heard of this node, and what this node heard of it.
+//! The report exchange with one incarnation of a peer: what each side has received from the other.
 
 use std::collections::BTreeSet;
 
 use super::state::{Name, QuorumReport};
 use super::timing::REPLY_PAUSE_MS;
 
-/// One life of a node.
+/// The state for one incarnation of a peer.
 #[derive(Debug)]
 pub(super) struct Contact {
     pub(super) generation: u64,
-    /// Its last number that is admitted to have been heard.
+    /// The peer's last report number that this node acknowledges.
     pub(super) heard: u64,
-    /// Its last number.
+    /// The peer's last report number.
     pub(super) number: u64,
-    /// When the last of this node's numbers that it has heard was sent: it was in touch at that moment or
-    /// later.
+    /// When this node sent the last number that the peer echoed. The peer was in contact at or after that
+    /// time.
     pub(super) echoed_ms: Option<u64>,
-    /// The version of its state that this node has; 0 if none.
+    /// The version of the peer's state that this node has, or 0 if none.
     pub(super) version: u64,
     lost: BTreeSet<(Name, u64)>,
-    /// It waits for a first answer.
+    /// Whether the peer is waiting for a first response.
     unanswered: bool,
     /// When the last report was sent to it.
     sent_ms: Option<u64>,
-    /// The version of this node's state that was sent to it last, and the one that it has.
+    /// The version of this node's state last sent to the peer. `known` is the version that the peer has.
     told: u64,
     known: u64,
 }
@@ -44,20 +44,20 @@ impl Contact {
         }
     }
 
-    /// Whether it is to get a report now: it is time for all, it was never sent one, it waits for an
-    /// answer, or it does not have the present version.
+    /// Returns whether a report is due: all peers are due, or this peer has never been sent one, is waiting
+    /// for a response or lacks the current version.
     pub(super) fn is_due(&self, all: bool, version: u64, now_ms: u64) -> bool {
         let Some(sent_ms) = self.sent_ms else { return true };
         let news = self.told != version;
         all || self.waits(now_ms) || (news && now_ms.saturating_sub(sent_ms) >= REPLY_PAUSE_MS)
     }
 
-    /// Whether it waits for a first answer, and got nothing just before.
+    /// Returns whether the peer is waiting for a first response and was not sent a report just now.
     pub(super) fn waits(&self, now_ms: u64) -> bool {
         self.unanswered && self.sent_ms.is_none_or(|sent_ms| now_ms.saturating_sub(sent_ms) >= REPLY_PAUSE_MS)
     }
 
-    /// A report goes out. Whether it must carry the state of this version.
+    /// Records an outgoing report. Returns whether it must include the state of this version.
     pub(super) fn sending(&mut self, version: u64, now_ms: u64) -> bool {
         self.unanswered = false;
         self.sent_ms = Some(now_ms);
@@ -65,7 +65,8 @@ impl Contact {
         self.known != version
     }
 
-    /// A report with a new number has come; `echoed_ms` is when the number that it echoes was sent.
+    /// Records a report with a new number. `echoed_ms` is when this node sent the number that the report
+    /// echoes.
     pub(super) fn take(&mut self, report: &QuorumReport, echoed_ms: Option<u64>, held_for_lost: bool) {
         self.unanswered = self.number == 0 || report.heard == 0;
         self.number = report.number;
@@ -79,12 +80,12 @@ impl Contact {
         }
     }
 
-    /// The processes that it held for lost in its last report.
+    /// Returns the processes that the peer's last report listed as lost.
     pub(super) fn lost(&self) -> impl Iterator<Item = &(Name, u64)> {
         self.lost.iter()
     }
 
-    /// Whether it held a process for lost at some moment of the last so many ms.
+    /// Returns whether the peer considered a process lost at some time in the last `bound_ms`.
     pub(super) fn holds_for_lost(&self, process: &(Name, u64), now_ms: u64, bound_ms: u64) -> bool {
         self.echoed_ms.is_some_and(|at| now_ms.saturating_sub(at) <= bound_ms) && self.lost.contains(process)
     }

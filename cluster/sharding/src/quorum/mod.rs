@@ -1,7 +1,9 @@
-//! Who may work while the cluster is split, under the policy `majority`: a machine without IO. Standings of
-//! other nodes and time go in; whether this node may work, and which losses are agreed, come out. The parts:
-//! `contact` keeps who heard this node when, `voters` who counts and how that changes, `state` the words
-//! of both. Why all this holds is in ADR 10. Who is lost in this node's own sight is `membership`'s to say.
+//! A sans-IO state machine that decides which nodes may work during a partition under the `majority` policy.
+//!
+//! It consumes time and the reports of other nodes, and determines whether this node may work and which
+//! losses are agreed. `contact` tracks when each peer last heard from this node, `voters` manages the
+//! electorate, and `state` defines the exchanged types. ADR 10 has the safety argument. `membership` decides
+//! which peers this node itself considers lost.
 
 mod contact;
 mod mutant;
@@ -21,19 +23,19 @@ use timing::{FRESH_MS, KEEP_MS, LEASE_MS, REPORT_MS};
 pub use voters::Census;
 use voters::Electorate;
 
-/// How many of this node's numbers it remembers the times of: with some answers in between minutes of them.
+/// The number of report numbers whose send times are kept. This covers several minutes, including responses.
 const REMEMBERED: usize = 1024;
 
-/// Whom this node would send a report.
+/// A recipient of reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
-    /// Its name.
+    /// The node's name.
     pub name: Name,
-    /// Which process of that name.
+    /// The generation that identifies the node's process.
     pub generation: u64,
 }
 
-/// One node's part in the majority.
+/// One node's quorum state.
 #[derive(Debug)]
 pub struct Quorum {
     generation: u64,
@@ -42,7 +44,7 @@ pub struct Quorum {
     contacts: BTreeMap<Name, Contact>,
     /// Losses that a majority has agreed on.
     agreed: BTreeSet<(Name, u64)>,
-    /// Times of this node's numbers, oldest first.
+    /// The send times of this node's report numbers, oldest first.
     sent: VecDeque<(u64, u64)>,
     number: u64,
     next_report_ms: u64,
@@ -51,7 +53,7 @@ pub struct Quorum {
 }
 
 impl Quorum {
-    /// A node that knows of no electorate.
+    /// Creates the state of a node that knows no electorate.
     pub fn new(me: Name, generation: u64, now_ms: u64) -> Self {
         Self {
             generation,
@@ -72,15 +74,14 @@ impl Quorum {
         self.electorate.state()
     }
 
-    /// Whether the others can do without this node's vote: it is no voter, and a majority of those who are
-    /// know it.
+    /// Returns whether this node may leave: it is not a voter, and a majority of the voters know that.
     pub fn may_go(&self) -> bool {
         self.electorate.is_released()
     }
 
-    /// The nodes that are to get a report now, with it: all if it is time or if there is news, else those
-    /// that wait for an answer. `peers` are all processes that this node knows and that have not left, `lost`
-    /// those of them that it holds for lost.
+    /// Returns the reports that are due, with their recipients: all peers if the interval has elapsed or the
+    /// losses have changed, otherwise those waiting for an update. `peers` are all known processes that have
+    /// not left, and `lost` are those that this node considers lost.
     pub fn report(&mut self, now_ms: u64, peers: &[Peer], lost: &[(Name, u64)]) -> Vec<(Name, QuorumReport)> {
         let lost: Vec<_> = lost.iter().cloned().chain(self.unknown(now_ms, peers)).collect();
         let news = self.told_lost != lost;
@@ -105,7 +106,7 @@ impl Quorum {
         due.into_iter().filter_map(|name| self.report_for(name, now_ms)).collect()
     }
 
-    /// The report that a node waits for which this node has just heard for the first time.
+    /// Returns the response for a peer that this node has just heard from for the first time.
     pub fn answer(&mut self, now_ms: u64, name: &Name) -> Option<QuorumReport> {
         self.contacts.get(name).filter(|contact| contact.waits(now_ms))?;
         self.count_up(now_ms);
@@ -132,8 +133,9 @@ impl Quorum {
         }
     }
 
-    /// What others hold for lost and this node does not know, because it came later or has heard a goodbye:
-    /// it has not heard it either. A voter that has just started can't tell what its former life heard.
+    /// Returns the processes that peers report as lost and that this node does not know, because it joined
+    /// later or saw them leave. This node has not heard from them either. A voter that has just restarted
+    /// reports none, because it does not know what its previous incarnation heard.
     fn unknown(&self, now_ms: u64, peers: &[Peer]) -> BTreeSet<(Name, u64)> {
         if self.electorate.had_former_life() && now_ms.saturating_sub(self.born_ms) < SILENCE_MS {
             return BTreeSet::new();
@@ -161,7 +163,7 @@ impl Quorum {
         Some((name, report))
     }
 
-    /// The contact of this life of a node; `None` if a later one is known.
+    /// Returns the contact for this incarnation of a node, or `None` if a later one is known.
     fn contact(&mut self, name: &Name, generation: u64) -> Option<&mut Contact> {
         let contact = self.contacts.entry(name.clone()).or_insert_with(|| Contact::new(generation));
         if contact.generation < generation {
@@ -171,8 +173,7 @@ impl Quorum {
         (contact.generation == generation).then_some(contact)
     }
 
-    /// A node's report has come. While this node holds its sender for lost it does not say that it heard
-    /// it.
+    /// Handles a peer's report. The report is not acknowledged while this node considers the sender lost.
     pub fn receive(&mut self, now_ms: u64, from: &Peer, report: QuorumReport, held_for_lost: bool) {
         if report.to != self.generation {
             return;
@@ -196,12 +197,12 @@ impl Quorum {
         }
     }
 
-    /// What a message to `name` carries as proof of its age: the last number heard from there.
+    /// Returns the last number received from `name`. Messages to that peer carry it as proof of their age.
     pub fn heard(&self, name: &str) -> u64 {
         self.contacts.get(name).map_or(0, |contact| contact.heard)
     }
 
-    /// Whether a message that carries one of this node's numbers was sent lately enough to count.
+    /// Returns whether a message that echoes this report number is recent enough to accept.
     pub fn is_fresh(&self, now_ms: u64, number: u64) -> bool {
         self.sent_ms(number).is_some_and(|at| now_ms.saturating_sub(at) <= FRESH_MS)
     }
@@ -211,7 +212,7 @@ impl Quorum {
         self.sent.get(usize::try_from(number.checked_sub(first)?).ok()?).map(|(_, at)| *at)
     }
 
-    /// Until when this node may begin slots; 0 if it may not.
+    /// Returns the time until which this node may start slots, or 0 if it may not.
     pub fn lease_ms(&self, now_ms: u64) -> u64 {
         if self.mutant == Some(Mutant::NoLease) {
             return u64::MAX;
@@ -223,14 +224,14 @@ impl Quorum {
         bounds.min().unwrap_or(0)
     }
 
-    /// Whether this node may work. One that does not `work` begins only with half a lease left: echoes that
-    /// waited at a cut must not make it begin what it would have to drop at once.
+    /// Returns whether this node may work. A node that is not working resumes only with half a lease left, so
+    /// that echoes delayed by a partition do not start work that must stop again immediately.
     pub fn may_work(&self, now_ms: u64, works: bool) -> bool {
         let needed_ms = if works { 0 } else { LEASE_MS / 2 };
         self.lease_ms(now_ms) > now_ms.saturating_add(needed_ms)
     }
 
-    /// The latest moment at which a majority of a set had heard this node.
+    /// Returns the latest time at which a majority of a set had heard from this node.
     fn heard_by_majority(&self, set: &Nodes, now_ms: u64) -> Option<u64> {
         let mut times: Vec<u64> = set.keys().filter_map(|name| self.heard_by(name, now_ms)).collect();
         times.sort_unstable_by(|one, other| other.cmp(one));
@@ -254,7 +255,7 @@ impl Quorum {
         }
     }
 
-    /// Which of the nodes that this node holds for lost a majority holds for lost too.
+    /// Returns the subset of `lost` that a majority also considers lost.
     pub fn agreed(&mut self, now_ms: u64, lost: &[(Name, u64)]) -> BTreeSet<(Name, u64)> {
         if self.mutant == Some(Mutant::LossOfOneSuffices) {
             return lost.iter().cloned().collect();
@@ -285,12 +286,12 @@ impl Quorum {
             })
     }
 
-    /// Founds an electorate of those who are there. To be called only by the one node that is to.
+    /// Founds an electorate from the given nodes. Only the designated founder may call this.
     pub fn found(&mut self, wall_ms: u64, nodes: Nodes) {
         self.electorate.found(wall_ms, nodes);
     }
 
-    /// Works on the electorate: takes what is accepted into force, proposes changes.
+    /// Maintains the electorate: commits accepted changes and proposes new ones.
     pub fn govern(&mut self, now_ms: u64, census: &Census) {
         let present = |name: &Name| {
             self.contacts
@@ -309,7 +310,7 @@ impl Quorum {
 
 #[cfg(test)]
 impl Quorum {
-    /// The same node with a deliberate fault.
+    /// Sets an injected fault.
     pub(crate) fn with_mutant(mut self, mutant: Option<Mutant>) -> Self {
         self.mutant = mutant;
         self

@@ -1,15 +1,14 @@
-//! Deliberate faults for the simulation, which must notice each of them. Outside tests they can't be switched
-//! on.
+//! Injected faults that the simulation must detect. They can only be enabled in tests.
 
-/// A rule of the majority that is broken on purpose.
+/// A deliberately broken quorum rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mutant {
-    /// A node goes on scraping when no majority hears it.
+    /// A node continues scraping without a quorum.
     NoLease,
-    /// A node frees the keys of whom it holds for lost without asking others.
+    /// A node frees the keys of a peer that it considers lost without the agreement of other nodes.
     LossOfOneSuffices,
     /// Crashes shrink the electorate.
     CrashShrinks,
-    /// A change of the electorate takes effect at a node without anybody else's word.
+    /// A node applies a change of the electorate without the agreement of other nodes.
     ChangesAskNobody,
 }

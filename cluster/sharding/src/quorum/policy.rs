@@ -1,14 +1,14 @@
-//! What a cluster does while it is split: the choice.
+//! The policy that determines how a cluster behaves during a network partition.
 
 use std::{fmt, str::FromStr};
 
-/// What the sides of a split cluster do.
+/// How the sides of a partitioned cluster behave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum PartitionPolicy {
-    /// Each side works: every key has an owner on each side.
+    /// Both sides keep working, so every key has an owner on each side.
     #[default]
     Both,
-    /// Only the side with a majority of the electorate works: no key ever has two owners.
+    /// Only the side with a majority of the electorate works, so no key ever has two owners.
     Majority,
 }
 
@@ -24,12 +24,12 @@ impl PartitionPolicy {
         }
     }
 
-    /// What peers tell: a release without policies says nothing, which is 0.
+    /// Returns the wire value. Releases without policies omit the field, which decodes as 0.
     pub fn number(self) -> u32 {
         self as u32
     }
 
-    /// The policy that a peer has told; an unknown one counts as [`Self::Both`].
+    /// Converts a wire value. Unknown values map to [`Self::Both`].
     pub fn from_number(number: u32) -> Self {
         if number == Self::Majority.number() { Self::Majority } else { Self::Both }
     }

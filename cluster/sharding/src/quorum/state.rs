@@ -1,15 +1,15 @@
-//! What nodes tell each other: their report, and in it what they know of the electorate. The bytes are
-//! `transport::wire`.
+//! The quorum reports that nodes exchange, including their state of the electorate. `transport::wire` encodes
+//! them.
 
 use std::collections::BTreeMap;
 
 pub use crate::Name;
 
-/// Voters, each with the generation under which it was taken in: a later process of the name has lost its
-/// memory.
+/// Voters, each with the generation under which it was admitted. A later generation has lost its voting
+/// state.
 pub type Nodes = BTreeMap<Name, u64>;
 
-/// A founding. Of two the smaller counts: it is older.
+/// Identifies the founding of an electorate. Of two lineages the smaller, older one wins.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Lineage {
     /// Milliseconds since the epoch by the founder's clock.
@@ -18,50 +18,49 @@ pub struct Lineage {
     pub by: Name,
 }
 
-/// A try to decide on the next electorate.
+/// An attempt to decide the next electorate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ballot {
-    /// Grows with each try.
+    /// Increases with each attempt.
     pub round: u64,
-    /// Who tries.
+    /// The proposer.
     pub by: Name,
 }
 
-/// An electorate as a node knows it, and what that node has promised and accepted about the next one.
+/// A node's view of the electorate, and its promise and accepted value for the next one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct State {
-    /// The founding that it goes back to.
+    /// The founding from which the electorate descends.
     pub lineage: Lineage,
     /// Grows with each change of the voters.
     pub epoch: u64,
     /// The voters.
     pub nodes: Nodes,
-    /// The electorate before, while losses still need its majority too; empty later.
+    /// The previous electorate, while losses also need its majority. Empty afterwards.
     pub previous: Nodes,
-    /// Whether the node can't know what its former life promised. It does not count then.
+    /// Whether the node has lost the promises of its previous incarnation. If so, its vote does not count.
     pub amnesic: bool,
-    /// The highest ballot that it takes part in.
+    /// The highest ballot that the node has promised.
     pub promised: Option<Ballot>,
-    /// The next electorate that it has accepted, and in which ballot.
+    /// The next electorate that the node has accepted, with its ballot.
     pub accepted: Option<(Ballot, Nodes)>,
 }
 
-/// What one node tells another, twice a second.
+/// The report that a node sends to each peer twice per second.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QuorumReport {
-    /// Generation of the receiver: to another life it says nothing.
+    /// The receiver's generation. Other generations ignore the report.
     pub to: u64,
     /// Grows with each report of the sender.
     pub number: u64,
-    /// The receiver's last number that the sender has heard; 0 if none.
+    /// The last report number that the sender received from the receiver, or 0 if none.
     pub heard: u64,
     /// Grows with each change of `state`.
     pub version: u64,
-    /// What the sender knows of the electorate; absent if it knows nothing, or if the receiver has this
-    /// version.
+    /// The sender's state of the electorate. Omitted if it has none or the receiver already has this version.
     pub state: Option<State>,
     /// The version of the receiver's state that the sender has; 0 if none.
     pub known: u64,
-    /// Processes that the sender holds for lost.
+    /// The processes that the sender considers lost.
     pub lost: Vec<(Name, u64)>,
 }

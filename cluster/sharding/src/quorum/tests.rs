@@ -1,11 +1,11 @@
-//! Clusters of quorums that talk without delay, with links that can be cut one by one.
+//! Tests on clusters with instant message delivery and links that can be cut individually.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::timing::{HOLD_MS, LEASE_MS};
 use super::{Census, Name, Nodes, Peer, Quorum, QuorumReport, SILENCE_MS};
 
-/// Milliseconds between two looks of a node.
+/// The tick interval in milliseconds.
 const STEP_MS: u64 = 100;
 
 struct Node {
@@ -19,9 +19,9 @@ struct Node {
 struct Cluster {
     now_ms: u64,
     nodes: BTreeMap<Name, Node>,
-    /// One-way links that carry nothing.
+    /// One-way links that drop all messages.
     cut: BTreeSet<(Name, Name)>,
-    /// What crashed processes are known to be.
+    /// Crashed voters that have been given up.
     forgotten: BTreeSet<Name>,
 }
 
@@ -110,7 +110,7 @@ impl Cluster {
         others.map(|(name, node)| Peer { name: name.clone(), generation: node.generation }).collect()
     }
 
-    /// Whom a node has not heard for so long, crashed ones included.
+    /// Returns the peers that a node has not heard from for `SILENCE_MS`, including crashed ones.
     fn lost(&self, who: &Name) -> Vec<(Name, u64)> {
         let node = &self.nodes[who];
         let silent = node.heard_ms.iter().filter(|(_, at)| self.now_ms - **at >= SILENCE_MS);
@@ -135,7 +135,7 @@ impl Cluster {
         }
     }
 
-    /// Who may work.
+    /// Returns the nodes that may work.
     fn working(&self) -> Vec<&str> {
         self.nodes
             .iter()
@@ -311,7 +311,7 @@ fn who_was_away_during_a_change_learns_of_it_before_it_counts() {
             .into_iter()
             .collect::<Vec<_>>()
     );
-    // Now a meets one of the old majority: two of three by what it knows, two of six by what the other knows.
+    // Now `a` meets a node of the old majority: two of three in its own view, two of six in the other's.
     cluster.cut.clear();
     cluster.cut(&[&["a", "b"], &["c", "d", "e", "f"]]);
     cluster.pass(10_000);
@@ -388,7 +388,7 @@ fn of_two_foundings_the_older_counts() {
 fn an_open_decision_of_a_proposer_that_died_is_taken_up() {
     let mut cluster = Cluster::of(&["a", "b", "c", "d", "e"]);
     cluster.start("f");
-    // Until a has proposed, and others have accepted, what it does not live to see.
+    // Run until others have accepted the proposal of `a`, then crash `a` before it is decided.
     while cluster.nodes["b"].quorum.state().unwrap().accepted.is_none() && cluster.voters("b").len() == 5 {
         cluster.pass(STEP_MS);
     }

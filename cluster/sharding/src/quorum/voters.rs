@@ -1,32 +1,34 @@
-//! Who counts, and how that changes: each electorate decides on the next one by Paxos, in a form that only
-//! tells states. A voter tells the highest ballot that it has promised to heed and what it has accepted;
-//! whoever sees a majority with one accepted ballot knows the next electorate. Losing a message costs time
-//! only, since states are told until they are heard.
+//! The electorate and its reconfiguration. Each electorate decides the next one with a state-based form of
+//! Paxos.
+//!
+//! A voter publishes the highest ballot that it has promised and the value that it has accepted. Any node
+//! that sees a majority accept the same ballot knows the next electorate. A lost message only causes a delay,
+//! because states are resent until they are acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::state::{Ballot, Lineage, Name, Nodes, State};
 use super::timing::HOLD_MS;
 
-/// For how long the cluster must look the same before a change is proposed, in ms: nodes that come or go
-/// together are one change.
+/// How long membership must be stable before a change is proposed, in ms. Nodes that join or leave together
+/// cause a single change.
 const SETTLE_MS: u64 = 1_500;
 
-/// Pause between two tries to decide, in ms.
+/// The delay between two ballots, in ms.
 const RETRY_MS: u64 = 2_000;
 
 /// The cluster as a node sees it, for the next electorate.
 #[derive(Debug, Clone, Default)]
 pub struct Census {
-    /// Live nodes that take part and mean to stay, this node included.
+    /// Live participants that are not leaving, including this node.
     pub present: Nodes,
-    /// Nodes that leave or have left in a planned way.
+    /// Nodes that are leaving or have left gracefully.
     pub leaving: BTreeSet<Name>,
-    /// Voters that have been gone for so long that they are given up.
+    /// Voters that have been absent for long enough to be removed.
     pub forgotten: BTreeSet<Name>,
 }
 
-/// What one node knows of the electorate, its own part included.
+/// One node's state of the electorate, including its own votes.
 #[derive(Debug)]
 pub(super) struct Electorate {
     me: Name,
@@ -37,15 +39,15 @@ pub(super) struct Electorate {
     version: u64,
     heard: BTreeMap<Name, State>,
     proposal: Option<Proposal>,
-    /// The wanted electorate, and since when it is that one.
+    /// The desired electorate, and since when it has been unchanged.
     wish: Option<(Nodes, u64)>,
-    /// Since when a decision is open that somebody has begun.
+    /// Since when a ballot of any proposer has been undecided.
     open_since: Option<u64>,
-    /// Something was heard or has ended that others' states must be looked at again for.
+    /// Whether the peers' states must be re-evaluated, because one arrived or the hold period ended.
     stirred: bool,
 }
 
-/// This node's own try.
+/// This node's own ballot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Proposal {
     ballot: Ballot,
@@ -80,14 +82,12 @@ impl Electorate {
         *self.me == *name
     }
 
-    /// What a node last said of the electorate counts no more: it has something newer that has not come yet,
-    /// or is another process.
+    /// Discards a node's last state, because a newer version has not arrived yet or the node has restarted.
     pub(super) fn forget(&mut self, name: &str) {
         self.heard.remove(name);
     }
 
-    /// Whether a node's word counts: it knows this electorate's line and does not lack the memory of a former
-    /// life.
+    /// Returns whether a node's vote counts: it has the same lineage and has not lost its voting state.
     pub(super) fn counts(&self, name: &str) -> bool {
         let Some(mine) = &self.state else { return false };
         match self.is_me(name) {
@@ -98,8 +98,8 @@ impl Electorate {
         }
     }
 
-    /// The sets whose majorities this node's lease needs: the electorate, and whatever somebody has accepted
-    /// as the next one, which may be in force elsewhere already.
+    /// Returns the sets whose majorities this node's lease needs: the electorate, and every accepted
+    /// successor, which may already be in force elsewhere.
     pub(super) fn in_force(&self) -> Vec<&Nodes> {
         let Some(mine) = &self.state else { return Vec::new() };
         let mut sets = vec![&mine.nodes];
@@ -112,8 +112,8 @@ impl Electorate {
         sets
     }
 
-    /// The sets whose majorities an agreed loss needs: for a while also the electorate before, which others
-    /// may still know only.
+    /// Returns the sets whose majorities an agreed loss needs. For a while this includes the previous
+    /// electorate, which other nodes may still use.
     pub(super) fn for_losses(&self, now_ms: u64) -> Vec<&Nodes> {
         let mut sets = self.in_force();
         let previous = self.state.as_ref().map(|mine| &mine.previous);
@@ -121,7 +121,7 @@ impl Electorate {
         sets
     }
 
-    /// States of this electorate, this node's own among them.
+    /// Returns the states of the current epoch, including this node's.
     fn present_epoch(&self) -> impl Iterator<Item = (&Name, &State)> {
         let mine = self.state.iter().map(|state| (&self.me, state));
         let same = |state: &State| {
@@ -140,13 +140,13 @@ impl Electorate {
             .map(|(_, state)| state)
     }
 
-    /// Whether the electorate was joined by an earlier process of this node's name.
+    /// Returns whether an earlier process with this node's name was admitted to the electorate.
     pub(super) fn had_former_life(&self) -> bool {
         let taken_in = self.state.as_ref().and_then(|mine| mine.nodes.get(&self.me));
         taken_in.is_some_and(|generation| *generation != self.generation)
     }
 
-    /// Whether this node is no voter, and a majority of those who are know that.
+    /// Returns whether this node is not a voter and a majority of the voters know that.
     pub(super) fn is_released(&self) -> bool {
         let Some(mine) = &self.state else { return true };
         let knowing = self.voters().count();
@@ -173,7 +173,7 @@ impl Electorate {
         self.version += 1;
     }
 
-    /// A node has told its state.
+    /// Handles a peer's state.
     pub(super) fn receive(&mut self, now_ms: u64, from: &Name, theirs: State) {
         self.consider(now_ms, &theirs);
         self.heard.insert(from.clone(), theirs);
@@ -197,7 +197,7 @@ impl Electorate {
         }
     }
 
-    /// Takes a later electorate into force.
+    /// Switches to a later electorate.
     fn adopt(&mut self, now_ms: u64, theirs: &State) {
         let old = self.state.take().filter(|old| old.lineage == theirs.lineage);
         let was_voter = old.as_ref().is_some_and(|old| !old.amnesic && old.nodes.contains_key(&self.me));
@@ -213,8 +213,8 @@ impl Electorate {
         self.version += 1;
     }
 
-    /// Heeds what another has promised and accepted in the same electorate. Nothing is accepted before the
-    /// last change is over.
+    /// Adopts a peer's promise and accepted value in the same epoch. Nothing is accepted until the previous
+    /// change has completed.
     fn follow(&mut self, theirs: &State) {
         let Some(mine) = &mut self.state else { return };
         let before = (mine.promised.clone(), mine.accepted.clone());
@@ -232,7 +232,7 @@ impl Electorate {
         }
     }
 
-    /// Does what is due. `in_touch` are the nodes that hear this node and that it hears.
+    /// Performs the due work. `in_touch` are the nodes with which contact works in both directions.
     pub(super) fn govern(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
         self.end_hold(now_ms);
         if std::mem::take(&mut self.stirred) {
@@ -255,8 +255,8 @@ impl Electorate {
         }
     }
 
-    /// A voter without memory counts again once it has heard enough others that one of them knows whatever
-    /// its former life took part in, or once all are there, so that there is no other side.
+    /// Restores the vote of a voter that lost its state. This requires enough other voters that one of them
+    /// knows every ballot of its previous incarnation, or all voters, so that no other side exists.
     fn remember(&mut self, in_touch: &BTreeSet<Name>) {
         let Some(mine) = self.state.as_ref().filter(|mine| mine.amnesic) else { return };
         let enough = mine.nodes.len() - mine.nodes.len() / 2;
@@ -274,7 +274,7 @@ impl Electorate {
         }
     }
 
-    /// Takes the next electorate into force once a majority has accepted it in one ballot.
+    /// Switches to the next electorate once a majority has accepted it in the same ballot.
     fn take_decided(&mut self, now_ms: u64) {
         let accepted: Vec<(Ballot, Nodes)> =
             self.voters().filter_map(|state| state.accepted.clone()).collect();
@@ -296,8 +296,7 @@ impl Electorate {
         self.conclude_ballot(in_touch);
     }
 
-    /// The electorate that would fit the cluster: without those who leave, with those who have come and are
-    /// in touch.
+    /// Computes the desired electorate: without leaving nodes, and with new nodes that are in contact.
     fn note_wish(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
         let Some(mine) = &self.state else { return };
         let stays = |name: &Name| !census.leaving.contains(name) && !census.forgotten.contains(name);
@@ -317,7 +316,8 @@ impl Electorate {
         }
     }
 
-    /// The wish, if it is a change that has lasted and that can work.
+    /// Returns the desired electorate if it differs from the current one, is stable and has a reachable
+    /// majority.
     fn wanted(&self, now_ms: u64, in_touch: &BTreeSet<Name>) -> Option<&Nodes> {
         let (wish, since) = self.wish.as_ref()?;
         let is_change = self.state.as_ref().is_some_and(|mine| mine.nodes != *wish);
@@ -353,8 +353,8 @@ impl Electorate {
         }
     }
 
-    /// With a majority of promises the value follows: what was accepted in the highest ballot before, or else
-    /// the wish.
+    /// Once a majority has promised, proposes the value accepted in the highest earlier ballot, or else the
+    /// desired electorate.
     fn conclude_ballot(&mut self, in_touch: &BTreeSet<Name>) {
         let Some(Proposal { ballot, since_ms }) = self.proposal.clone() else { return };
         let promised = |state: &State| state.promised.as_ref() == Some(&ballot);
@@ -376,7 +376,7 @@ impl Electorate {
         }
     }
 
-    /// Takes the wish into force without asking anybody: a deliberate fault.
+    /// Switches to the desired electorate without a vote. This is an injected fault.
     pub(super) fn impose(&mut self, now_ms: u64, census: &Census, in_touch: &BTreeSet<Name>) {
         self.note_wish(now_ms, census, in_touch);
         let wanted = self.wanted(now_ms, in_touch).cloned();

@@ -1,5 +1,4 @@
-//! The simulated world: time, the queue of events, and what each event does. Whether the outcome is right is
-//! the judge's to say.
+//! The simulated cluster: time, the event queue and the event handlers. `judge` verifies the outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use crate::quorum;
 /// Milliseconds since the epoch at which every run begins.
 pub(super) const START_MS: u64 = 1_700_000_000_000;
 
-/// Something that happens at a time.
+/// A scheduled event.
 #[derive(Debug)]
 pub(super) enum Event {
     Op(Op),
@@ -32,7 +31,7 @@ pub(super) enum Event {
         frame: Mail,
     },
     Wake(usize),
-    /// For one life of a node.
+    /// An event for one incarnation of a node.
     Node {
         node: usize,
         incarnation: u64,
@@ -40,13 +39,13 @@ pub(super) enum Event {
     },
 }
 
-/// Something that happens to a node.
+/// An event on a node.
 #[derive(Debug)]
 pub(super) enum NodeEvent {
     Tick,
-    /// News about a node arrive.
+    /// Gossip about a node arrives.
     Learn(usize),
-    /// A life may have been silent for too long.
+    /// An incarnation may have been silent for too long.
     Suspect(usize, Silence),
     /// An exchange with a peer completes the view.
     Sync(u64),
@@ -61,7 +60,7 @@ pub(super) enum NodeEvent {
         key: u64,
         generation: u64,
     },
-    /// The driver's answer to a stop is ready.
+    /// The driver's response to a stop is ready.
     Stopped {
         domain: Name,
         key: u64,
@@ -70,10 +69,10 @@ pub(super) enum NodeEvent {
     Exit,
 }
 
-/// A life's silence: incarnation, and when it began.
+/// An incarnation and the time at which it became silent.
 pub(super) type Silence = (u64, u64);
 
-/// The world.
+/// The simulated cluster.
 #[derive(Debug)]
 pub(super) struct Cluster {
     pub(super) script: Script,
@@ -89,13 +88,13 @@ pub(super) struct Cluster {
     pub(super) table: Arc<Table>,
     queue: BTreeMap<(u64, u64), Event>,
     numbered: u64,
-    /// Since when nodes are silent.
+    /// When each silent node became silent.
     pub(super) silent_since: BTreeMap<usize, u64>,
-    /// What waits for stalled nodes.
+    /// Events queued for stalled nodes.
     backlog: BTreeMap<usize, Vec<Event>>,
-    /// Pairs that have a connection although gossip may not have told the one about the other.
+    /// Pairs of nodes that are connected, even if gossip has not introduced them yet.
     pub(super) contacts: BTreeSet<(usize, usize)>,
-    /// What waits at a cut for its end: when it was sent, and what it is.
+    /// Messages held until a partition heals, with the time at which each was held.
     pub(super) held_up: Vec<(u64, Event)>,
 }
 
@@ -143,7 +142,7 @@ impl Cluster {
         self.queue.insert((at.max(self.now), self.numbered), event);
     }
 
-    /// Plans something for the present life of a node, so many ms from now.
+    /// Schedules an event for a node's current incarnation, `delay` ms from now.
     pub(super) fn after(&mut self, delay: u64, node: usize, what: NodeEvent) {
         if let Some(incarnation) = self.nodes.get(&node).map(|node| node.incarnation) {
             self.at(self.now + delay, Event::Node { node, incarnation, what });
@@ -218,7 +217,7 @@ impl Cluster {
         }
     }
 
-    /// Gives a node's machine an input and carries out what it asks for.
+    /// Passes an input to a node's machine and executes the resulting actions.
     pub(super) fn input(
         &mut self,
         node: usize,
@@ -249,7 +248,7 @@ impl Cluster {
         self.post(from, to, frame);
     }
 
-    /// Everybody learns about a node's present state sooner or later.
+    /// Propagates a node's current state to all other nodes with random delays.
     pub(super) fn spread(&mut self, about: usize) {
         for node in self.others(about) {
             let delay = if self.rng.random_bool(0.5) {
@@ -261,7 +260,7 @@ impl Cluster {
         }
     }
 
-    /// Everybody notices a node's silence, if it lasts.
+    /// Marks a node as silent. All other nodes detect this if the silence lasts.
     pub(super) fn fall_silent(&mut self, about: usize) {
         let Some(incarnation) = self.truth.get(&about).map(|fact| fact.incarnation) else { return };
         self.silent_since.insert(about, self.now);
@@ -308,7 +307,7 @@ impl Cluster {
         }
     }
 
-    /// Completes a node's view with that of a peer, if there is one that has a complete one.
+    /// Completes a node's view from a peer that has a complete view, if there is one.
     fn sync(&mut self, node: usize, round: u64) {
         let peers: Vec<usize> =
             self.others(node).into_iter().filter(|other| self.reaches(node, *other)).collect();
@@ -316,8 +315,7 @@ impl Cluster {
         if self.nodes[&node].sync_round != round {
             return;
         }
-        // Whoever starts while others run waits for one that knows the cluster; of several that do not the
-        // first begins.
+        // A starting node waits for a synchronised peer. If there is none, the first node begins.
         let waits = self.others(node).iter().any(|other| self.nodes[other].stalled || *other < node);
         if synced.is_empty() && waits && (self.network.cut.is_none() || !peers.is_empty()) {
             return self.after(200, node, NodeEvent::Sync(round));
@@ -338,7 +336,7 @@ impl Cluster {
         self.take_part(node);
     }
 
-    /// What a node's seed did not know either reaches it later.
+    /// Delivers later the facts that the node's seed did not know either.
     fn catch_up(&mut self, node: usize) {
         for about in self.truth.keys().copied().collect::<Vec<_>>() {
             let delay = self.rng.random_range(0..SPREAD_MS);
@@ -347,7 +345,7 @@ impl Cluster {
                 let since = *self.silent_since.entry(about).or_insert(self.now);
                 let delay = self.rng.random_range(DETECT_MS);
                 let silence = (self.truth[&about].incarnation, since);
-                // It takes a newcomer as long as everybody else to find out who is dead.
+                // A new node needs the full detection time to find dead nodes.
                 self.log.fault(self.now, self.now + DETECT_MS.end() + SETTLE_MS);
                 self.after(delay, node, NodeEvent::Suspect(about, silence));
             }
@@ -370,7 +368,7 @@ impl Cluster {
         let Some(running) = self.nodes.get_mut(&node) else { return };
         let specs = running.specs(domain);
         let name = domain_of(domain);
-        // What is not known any more is not scraped any more, whatever the machine has to say about it.
+        // Loops of keys that are no longer discovered stop regardless of the machine's actions.
         let left = running
             .loops
             .iter_mut()
@@ -379,7 +377,7 @@ impl Cluster {
         self.input(node, |machine, now| machine.set_keys(now, &domain_of(domain), &specs));
     }
 
-    /// A viewer that has all it needs becomes a participant; in some runs it does not wait for its targets.
+    /// Promotes a ready viewer to participant. In some runs it does not wait for its targets.
     fn take_part(&mut self, node: usize) {
         let eager = self.script.class == Class::Sets && self.script.seed % 2 == 1;
         let running = &self.nodes[&node];

@@ -1,27 +1,27 @@
-//! What a node believes about the others. News spread within three seconds to whoever can be reached; silence
-//! is noticed after four to six.
+//! A node's view of the other nodes. Updates reach all reachable nodes within three seconds, and silence is
+//! detected after four to six.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::node::name_of;
 use crate::ownership::{Node, NodeState};
 
-/// Longest time that news take.
+/// The maximum propagation delay.
 pub(super) const SPREAD_MS: u64 = 3_000;
 /// Times within which a silent node is declared dead.
 pub(super) const DETECT_MS: std::ops::RangeInclusive<u64> = 4_000..=6_000;
 
-/// After a death was noticed, its keys are claimed within so many ms.
+/// The time within which a dead node's keys are claimed after detection, in ms.
 pub(super) const SETTLE_MS: u64 = 2_000;
 
-/// What is said about a node. Later facts are greater.
+/// A gossiped fact about a node. Later facts compare greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fact {
     pub(super) incarnation: u64,
     pub(super) stage: Stage,
 }
 
-/// A node's stage of life.
+/// A node's lifecycle stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Viewer,
@@ -34,12 +34,12 @@ pub(super) enum Stage {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Beliefs {
     pub(super) facts: BTreeMap<usize, Fact>,
-    /// Lives that are believed dead: (node, incarnation).
+    /// The (node, incarnation) pairs that are considered dead.
     pub(super) dead: BTreeSet<(usize, u64)>,
 }
 
 impl Beliefs {
-    /// Takes a fact. Returns whether it was news.
+    /// Records a fact. Returns whether it was new.
     pub(super) fn learn(&mut self, about: usize, fact: Fact) -> bool {
         let known = self.facts.get(&about).copied();
         if known.is_some_and(|known| known >= fact) {
@@ -49,7 +49,7 @@ impl Beliefs {
         true
     }
 
-    /// Takes over another node's beliefs.
+    /// Merges another node's beliefs.
     pub(super) fn merge(&mut self, other: &Self) {
         for (about, fact) in &other.facts {
             self.learn(*about, *fact);

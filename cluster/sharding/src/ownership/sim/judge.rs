@@ -1,5 +1,5 @@
-//! The log of a run, and what must be true of it: each key scraped once in each slot, but for what a fault
-//! may cost.
+//! The log of a run and its invariant: each key is scraped once per slot, except where a fault permits
+//! otherwise.
 
 use std::collections::BTreeMap;
 use std::fmt::Arguments;
@@ -11,12 +11,11 @@ use super::script::{Class, KeyPlan};
 use crate::ownership::{Name, Owner, Phase};
 use crate::slots::SlotClock;
 
-/// The largest difference of two clocks.
+/// The maximum clock skew between two nodes.
 const SKEW_MS: u64 = 1_000;
-/// By then every key has been scraped for the first time, but for its interval.
+/// Every key must have been scraped once by this time plus its interval.
 const COLD_START_MS: u64 = 12_000;
-/// After a heal and the spreading of its news, so long may two nodes hold a key: query, status, and one lost
-/// frame.
+/// How long two nodes may hold a key after a heal has propagated: a query, a status and one lost frame.
 const REUNION_MS: u64 = 4_000;
 
 /// A scrape: which node, and when.
@@ -27,19 +26,19 @@ type Scrape = (usize, u64);
 pub(super) struct Log {
     /// By domain and key, by nominal instant.
     scrapes: BTreeMap<(Name, u64), BTreeMap<u64, Vec<Scrape>>>,
-    /// Spans of time in which scrapes may be missing.
+    /// Time ranges in which scrapes may be missing.
     faults: Vec<(u64, u64)>,
     key_faults: Vec<(u64, u64, u64)>,
     /// When a key's series were ended.
     ends: BTreeMap<(Name, u64), Vec<u64>>,
-    /// When the cluster was cut, and the sides as bits.
+    /// When the cluster was partitioned, and the sides as a bit mask.
     pub(super) cut: Option<(u64, u32)>,
     pub(super) healed_at: Option<u64>,
     violations: Vec<String>,
     pub(super) verbose: bool,
 }
 
-/// What a run amounted to.
+/// The totals of a run.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Summary {
     pub(super) scrapes: usize,
@@ -67,7 +66,7 @@ impl Log {
         }
     }
 
-    /// A line of the log, if anybody wants to read it.
+    /// Prints a log line in verbose mode.
     pub(super) fn note(&self, now: u64, line: Arguments<'_>) {
         if self.verbose {
             println!("{:>7} {line}", since_start(now));
@@ -78,12 +77,12 @@ impl Log {
         self.violations.push(what);
     }
 
-    /// From one time to another scrapes may be missing.
+    /// Permits missing scrapes between `from` and `to`.
     pub(super) fn fault(&mut self, from: u64, to: u64) {
         self.faults.push((from, to));
     }
 
-    /// The same for one key.
+    /// Like `fault`, for one key.
     pub(super) fn key_fault(&mut self, key: u64, from: u64, to: u64) {
         self.key_faults.push((key, from, to));
     }
@@ -97,7 +96,7 @@ impl Log {
         self.scrapes.entry((domain.clone(), key)).or_default().entry(instant).or_default().push((node, now));
     }
 
-    /// All scrapes, with who did them and when.
+    /// Renders all scrapes with their nodes and times.
     pub(super) fn digest(&self) -> String {
         format!("{:?}", self.scrapes)
     }
@@ -108,7 +107,7 @@ impl Log {
             || self.key_faults.iter().any(|(of, from, to)| *of == key && within(*from, *to))
     }
 
-    /// How many scrapes of a key the faults may cost: of each the slots that begin within it.
+    /// Returns how many scrapes of a key may be missing: the slots that begin within each fault.
     fn may_miss_at_most(&self, plan: &KeyPlan) -> u64 {
         let own =
             self.key_faults.iter().filter(|(key, ..)| *key == plan.key).map(|(_, from, to)| (*from, *to));
@@ -122,7 +121,7 @@ fn since_start(instant: u64) -> i64 {
 }
 
 impl Cluster {
-    /// Judges a run that has ended.
+    /// Verifies a finished run.
     pub(super) fn judge(&mut self) -> Result<Summary, String> {
         self.check_leavers();
         let mut summary = Summary::default();
@@ -172,7 +171,7 @@ impl Cluster {
         }
         self.judge_sides(plan, &scrapes);
         self.judge_ends(plan, &scrapes);
-        // Keys that come into view late are expected once somebody has scraped them.
+        // Keys that are discovered late are expected from their first scrape on.
         let cold = if self.script.class == Class::Sets {
             first
         } else {
@@ -199,9 +198,10 @@ impl Cluster {
         }
     }
 
-    /// Two scrapes in a slot are tolerated on two sides of a cut, and until its heal has come through.
+    /// Two scrapes in a slot are tolerated on opposite sides of a partition, and until the heal has
+    /// propagated.
     fn may_double(&self, instant: u64, scrapers: &[Scrape]) -> bool {
-        // Under `majority` there is no log of a cut: nothing excuses a second scrape.
+        // Under `majority`, partitions are not logged, so a second scrape is always a violation.
         let (Some((from, sides)), [(a, _), (b, at)]) = (self.log.cut, scrapers) else { return false };
         let healed = self.log.healed_at.unwrap_or(self.now);
         let apart = (sides >> a) & 1 != (sides >> b) & 1 && *at <= healed;
@@ -209,7 +209,7 @@ impl Cluster {
         instant + SKEW_MS >= from && (apart || reuniting)
     }
 
-    /// A key that somebody knows all the time goes on: its series do not end.
+    /// Verifies that the series of a key never end while some node still discovers it.
     fn judge_ends(&mut self, plan: &KeyPlan, scrapes: &BTreeMap<u64, Vec<Scrape>>) {
         let ends = self.log.ends.get(&(domain_of(plan.domain), plan.key)).cloned().unwrap_or_default();
         for end in ends.into_iter().filter(|end| scrapes.keys().any(|instant| instant > end)) {
@@ -221,7 +221,7 @@ impl Cluster {
         }
     }
 
-    /// While the cluster is cut each side scrapes every key, once it has noticed.
+    /// Verifies that each side of a partition scrapes every key once it has detected the partition.
     fn judge_sides(&mut self, plan: &KeyPlan, scrapes: &BTreeMap<u64, Vec<Scrape>>) {
         let (Some((from, sides)), Some(healed)) = (self.log.cut, self.log.healed_at) else { return };
         let clock = SlotClock::new(CLUSTER, plan.key, plan.interval_ms);
@@ -244,8 +244,8 @@ impl Cluster {
         }
     }
 
-    /// At the end nothing is under way: each key that somebody knows has one owner, which is the proposed
-    /// one.
+    /// Verifies the final state: no handover is in progress, and each discovered key is held only by its
+    /// proposed owner.
     fn judge_rest(&mut self) {
         let mut owners: BTreeMap<(Name, u64), Vec<(Owner, usize)>> = BTreeMap::new();
         for node in self.nodes.values() {
@@ -281,7 +281,7 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Two copies of a key are no use on one node.
+    /// Verifies that the two replicas of a key are on different nodes.
     fn judge_copies(&mut self, owners: &BTreeMap<(Name, u64), Vec<(Owner, usize)>>) {
         for plan in self.script.keys.iter().filter(|plan| plan.domain == COPY) {
             let of = |domain| owners.get(&(domain_of(domain), plan.key)).into_iter().flatten();

@@ -1,6 +1,5 @@
-//! The policy `majority` in the simulation: nodes that notice silence by themselves, tell each other their
-//! reports, and stop without a majority. What is sent into a cut waits there, as it would in a kernel's
-//! buffers, and arrives late.
+//! The `majority` policy in the simulation. Nodes detect silence independently, exchange reports and stop
+//! without a quorum. Messages sent across a partition are buffered, as in a kernel, and arrive late.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,36 +13,36 @@ use super::script::Class;
 use crate::ownership::{Name, Ownership};
 use crate::quorum::{Census, Mutant, Nodes, Peer, Quorum, QuorumReport, SILENCE_MS};
 
-/// The longest silence that is borne, in ms: `membership`'s `SILENCE_MAX`.
+/// The maximum tolerated silence in ms: `membership`'s `SILENCE_MAX`.
 const SILENCE_MAX_MS: u64 = 9_000;
-/// After it was held for lost what a node sent before does not bring it back, in ms.
+/// For this many ms after a node was marked lost, its in-flight messages do not revive it.
 const LAST_WORDS_MS: u64 = 1_000;
-/// Messages that wait longer at a cut are lost with their stream, in ms.
+/// Messages held at a partition for longer than this many ms are lost with their stream.
 const STREAM_PATIENCE_MS: u64 = 10_000;
-/// A leaver waits so long in all until it is no voter any more, in ms.
+/// The maximum time that a leaving node waits to be removed from the voters, in ms.
 const LEAVE_PATIENCE_MS: u64 = 12_000;
-/// By then after a heal each key is scraped again, in ms: the promise.
+/// The guaranteed time after a heal by which each key is scraped again, in ms.
 const HEALED_MS: u64 = 10_000;
-/// From the agreement on a loss to the first scrape of its keys, in ms: reports, asking, and a second for
-/// clocks.
+/// The time from an agreed loss to the first scrape of its keys, in ms: reports, claims and one second of
+/// skew.
 const CLAIM_MS: u64 = 3_000;
 
-/// What a node sees of the others by itself.
+/// A node's direct observations of the other nodes.
 #[derive(Debug)]
 pub(super) struct Sight {
     pub(super) quorum: Quorum,
-    /// When each life was heard last, or seen first.
+    /// When each incarnation was last heard from, or first seen.
     heard: BTreeMap<(usize, u64), u64>,
-    /// Lives that are held for lost, and since when.
+    /// The incarnations that are considered lost, and since when.
     lost: BTreeMap<(usize, u64), u64>,
     patience_ms: u64,
     works: bool,
 }
 
-/// What crosses a stream.
+/// A message on a stream.
 #[derive(Debug, Clone)]
 pub(super) enum Mail {
-    /// An ownership message, and the number that shows its age.
+    /// An ownership message and the sequence number that proves its age.
     Ownership(Bytes, u64),
     QuorumReport(QuorumReport, u64),
 }
@@ -61,7 +60,7 @@ impl Cluster {
             Some(Sight { quorum, heard: BTreeMap::new(), lost: BTreeMap::new(), patience_ms, works: false });
     }
 
-    /// A node's own look at the others, its reports to them, and what follows for its work.
+    /// Checks a node's lease, runs its failure detection and sends its reports.
     pub(super) fn keep_quorum(&mut self, node: usize) {
         if self.nodes.get(&node).is_none_or(|node| node.sight.is_none()) {
             return;
@@ -71,7 +70,7 @@ impl Cluster {
         self.report(node);
     }
 
-    /// A node that no majority lets work gives up everything.
+    /// Isolates a node that has lost its quorum.
     fn check_lease(&mut self, node: usize) {
         let now = self.now;
         let Some(running) = self.nodes.get_mut(&node) else { return };
@@ -131,7 +130,7 @@ impl Cluster {
         }
     }
 
-    /// Sends; under `majority` what meets a cut waits there.
+    /// Sends a message. Under `majority`, a partition holds it back instead of dropping it.
     pub(super) fn post(&mut self, from: usize, to: usize, frame: Mail) {
         let way = match self.script.class {
             Class::Majority => self.network.queue(&mut self.rng, self.now, from, to),
@@ -142,7 +141,7 @@ impl Cluster {
         }
     }
 
-    /// An ownership message with the proof of its age.
+    /// Attaches the proof of age to an ownership message.
     pub(super) fn dated(&self, from: usize, to: usize, frame: Bytes) -> Mail {
         let sight = self.nodes.get(&from).and_then(|node| node.sight.as_ref());
         Mail::Ownership(frame, sight.map_or(0, |sight| sight.quorum.heard(&name_of(to))))
@@ -150,7 +149,7 @@ impl Cluster {
 
     pub(super) fn arrive(&mut self, from: usize, to: usize, frame: Mail) {
         let now = self.now;
-        // Before anything else: a lease that has run out must be noticed before it is renewed.
+        // An expired lease must be detected before this message renews it.
         self.check_lease(to);
         match frame {
             Mail::QuorumReport(report, incarnation) => {
@@ -172,7 +171,7 @@ impl Cluster {
         }
     }
 
-    /// A sign of life has come. Whether its sender is held for lost all the same.
+    /// Records a sign of life. Returns whether the sender is still considered lost.
     fn is_held_for_lost(&mut self, from: usize, to: usize, incarnation: u64) -> bool {
         let now = self.now;
         let Some(sight) = self.nodes.get_mut(&to).and_then(|node| node.sight.as_mut()) else { return false };
@@ -184,7 +183,7 @@ impl Cluster {
         sight.lost.contains_key(&life)
     }
 
-    /// A node's address refuses connections, if its process is gone.
+    /// Simulates a refused connection to a node whose process has exited.
     pub(super) fn refused(&mut self, node: usize, about: usize, incarnation: u64) {
         if self.nodes.get(&about).is_some_and(|about| about.incarnation == incarnation) {
             return;
@@ -195,7 +194,7 @@ impl Cluster {
         }
     }
 
-    /// Whether a node that is about to complete its view may work; the first of a cluster founds.
+    /// Returns whether a node that is completing its view may work. The first node founds the electorate.
     pub(super) fn has_lease(&mut self, node: usize, synced: &[usize]) -> bool {
         let now = self.now;
         let first = synced.is_empty() && self.nodes.len() == 1;
@@ -207,7 +206,7 @@ impl Cluster {
         sight.quorum.may_work(now, sight.works)
     }
 
-    /// Whether a leaver has to wait until the others have taken it out of the electorate.
+    /// Returns whether a leaving node must still wait for its removal from the electorate.
     pub(super) fn is_still_voter(&self, node: usize) -> bool {
         let Some(running) = self.nodes.get(&node) else { return false };
         let Some(sight) = running.sight.as_ref().filter(|sight| sight.works) else { return false };
@@ -229,7 +228,7 @@ impl Cluster {
         match self.script.is_plain_cut() {
             Some(_) if !divided_evenly => self.log.fault(self.now, end),
             Some(_) => self.log.fault(self.now, heal + HEALED_MS),
-            // Whatever else happens may keep the cluster from its work until all is over.
+            // Other operations may keep the cluster from working until all of them have ended.
             None => self.log.fault(
                 self.now.min(START_MS + self.script.first_op_ms()),
                 self.script.last_op_ms() + START_MS + HEALED_MS + DETECT_MS.end(),
@@ -237,7 +236,7 @@ impl Cluster {
         }
     }
 
-    /// Whether so many voters are gone for good that the cluster rightly does nothing in the end.
+    /// Returns whether so many voters are permanently gone that the cluster correctly ends up idle.
     pub(super) fn lost_its_majority(&self) -> bool {
         let states = || {
             self.nodes
@@ -257,7 +256,7 @@ impl Cluster {
         self.network.severed.insert((from, to));
     }
 
-    /// The cuts are over: what waited at them arrives, unless its stream has been given up.
+    /// Ends all partitions and delivers the held messages, unless their streams have timed out.
     pub(super) fn release_held_up(&mut self) {
         self.network.severed.clear();
         for (since, event) in std::mem::take(&mut self.held_up) {
@@ -268,7 +267,7 @@ impl Cluster {
         }
     }
 
-    /// At no time two nodes may begin slots of a key.
+    /// Verifies that no two nodes may start slots of a key at the same time.
     pub(super) fn check_owners(&mut self, node: usize, domain: &Name, key: u64) {
         if self.script.class != Class::Majority {
             return;
@@ -293,7 +292,7 @@ fn named<'a>(lives: impl Iterator<Item = &'a (usize, u64)>) -> Vec<(Name, u64)> 
     lives.map(|(node, incarnation)| (name_of(*node), *incarnation)).collect()
 }
 
-/// The cluster as a node sees it; with a deliberate fault, nodes that only watch count as well.
+/// Returns the cluster as a node sees it. With an injected fault, viewers count as well.
 fn census(node: &super::node::Node, viewers: bool) -> Census {
     let Some(sight) = &node.sight else { return Census::default() };
     let facts = || node.beliefs.facts.iter();

@@ -1,9 +1,9 @@
-//! Seeded simulation of clusters of ownership machines: virtual time, modelled gossip and streams, simulated
-//! scrape loops. A run is a pure function of its seed. What real transports and membership do is tested where
-//! they are.
+//! Seeded simulation of clusters of ownership machines, with virtual time and simulated gossip, streams and
+//! scrape loops. A run is a pure function of its seed. The real transports and membership have their own
+//! tests.
 //!
-//! `SIM_SEEDS=n` runs n seeds instead of the usual number, `SIM_FIRST=f` begins with seed f, `SIM_SEED=s`
-//! replays one and prints its log. `SIM_MAJORITY_SEEDS=n` is the number for the policy `majority`.
+//! `SIM_SEEDS=n` runs n seeds instead of the default number, `SIM_FIRST=f` starts at seed f, and `SIM_SEED=s`
+//! replays one seed and prints its log. `SIM_MAJORITY_SEEDS=n` sets the number for the `majority` policy.
 
 mod cluster;
 mod gossip;

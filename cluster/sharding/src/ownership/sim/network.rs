@@ -1,4 +1,5 @@
-//! Streams between nodes: in order, with delay; cut or broken, what is on them is lost.
+//! Ordered, delayed streams between nodes. In-flight messages are lost when a stream is partitioned or
+//! broken.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +10,11 @@ use rand::rngs::StdRng;
 #[derive(Debug, Default)]
 pub(super) struct Network {
     streams: BTreeMap<(usize, usize), Stream>,
-    /// Bit per node of one side, while the cluster is cut.
+    /// The nodes of one side as a bit mask, while the cluster is partitioned.
     pub(super) cut: Option<u32>,
-    /// Ways that are cut in one direction.
+    /// Links that are cut in one direction.
     pub(super) severed: BTreeSet<(usize, usize)>,
-    /// Probability that a message is lost without a trace.
+    /// The probability that a message is silently lost.
     loss: f64,
 }
 
@@ -31,7 +32,8 @@ impl Network {
         Self { loss, ..Self::default() }
     }
 
-    /// When a message sent now arrives, and the stream's epoch. `None` if it is lost at once.
+    /// Returns the arrival time of a message sent now and the stream's epoch, or `None` if it is lost
+    /// immediately.
     pub(super) fn send(&mut self, rng: &mut StdRng, now: u64, from: usize, to: usize) -> Option<(u64, u64)> {
         if !self.connected(from, to) || rng.random_bool(self.loss) {
             return None;
@@ -39,7 +41,7 @@ impl Network {
         self.queue(rng, now, from, to)
     }
 
-    /// The same, whether the two are connected or not: what is sent meanwhile waits.
+    /// Like `send`, but ignores partitions, which hold messages back.
     pub(super) fn queue(&mut self, rng: &mut StdRng, now: u64, from: usize, to: usize) -> Option<(u64, u64)> {
         let delay = if rng.random_bool(0.05) { rng.random_range(50..400) } else { rng.random_range(1..40) };
         let stream = self.streams.entry((from, to)).or_default();
@@ -50,12 +52,12 @@ impl Network {
         Some((stream.last_arrival, stream.epoch))
     }
 
-    /// Whether a message on its way still arrives.
+    /// Returns whether an in-flight message still arrives.
     pub(super) fn arrives(&self, from: usize, to: usize, epoch: u64) -> bool {
         self.connected(from, to) && self.is_of(from, to, epoch)
     }
 
-    /// Whether the stream that a message was sent over is still that one.
+    /// Returns whether the stream is still in the epoch in which a message was sent.
     pub(super) fn is_of(&self, from: usize, to: usize, epoch: u64) -> bool {
         self.streams.get(&(from, to)).is_some_and(|stream| stream.epoch == epoch)
     }
@@ -67,7 +69,7 @@ impl Network {
         stream.down_until = until;
     }
 
-    /// Whether two nodes are on the same side, and the way from one to the other is open.
+    /// Returns whether two nodes are on the same side and the link from `from` to `to` is up.
     pub(super) fn connected(&self, from: usize, to: usize) -> bool {
         let same_side = self.cut.is_none_or(|sides| (sides >> from) & 1 == (sides >> to) & 1);
         same_side && !self.severed.contains(&(from, to))

@@ -1,4 +1,4 @@
-//! A simulated node: the driver around a machine, with scrape loops that do nothing but keep a log.
+//! A simulated node: the driver around a machine, with scrape loops that only write to a log.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(super) fn node_of(name: &str) -> usize {
     name.strip_prefix("node-").unwrap().parse().unwrap()
 }
 
-/// The domain whose keys are those of the first once more.
+/// The domain that replicates the keys of the first domain.
 pub(super) const COPY: usize = 2;
 
 /// A domain's name.
@@ -42,7 +42,7 @@ pub(super) struct Node {
     pub(super) beliefs: Beliefs,
     pub(super) stage: Stage,
     pub(super) synced: bool,
-    /// Number of the last resynchronisation that was begun: an earlier one does not count any more.
+    /// The number of the latest resynchronisation. Earlier ones are ignored.
     pub(super) sync_round: u64,
     /// (domain, key) → interval.
     pub(super) keys: BTreeMap<(usize, u64), u64>,
@@ -52,7 +52,7 @@ pub(super) struct Node {
     pub(super) leave_began: Option<u64>,
     /// When to start again after having left.
     pub(super) restart_after: Option<u64>,
-    /// Its part in the majority, under that policy.
+    /// The node's quorum state under the `majority` policy.
     pub(super) sight: Option<Sight>,
     skew: i64,
 }
@@ -63,7 +63,7 @@ pub(super) struct Loop {
     pub(super) clock: SlotClock,
     pub(super) next: u64,
     pub(super) begun: Option<u64>,
-    /// A timer of an earlier loop does nothing.
+    /// Invalidates the timers of earlier loops.
     pub(super) generation: u64,
     pub(super) stopping: bool,
 }
@@ -107,12 +107,12 @@ impl Node {
         Now { mono_ms: now_ms, wall_ms: now_ms.saturating_add_signed(self.skew) }
     }
 
-    /// The true time at which this node's clock shows an instant.
+    /// Converts a reading of this node's clock to true time.
     pub(super) fn true_time(&self, wall_ms: u64) -> u64 {
         wall_ms.saturating_add_signed(-self.skew)
     }
 
-    /// Until when scrapes may be begun.
+    /// Returns the time until which scrapes may start.
     pub(super) fn scrape_until_ms(&self, now_ms: u64) -> u64 {
         let lease_ms = self.sight.as_ref().map_or(u64::MAX, |sight| sight.quorum.lease_ms(now_ms));
         self.machine.scrape_until_ms().min(lease_ms)

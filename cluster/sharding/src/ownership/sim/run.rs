@@ -1,4 +1,4 @@
-//! What scripts do to the cluster, and the driver's part: sending, scrape loops, leaving.
+//! Executes script operations and implements the driver: sending, scrape loops and leaving.
 
 use rand::RngExt;
 
@@ -10,7 +10,7 @@ use super::script::{Class, Op};
 use crate::ownership::{Action, Name, NodeState, Start, StartReason, StopReason, Stopped};
 use crate::slots::SlotClock;
 
-/// A leaving node must be gone after so many ms.
+/// A leaving node must exit within this many ms.
 const LEAVE_MS: u64 = 25_000;
 
 impl Cluster {
@@ -56,7 +56,7 @@ impl Cluster {
     }
 
     fn begin_leave(&mut self, node: usize, restart_after: Option<u64>) {
-        // Somebody must stay.
+        // At least one node must stay.
         if !self.has_survivor(node) {
             return;
         }
@@ -78,7 +78,7 @@ impl Cluster {
         self.truth.insert(node, Fact { incarnation: gone.incarnation, stage: Stage::Left });
         self.log.note(self.now, format_args!("node-{node} has left"));
         let believed = gone.beliefs.nodes();
-        // If others fail at the same time, the node's wait may be in vain.
+        // If other nodes fail at the same time, the node may have to exit with keys.
         let calm = matches!(self.script.class, Class::Planned | Class::Lossy | Class::Sets);
         if calm && !gone.loops.is_empty() && believed.iter().any(|node| node.state == NodeState::Participant)
         {
@@ -91,13 +91,13 @@ impl Cluster {
         }
     }
 
-    /// Kills a node, unless nobody would be left.
+    /// Kills a node, unless no working node would remain.
     fn crash(&mut self, node: usize) {
         if !self.nodes.contains_key(&node) || !self.has_survivor(node) {
             return;
         }
         self.nodes.remove(&node);
-        // While the cluster changes otherwise, a claim may wait for the news of that too.
+        // During other membership changes, a claim may also wait for those to propagate.
         let quiet = self.script.is_quiet_around(self.now - START_MS);
         let news = if quiet { 0 } else { SPREAD_MS };
         self.log.fault(self.now, self.now + DETECT_MS.end() + SETTLE_MS + news);
@@ -105,7 +105,7 @@ impl Cluster {
         self.hang_up(node);
     }
 
-    /// Whether the cluster can do without a node.
+    /// Returns whether another working node exists.
     fn has_survivor(&self, node: usize) -> bool {
         let fit = |other: &Node| {
             other.stage == Stage::Participant && other.synced && other.discovered && !other.stalled
@@ -113,7 +113,7 @@ impl Cluster {
         self.nodes.values().any(|other| other.index != node && fit(other))
     }
 
-    /// The streams of a node that is gone.
+    /// Breaks the streams of a node that has exited.
     fn hang_up(&mut self, node: usize) {
         for other in 0..self.script.nodes {
             self.network.break_stream(node, other, self.now);
@@ -157,7 +157,7 @@ impl Cluster {
 
     fn rediscover(&mut self, node: usize, key: usize, seen: bool) {
         let plan = self.script.keys[key];
-        // The first two nodes never lose sight of a key: somebody must know it.
+        // The first two nodes never lose a key, so that some node always discovers it.
         let Some(running) =
             self.nodes.get_mut(&node).filter(|running| running.discovered && (seen || node > 1))
         else {
@@ -166,14 +166,13 @@ impl Cluster {
         if seen {
             running.keys.insert((plan.domain, plan.key), plan.interval_ms);
         } else if running.keys.remove(&(plan.domain, plan.key)).is_some() {
-            // Its keys are free at once, but who takes them may have to wait for somebody that it only heard
-            // of.
+            // The key is free immediately, but the claimer may have to wait for an acquaintance.
             self.log.key_fault(plan.key, self.now, self.now + 7_000);
         }
         self.show_keys(node, plan.domain);
     }
 
-    /// Carries out what a machine asks for.
+    /// Executes a machine's action.
     pub(super) fn act(&mut self, node: usize, action: Action) {
         if !matches!(action, Action::Send { .. }) {
             self.log.note(self.now, format_args!("node-{node} {action:?}"));
@@ -245,7 +244,7 @@ impl Cluster {
         if due.generation != generation || due.stopping || now >= until {
             return;
         }
-        // A loop that was late scrapes the slot that it is in, not those that are over.
+        // A late loop scrapes the current slot and skips past ones.
         let slot = due.next.max(due.clock.slot_at(wall_ms));
         due.begun = Some(slot);
         due.next = slot + 1;
@@ -287,7 +286,7 @@ impl Cluster {
         self.input(node, |machine, now| machine.stopped(now, domain, answer));
     }
 
-    /// Leaving nodes that hang on.
+    /// Reports leaving nodes that have not drained in time.
     pub(super) fn check_leavers(&mut self) {
         let tolerance = if matches!(self.script.class, Class::Planned | Class::Lossy | Class::Sets) {
             LEAVE_MS

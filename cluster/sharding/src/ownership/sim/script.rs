@@ -1,59 +1,59 @@
-//! What happens to a cluster in a run: drawn from the seed, before the run begins.
+//! The script of a run, generated from the seed before the run begins.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::node::COPY;
 
-/// The kind of trouble a run is about. What the judge tolerates depends on it.
+/// The fault class of a run. It determines what the verification tolerates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Class {
     /// Joins, leaves, rolling restarts.
     Planned,
-    /// The same, and nodes that see different keys, sooner or later.
+    /// Like `Planned`, and nodes discover different keys at different times.
     Sets,
-    /// The same as planned, with one message in a hundred lost without a trace.
+    /// Like `Planned`, and one message in a hundred is silently lost.
     Lossy,
-    /// Nodes die without a word, some come back.
+    /// Nodes crash, and some restart.
     Crash,
-    /// A node stands still for seconds and goes on.
+    /// A node stalls for several seconds and resumes.
     Stall,
-    /// The cluster is cut in two and healed.
+    /// The cluster is partitioned in two and healed.
     Partition,
-    /// The same and worse under the policy `majority`: no key ever has two owners.
+    /// Partitions and further faults under the `majority` policy. No key may ever have two owners.
     Majority,
 }
 
-/// The classes of small seeds, in turn.
+/// The classes that small seeds cycle through.
 pub(super) const CLASSES: [Class; 6] =
     [Class::Planned, Class::Sets, Class::Lossy, Class::Crash, Class::Stall, Class::Partition];
 /// Seeds from here on are of the class [`Class::Majority`].
 pub(super) const MAJORITY_SEEDS: u64 = 1_000_000_000;
 
-/// Something that is done to the cluster.
+/// An operation on the cluster.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Op {
     /// Start a node (again). It gets a new incarnation.
     Start(usize),
-    /// Ask a node to leave.
+    /// Make a node leave gracefully.
     Leave(usize),
-    /// A node leaves and starts again so many ms after it has gone.
+    /// Make a node leave and restart the given number of ms after it has exited.
     Restart(usize, u64),
     /// Kill a node.
     Crash(usize),
-    /// Stop a node for so many ms.
+    /// Stall a node for the given number of ms.
     Stall(usize, u64),
-    /// Cut the cluster: nodes with their bit set against the others.
+    /// Partition the nodes whose bits are set from the others.
     Cut(u32),
-    /// Cut the way from one node to another, in this direction only.
+    /// Cut the link from one node to another in that direction only.
     Sever(usize, usize),
-    /// All cuts are over.
+    /// Heal all partitions.
     Heal,
-    /// Break the stream from one node to another for so many ms; what is on it is lost.
+    /// Break the stream from one node to another for the given number of ms, losing in-flight messages.
     Break(usize, usize, u64),
-    /// A node discovers a key, or loses sight of it.
+    /// Add a key to a node's discovered set, or remove it.
     Discover(usize, usize, bool),
-    /// A table is written that sends some keys elsewhere; drawn from this number.
+    /// Write a placement table that moves some keys, generated from this seed.
     Place(u64),
 }
 
@@ -73,7 +73,7 @@ pub(super) struct KeyPlan {
     pub(super) domain: usize,
     pub(super) key: u64,
     pub(super) interval_ms: u64,
-    /// Bit per node that never sees it on its own.
+    /// A bit mask of the nodes that do not discover the key initially.
     pub(super) hidden: u32,
 }
 
@@ -82,30 +82,30 @@ pub(super) struct KeyPlan {
 pub(super) struct Script {
     pub(super) seed: u64,
     pub(super) class: Class,
-    /// Nodes that ever exist.
+    /// The total number of nodes in the run.
     pub(super) nodes: usize,
     /// Offset of each node's clock in ms.
     pub(super) skews: Vec<i64>,
     pub(super) keys: Vec<KeyPlan>,
     /// Every key of the first domain is scraped by two nodes.
     pub(super) copies: bool,
-    /// (ms since the start, what), sorted.
+    /// (ms since the start, operation), sorted by time.
     pub(super) ops: Vec<(u64, Op)>,
     pub(super) end_ms: u64,
 }
 
-/// Until here the first nodes have come up.
+/// The initial nodes have started by this time.
 const WARM_MS: u64 = 18_000;
-/// After the last operation the cluster has so long to come to rest.
+/// The time that the cluster has to converge after the last operation.
 const REST_MS: u64 = 22_000;
 
-/// Half of the planned runs.
+/// Returns true for half of the planned runs.
 fn has_copies(seed: u64) -> bool {
     Script::class_of(seed) == Class::Planned && seed % 12 == 6
 }
 
 impl Script {
-    /// Whether nothing else happens to the nodes around a time.
+    /// Returns whether no other membership change happens near `at_ms`.
     pub(super) fn is_quiet_around(&self, at_ms: u64) -> bool {
         let disturbs = |op: &Op| matches!(op, Op::Start(_) | Op::Leave(_) | Op::Restart(..) | Op::Crash(_));
         let near = self.ops.iter().filter(|(at, op)| disturbs(op) && at.abs_diff(at_ms) < 15_000);
@@ -124,7 +124,7 @@ impl Script {
     pub(super) fn of(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let class = Self::class_of(seed);
-        // Two copies on two nodes, while a third is restarted.
+        // Two replicas need two nodes while a third restarts.
         let first = rng.random_range(2..=5).max(if has_copies(seed) { 3 } else { 2 });
         let nodes = first + 3;
         let mut script = Self {
@@ -162,7 +162,7 @@ impl Script {
         let domains = rng.random_range(1..=2);
         for _ in 0..rng.random_range(8..=30) {
             let hidden = match self.class {
-                // Somebody of the first two, which mostly stay, sees every key.
+                // One of the first two nodes, which usually stay, discovers every key.
                 Class::Sets if rng.random_bool(0.5) => rng.random::<u32>() & !(1 << rng.random_range(0..2)),
                 _ => 0,
             };
@@ -183,8 +183,8 @@ impl Script {
         }
     }
 
-    /// Joins, leaves and restarts, so that there are always two nodes to hold two copies: who goes has gone
-    /// when the next begins to.
+    /// Generates joins, leaves and restarts that always leave two nodes for two replicas: each departure
+    /// completes before the next begins.
     fn draw_spaced_changes(&mut self, rng: &mut StdRng, first: usize) {
         let mut at = WARM_MS;
         let mut next = first;
@@ -207,7 +207,7 @@ impl Script {
         }
     }
 
-    /// Joins, leaves and restarts, often while the one before is still under way. Returns when they end.
+    /// Generates joins, leaves and restarts that often overlap.
     fn draw_changes(&mut self, rng: &mut StdRng, first: usize, count: std::ops::RangeInclusive<u32>) {
         let mut at = WARM_MS;
         let mut next = first;
@@ -223,7 +223,7 @@ impl Script {
                     let node = free.swap_remove(rng.random_range(0..free.len()));
                     self.ops.push((at, Op::Leave(node)));
                 }
-                // One of the first two always stays in view of every key.
+                // In `Sets` runs the first two nodes stay, so that every key remains discovered.
                 _ if free.len() > 1 && self.class != Class::Sets => {
                     let node = free.swap_remove(rng.random_range(0..free.len()));
                     self.ops.push((at, Op::Restart(node, rng.random_range(0..5_000))));
@@ -270,17 +270,17 @@ impl Script {
         }
     }
 
-    /// How many nodes begin.
+    /// Returns the number of initial nodes.
     pub(super) fn first_nodes(&self) -> usize {
         self.nodes - 3
     }
 
-    /// When all cuts are over.
+    /// Returns the time at which all partitions have healed.
     pub(super) fn heal_ms(&self) -> u64 {
         self.ops.iter().filter(|(_, op)| *op == Op::Heal).map(|(at, _)| *at).max().unwrap_or(0)
     }
 
-    /// When something is done to the cluster for the first and for the last time after it has come up.
+    /// Returns the time of the first operation after startup.
     pub(super) fn first_op_ms(&self) -> u64 {
         self.ops.iter().map(|(at, _)| *at).find(|at| *at > 2_000).unwrap_or(0)
     }
@@ -289,7 +289,7 @@ impl Script {
         self.ops.iter().map(|(at, op)| at + op.lasts_ms()).max().unwrap_or(0)
     }
 
-    /// Whether a cut and its heal are all that happens to a cluster.
+    /// Returns the sides of the partition if one partition and its heal are the only disruption.
     pub(super) fn is_plain_cut(&self) -> Option<u32> {
         let mut cuts =
             self.ops.iter().filter_map(|(_, op)| if let Op::Cut(sides) = op { Some(*sides) } else { None });
@@ -299,7 +299,7 @@ impl Script {
         cuts.next().is_none().then_some(sides)
     }
 
-    /// Cuts that change, links that fail in one direction, and whatever else may happen meanwhile.
+    /// Generates changing partitions, one-way link failures and concurrent membership changes.
     fn draw_majority(&mut self, rng: &mut StdRng, first: usize) {
         let at = rng.random_range(WARM_MS..30_000);
         let heal = at + rng.random_range(1_000..30_000);
@@ -309,7 +309,7 @@ impl Script {
             return;
         }
         if rng.random_bool(0.2) {
-            // Numbers for one side, that are no electors yet when the cut comes.
+            // Add nodes to one side that are not voters yet when the partition begins.
             let since = rng.random_range(at - 4_000..at + 1_000);
             self.ops.extend((first..self.nodes).map(|node| (since, Op::Start(node))));
         }
@@ -330,7 +330,7 @@ impl Script {
         }
     }
 
-    /// Keys that come into view late, or go from one node's view while others keep it.
+    /// Generates keys that are discovered late, or that one node loses while others keep them.
     fn draw_discoveries(&mut self, rng: &mut StdRng) {
         for _ in 0..rng.random_range(3..15) {
             let node = rng.random_range(0..self.nodes);
@@ -340,9 +340,8 @@ impl Script {
         }
     }
 
-    /// Tables of placement, in half of all runs, but for those in which news have no time of their own
-    /// (`Majority`). They have a generator of their own, so that the rest of a run is the same with and
-    /// without them.
+    /// Generates placement tables in half of all runs, except `Majority` runs, which do not model their
+    /// propagation time. A separate generator keeps the rest of a run identical with and without tables.
     fn draw_tables(&mut self) {
         if self.seed % 4 >= 2 || self.class == Class::Majority {
             return;

@@ -1,5 +1,5 @@
-//! Tables of placement: somebody writes one, and it reaches everybody sooner or later. What they say is
-//! drawn, so that keys move for no reason and to nodes that may not be there.
+//! Simulated placement tables that eventually reach every node. Their content is random, so keys move
+//! arbitrarily, including to nodes that are absent.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::ownership::{Name, Ownership};
 use crate::placement::{Place, Table};
 
 impl Cluster {
-    /// Half of the keys get a place among the nodes that ever exist.
+    /// Writes a table that assigns half of the keys to random nodes of the run.
     pub(super) fn write_table(&mut self, number: u64) {
         let mut rng = StdRng::seed_from_u64(number);
         let nodes = u32::try_from(self.script.nodes).unwrap();
@@ -31,7 +31,7 @@ impl Cluster {
         }
     }
 
-    /// The newest table reaches a node within the time that news take.
+    /// Delivers the newest table to a node within the propagation delay.
     pub(super) fn send_table(&mut self, node: usize) {
         let delay = self.rng.random_range(0..SPREAD_MS);
         self.after(delay, node, NodeEvent::Table);

@@ -1,4 +1,4 @@
-//! Runs many seeds, and shows that broken rules are noticed.
+//! Runs many seeds and verifies that injected faults are detected.
 
 use super::super::mutant::Mutant;
 use super::cluster::Cluster;
@@ -6,9 +6,9 @@ use super::judge::Summary;
 use super::script::{CLASSES, Class, MAJORITY_SEEDS, Script};
 use crate::quorum;
 
-/// Seeds of an ordinary test run.
+/// The default number of seeds.
 const SEEDS: u64 = 3_000;
-/// The same under the policy `majority`.
+/// The default number of seeds for the `majority` policy.
 const MAJORITY_RUNS: u64 = 200;
 
 fn run(seed: u64, mutant: Option<Mutant>, verbose: bool) -> Result<Summary, String> {
@@ -88,10 +88,10 @@ fn under_majority_no_key_ever_has_two_owners() {
     );
 }
 
-/// Runs in which a deliberate fault must show.
+/// The number of runs within which an injected fault must be detected.
 const MUTANT_RUNS: u64 = 1_500;
 
-/// Each deliberate fault, and a class of runs that is to notice it.
+/// Each injected fault, with a class of runs that must detect it.
 const MUTANTS: [(Mutant, Class); 12] = [
     (Mutant::NoAnswerAwaited, Class::Planned),
     (Mutant::NoFence, Class::Stall),
@@ -120,7 +120,7 @@ fn each_broken_rule_is_noticed() {
     assert!(missed.is_empty(), "not noticed within {MUTANT_RUNS} runs: {missed:?}");
 }
 
-/// Deliberate faults in the policy `majority`.
+/// Injected faults for the `majority` policy.
 const QUORUM_MUTANTS: [quorum::Mutant; 4] = [
     quorum::Mutant::NoLease,
     quorum::Mutant::LossOfOneSuffices,

@@ -1,5 +1,5 @@
-//! Sizes: what a cluster of 150 nodes and 50,000 keys costs, and that peers can't make a machine grow without
-//! end.
+//! Tests of the cost of a cluster with 150 nodes and 50,000 keys, and that peers cannot cause unbounded
+//! growth.
 
 use std::collections::BTreeSet;
 
@@ -175,7 +175,7 @@ fn a_peer_that_says_anything_does_not_confuse_a_machine() {
     assert_eq!(held.collect::<BTreeSet<_>>(), running);
 }
 
-/// Any message about few keys.
+/// Generates a random message about a few keys.
 fn anything(rng: &mut StdRng) -> Message {
     let keys =
         |rng: &mut StdRng| (0..rng.random_range(0..4)).map(|_| rng.random_range(0..10)).collect::<Vec<u64>>();

@@ -1,4 +1,4 @@
-//! Claiming keys: who may, whom to ask, when to start.
+//! Tests of claiming: which nodes may claim, which peers they query and when keys start.
 
 use super::rig::{INTERVAL_MS, Rig, clock, envelope, keys_of, view};
 use crate::ownership::{

@@ -1,4 +1,4 @@
-//! A node that was late.
+//! Tests of fencing after a stall.
 
 use super::rig::{Rig, keys_of, view};
 use crate::ownership::{Action, NodeState, Ownership, Phase};

@@ -1,4 +1,4 @@
-//! Tokens on their way: stopping, granting, acknowledging, taking.
+//! Tests of handovers: stopping, granting, acknowledging and accepting tokens.
 
 use super::rig::{DOMAIN, INTERVAL_MS, Rig, clock, envelope, keys_of, releasing, view};
 use crate::ownership::{Answer, Grant, KeySpec, Message, Name, NodeState, Phase, StartReason};

@@ -1,4 +1,4 @@
-//! Keys that not everybody has discovered.
+//! Tests of keys that only some nodes have discovered.
 
 use super::rig::{DOMAIN, Rig, clock, keys_of};
 use crate::ownership::{Message, Phase, StartReason, StopReason};

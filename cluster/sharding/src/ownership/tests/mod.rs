@@ -1,5 +1,4 @@
-//! Scenarios with a few machines and no delays, each for one rule. Schedules of all kinds are the
-//! simulation's part.
+//! Scenarios with a few machines and no delays, one per rule. The simulation covers arbitrary schedules.
 
 mod bounds;
 mod claiming;

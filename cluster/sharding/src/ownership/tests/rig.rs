@@ -1,4 +1,4 @@
-//! Machines whose messages arrive at once, unless a test holds them back.
+//! A test rig whose messages arrive immediately unless a test holds them back.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,11 +19,11 @@ pub(super) struct Rig {
     pub(super) machines: BTreeMap<String, Ownership>,
     /// Milliseconds since the beginning.
     pub(super) at: u64,
-    /// By node, in order.
+    /// All actions in order, with the node that emitted each.
     pub(super) log: Vec<(String, Action)>,
-    /// Nodes whose driver keeps a stopped key to itself until the test says otherwise.
+    /// Nodes whose driver does not respond to a stop until the test does so explicitly.
     pub(super) slow: BTreeSet<String>,
-    /// Nodes that hear nothing: what is sent to them is kept here.
+    /// Nodes that receive nothing. Messages to them are buffered here.
     pub(super) deaf: BTreeMap<String, Vec<(String, Envelope)>>,
     /// Offset of a node's clock.
     pub(super) skew: BTreeMap<String, i64>,
@@ -31,7 +31,7 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// Machines with these names, which know nobody yet.
+    /// Creates machines with these names and no peers.
     pub(super) fn new(names: &[&str]) -> Self {
         let mut rig = Self {
             machines: BTreeMap::new(),
@@ -63,7 +63,7 @@ impl Rig {
         Now { mono_ms: 1_000_000 + self.at, wall_ms: (EPOCH_MS + self.at).saturating_add_signed(skew) }
     }
 
-    /// Gives a machine an input and carries on until nothing is on its way.
+    /// Passes an input to a machine and delivers messages until none is in flight.
     pub(super) fn input(&mut self, name: &str, input: impl FnOnce(&mut Ownership, Now) -> Vec<Action>) {
         let now = self.now(name);
         let actions = input(self.machines.get_mut(name).unwrap(), now);
@@ -103,13 +103,13 @@ impl Rig {
         }
     }
 
-    /// The answer of a driver that has scraped up to now.
+    /// Returns the stop response of a driver that has scraped up to now.
     pub(super) fn stopped(&self, name: &str, key: u64) -> Stopped {
         let last_slot = Some(clock(key).slot_at(self.now(name).wall_ms));
         Stopped { key, last_slot, state: Some(Bytes::from_static(b"layout")) }
     }
 
-    /// Shows a machine a view in which all these are participants.
+    /// Gives a machine a view in which all of `names` are participants.
     pub(super) fn view(&mut self, name: &str, names: &[&str]) {
         let nodes: Vec<_> = names.iter().map(|name| (*name, NodeState::Participant)).collect();
         self.view_of(name, &nodes);
@@ -125,7 +125,7 @@ impl Rig {
         self.input(name, |machine, now| machine.set_keys(now, DOMAIN, &specs));
     }
 
-    /// Lets time pass in steps that a driver would make.
+    /// Advances time in the steps of a real driver.
     pub(super) fn pass(&mut self, ms: u64) {
         for _ in 0..ms / 100 {
             self.at += 100;
@@ -135,7 +135,7 @@ impl Rig {
         }
     }
 
-    /// Gives a node its hearing, and all that it missed.
+    /// Resumes delivery to a node, starting with the buffered messages.
     pub(super) fn hear(&mut self, name: &str) {
         for (from, envelope) in self.deaf.remove(name).unwrap_or_default() {
             self.input(name, |machine, now| machine.receive(now, &from, envelope));
@@ -195,7 +195,7 @@ impl Rig {
             .collect()
     }
 
-    /// Whether a node has done something.
+    /// Returns whether a node has emitted an action.
     pub(super) fn did(&self, name: &str, action: &Action) -> bool {
         self.log.iter().any(|(of, done)| of == name && done == action)
     }
@@ -219,7 +219,7 @@ pub(super) fn keys_of(owner: &str, names: &[&str], count: usize) -> Vec<u64> {
     (1..).filter(|key| ring.owner(*key) == Some(owner)).take(count).collect()
 }
 
-/// A rig in which `b` is to take `key` from `a`, whose driver has stopped it and not answered yet.
+/// Returns a rig in which `b` is taking over `key` from `a`, whose driver has not responded to the stop yet.
 pub(super) fn releasing() -> (Rig, u64) {
     let mut rig = Rig::new(&["a", "b"]);
     let key = keys_of("b", &["a", "b"], 1)[0];
@@ -234,7 +234,7 @@ pub(super) fn releasing() -> (Rig, u64) {
     (rig, key)
 }
 
-/// A message about the domain from and to the first life.
+/// Wraps a message for the test domain, from and to the first incarnation.
 pub(super) fn envelope(message: Message) -> Envelope {
     Envelope { from_incarnation: 1, to_incarnation: 1, domain: Name::from(DOMAIN), message }
 }

@@ -1,4 +1,5 @@
-//! The simulated cluster: who holds what after each table, and what its owner knows of the weight.
+//! The simulated cluster: the owner of each key after each table, and whether the owner has measured its
+//! weight.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,16 +15,16 @@ use super::script::{Event, Script};
 use crate::Name;
 use crate::ring::Ring;
 
-/// Tables after a key has moved until its new owner has measured it: with the usual interval the first scrape
-/// may be a minute off.
+/// The number of tables until a new owner has measured a key. With the usual interval, the first scrape may
+/// be a minute away.
 const UNMEASURED: u32 = 2;
-/// Tables within which a cluster must have come to rest, if its reports list all keys.
+/// The number of tables within which a cluster must converge if its reports list all keys.
 const TABLES: usize = 10;
 
-/// Times that the author looks at weights that only sway.
+/// The number of planning rounds with weights that only fluctuate.
 const LOOKS: usize = 12;
 
-/// A copy of a key.
+/// A replica of a key.
 #[derive(Debug, Clone)]
 pub(super) struct Held {
     pub(super) domain: Name,
@@ -31,11 +32,11 @@ pub(super) struct Held {
     pub(super) weight: u64,
     pub(super) is_giant: bool,
     pub(super) owner: Name,
-    /// Tables since it came there.
+    /// The number of tables since the key moved to its owner.
     since: u32,
 }
 
-/// Who has each copy of each key.
+/// The owner of each replica of each key.
 pub(super) type Owners = BTreeMap<(Name, u64), Name>;
 
 pub(super) struct Cluster {
@@ -47,7 +48,7 @@ pub(super) struct Cluster {
     pub(super) zones: BTreeMap<Name, Name>,
     table: Table,
     memory: Memory,
-    /// Who had what when the cluster came to rest.
+    /// The owners at the time that the cluster converged.
     pub(super) at_rest: Owners,
     next_name: usize,
     next_key: u64,
@@ -76,7 +77,7 @@ impl Cluster {
         cluster
     }
 
-    /// What planning takes with a giant and so many light keys.
+    /// Measures planning time with one giant and `keys` light keys.
     pub(super) fn measured(nodes: usize, keys: u64) -> [Duration; 3] {
         let mut cluster = Self::new(0, false);
         (cluster.nodes, cluster.next_name) = (Vec::new(), 0);
@@ -106,11 +107,11 @@ impl Cluster {
         [first, last, begun.elapsed()]
     }
 
-    /// Plays the script; the first thing that is not as it should be ends it.
+    /// Runs the script and stops at the first violation.
     pub(super) fn run(&mut self) -> Result<(), String> {
         self.reconcile("the start")?;
         for event in self.script.events.clone() {
-            // One node has nobody to share with.
+            // Keep at least two nodes, so that there is load to balance.
             let event = if self.nodes.len() < 3 { Event::Join } else { event };
             let before = Judge::before(self);
             let foretold = self.foretell(event);
@@ -162,14 +163,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// What the command line would say before the event, if it can.
+    /// Returns the forecast that the CLI would print before the event, if there is one.
     fn foretell(&self, event: Event) -> Option<Owners> {
         let (add, remove) = match event {
             Event::Join => (vec![name_of(self.next_name)], vec![]),
             Event::Leave => (vec![], vec![name_of(self.leaver())]),
             _ => return None,
         };
-        // Zones of nodes to come are not known to a forecast.
+        // A forecast does not know the zones of new nodes.
         if self.script.zones > 0 {
             return None;
         }
@@ -180,7 +181,7 @@ impl Cluster {
         Some(owners)
     }
 
-    /// Lets the author plan until nothing moves; then nothing may move though weights sway.
+    /// Plans until no key moves, then verifies that fluctuating weights cause no oscillation.
     fn reconcile(&mut self, after: &str) -> Result<(), String> {
         let listed = self.keys.len() / self.nodes.len() / HEAVIEST;
         let tables = TABLES + 2 * listed * self.nodes.len();
@@ -200,14 +201,14 @@ impl Cluster {
         let mut moves = vec![0; weights.len()];
         for look in 0..=LOOKS {
             for (held, weight) in self.keys.iter_mut().zip(&weights) {
-                // The last time as at the beginning.
+                // The last round restores the original weights.
                 held.weight =
                     if look == LOOKS { *weight } else { weight * self.rng.random_range(98..=102) / 100 };
             }
             tables += usize::from(self.write_table()? > 0);
             self.keys.iter().zip(&mut moves).for_each(|(held, moves)| *moves += u32::from(held.since == 0));
         }
-        // Who was just within its bounds may get beyond; nothing goes to and fro.
+        // A node that was just within its bounds may exceed them, but no key may move twice.
         let again = moves.iter().filter(|moves| **moves > 1).count();
         if tables > LOOKS / 3 || again > 0 {
             return Err(format!(
@@ -221,12 +222,12 @@ impl Cluster {
         self.keys.iter().map(|held| ((held.domain.clone(), held.key), held.owner.clone())).collect()
     }
 
-    /// The author looks once. Returns how many keys changed hands.
+    /// Runs one planning round. Returns the number of keys that moved.
     fn write_table(&mut self) -> Result<usize, String> {
         let reports = self.reports(HEAVIEST);
         let proposal = self.proposal();
         if mostly_unmeasured(&reports) {
-            // Time goes by; that nothing moves does not mean that all is well.
+            // Advance time. The cluster has not converged just because nothing moved.
             self.follow();
             return Ok(usize::MAX);
         }
@@ -243,7 +244,7 @@ impl Cluster {
         }
     }
 
-    /// Keys go where they should be. Returns how many each node gave away.
+    /// Moves keys to their proposed owners. Returns how many each node gave up.
     fn follow(&mut self) -> BTreeMap<Name, usize> {
         let proposal = self.proposal();
         let mut moved = BTreeMap::new();
@@ -294,7 +295,7 @@ impl Cluster {
             .for_each(|held| (held.weight, held.is_giant) = (weight, is_giant));
     }
 
-    /// The node with the heaviest key: its going changes most.
+    /// Returns the node with the heaviest key, whose departure has the largest effect.
     fn leaver(&self) -> usize {
         let heaviest = self.keys.iter().max_by_key(|held| held.weight).unwrap();
         heaviest.owner.rsplit_once('-').unwrap().1.parse().unwrap()

@@ -1,4 +1,4 @@
-//! What must be true of a cluster at rest, said in other words than the planner's.
+//! The invariants of a converged cluster, implemented independently of the planner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,11 @@ use super::cluster::{Cluster, Held, Owners};
 use super::script::{Class, Event};
 use crate::Name;
 
-/// How far from its share of what is light a node may be, as a part of the share: what is promised, and room
-/// for giants that could be spread otherwise.
+/// The allowed deviation of a node's light load, as a fraction of its share: the guarantee, plus a margin for
+/// other distributions of giants.
 const TOLERANCE: f64 = 0.2;
 
-/// A cluster as it was.
+/// A snapshot of the cluster before an event.
 pub(super) struct Judge {
     nodes: BTreeSet<Name>,
     owners: Owners,
@@ -21,8 +21,9 @@ impl Judge {
         Self { nodes: cluster.nodes.iter().cloned().collect(), owners: cluster.owners() }
     }
 
-    /// Each node has an even share of what its giants leave room for, and no node has two giants while
-    /// another has none. Where copies must be in different zones, that holds within each zone.
+    /// Verifies that each node has an even share of the load that its giants leave capacity for, and that no
+    /// node has two giants while another has none. With replicas in different zones, shares are checked per
+    /// zone.
     pub(super) fn judge_shares(cluster: &Cluster) -> Result<(), String> {
         let mut zones: BTreeMap<Option<&Name>, Vec<&Name>> = BTreeMap::new();
         cluster.nodes.iter().for_each(|name| zones.entry(cluster.zones.get(name)).or_default().push(name));
@@ -74,7 +75,7 @@ impl Judge {
                 .collect()
         };
         let held: Vec<Vec<u64>> = cluster.nodes.iter().map(giants).collect();
-        // Two of them may be one share, if few nodes have all that is light.
+        // Two giants may fit in one share if few nodes hold all light keys.
         let share = Self::share(cluster);
         let too_many =
             |giants: &Vec<u64>| giants.len() > 1 && giants.iter().sum::<u64>() as f64 > 1.5 * share;
@@ -93,8 +94,8 @@ impl Judge {
         }
     }
 
-    /// Each key is where it was foretold to be. Where reports don't list all keys that is not known so well:
-    /// then each node has as many.
+    /// Verifies that each key is where the forecast placed it. If reports omit keys, only the key count of
+    /// each node is compared.
     pub(super) fn judge_forecast(cluster: &Cluster, foretold: &Owners) -> Result<(), String> {
         let real = &cluster.at_rest;
         let others = real.iter().filter(|(key, owner)| foretold.get(key) != Some(owner)).count();
@@ -108,7 +109,7 @@ impl Judge {
         }
     }
 
-    /// What a node has that holds no giant.
+    /// Returns the share of a node without giants.
     fn share(cluster: &Cluster) -> f64 {
         let of = |name: &Name| {
             cluster
@@ -122,20 +123,20 @@ impl Judge {
         water_level(&cluster.nodes.iter().map(of).collect::<Vec<f64>>(), light)
     }
 
-    /// What had to change hands did, and little else.
+    /// Verifies that little more than the necessary load moved.
     pub(super) fn judge_moves(&self, cluster: &Cluster, event: Event) -> Result<(), String> {
         let here: BTreeSet<Name> = cluster.nodes.iter().cloned().collect();
         let newcomers =
             here.difference(&self.nodes).count() + usize::from(matches!(event, Event::Restart { .. }));
         let was = |held: &Held| self.owners.get(&(held.domain.clone(), held.key));
-        // A giant that finds another node displaces what is there, and leaves room where it was.
+        // A giant that moves displaces load at its destination and frees capacity at its source.
         let giants =
             cluster.keys.iter().filter(|held| held.is_giant && was(held) != Some(&held.owner)).count();
         let moved = cluster.keys.iter().filter(|held| {
             !held.is_giant && was(held).is_some_and(|before| *before != held.owner && here.contains(before))
         });
         let moved = moved.map(|held| held.weight).sum::<u64>() as f64 / Self::share(cluster);
-        // The node of a giant that is none any more has room as well.
+        // A giant that became light also frees capacity on its node.
         let room = if event == Event::Shrink { cluster.script.copies as usize } else { 0 };
         let bound = 1.5 + (newcomers + room + 2 * giants) as f64;
         match moved <= bound {
@@ -147,7 +148,7 @@ impl Judge {
     }
 }
 
-/// How high `light` stands when it is poured over the giants.
+/// Returns the water-filling level of `light` on top of the giants.
 fn water_level(giants: &[f64], light: f64) -> f64 {
     let mut low = 0.0;
     let mut high = giants.iter().sum::<f64>() + light;

@@ -1,8 +1,8 @@
-//! Seeded simulation of what clusters hold: keys of which a few outweigh all others, nodes that come and go,
-//! an author that plans every half minute from what has been measured. A run is a function of its seed alone.
-//! `SIM_SEEDS=10000` runs that many, and `SIM_SEED=7` one.
+//! Seeded simulation of placement: a few keys outweigh all others, nodes join and leave, and an author plans
+//! every 30 seconds from the measured weights. A run is a pure function of its seed. `SIM_SEEDS=10000` runs
+//! that many seeds, and `SIM_SEED=7` runs one.
 //!
-//! `script` draws a cluster and what happens to it, `cluster` plays it, `judge` says what must be true of it.
+//! `script` generates a cluster and its events, `cluster` runs them and `judge` verifies the result.
 
 mod cluster;
 mod judge;

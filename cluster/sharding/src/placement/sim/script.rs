@@ -1,25 +1,25 @@
-//! What a cluster is and what happens to it, drawn from a seed.
+//! A cluster and its events, generated from a seed.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// Weight of an ordinary key: a target with some hundred series, each minute.
+/// The weight of an ordinary key: a target with several hundred series, scraped every minute.
 const LIGHT: std::ops::Range<u64> = 500..1_000;
 
-/// What a seed is about.
+/// The scenario class of a seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Class {
     /// One key a hundred times as heavy as the others.
     OneGiant,
-    /// Some, but fewer than nodes.
+    /// Several giants, but fewer than nodes.
     SeveralGiants,
-    /// More of them than nodes.
+    /// More giants than nodes.
     GiantsEverywhere,
     /// More light keys than a report lists.
     Thousands,
-    /// Two copies of each key, in three zones.
+    /// Two replicas of each key, in three zones.
     Copies,
-    /// None.
+    /// No giants.
     NoGiant,
 }
 
@@ -32,20 +32,20 @@ pub(super) const CLASSES: [Class; 6] = [
     Class::NoGiant,
 ];
 
-/// Something that happens to a cluster that has come to rest.
+/// An event in a converged cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Event {
-    /// A node that was never there.
+    /// A new node joins.
     Join,
-    /// It stops; its keys are taken over.
+    /// A node stops and its keys are taken over.
     Leave,
-    /// It stops, and is back before anybody has planned, or after.
+    /// A node restarts, before or after the next plan.
     Restart { soon: bool },
-    /// A giant weighs twice as much in the end, a few percent more each time.
+    /// A giant doubles its weight in steps of a few percent.
     Grow,
-    /// A giant becomes a key like the others.
+    /// A giant becomes a light key.
     Shrink,
-    /// A key that nobody has measured turns out to be a giant.
+    /// An unmeasured key turns out to be a giant.
     Appear,
     /// One in ten light keys is replaced by another.
     Churn,

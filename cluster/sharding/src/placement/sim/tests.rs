@@ -1,9 +1,9 @@
-//! Runs many seeds, and shows that the rule that was once in force is noticed.
+//! Runs many seeds and verifies that the injected fault (shares by mean) is detected.
 
 use super::cluster::Cluster;
 use super::script::{CLASSES, Class};
 
-/// Seeds of an ordinary test run.
+/// The default number of seeds.
 const SEEDS: u64 = 48;
 
 fn run(seed: u64, shares_by_mean: bool) -> Result<(), String> {
@@ -47,7 +47,8 @@ fn shares_by_the_mean_are_noticed_wherever_there_is_a_giant() {
     }
 }
 
-/// How long a table takes, and a forecast. `cargo test -p cluster measures_planning -- --ignored --nocapture`
+/// Measures the time to plan a table and a forecast.
+/// `cargo test -p cluster measures_planning -- --ignored --nocapture`
 #[test]
 #[ignore = "a measurement"]
 fn measures_planning() {

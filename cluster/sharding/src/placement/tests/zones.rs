@@ -17,7 +17,7 @@ fn equal(count: u64) -> BTreeMap<u64, u64> {
     (0..count).map(|key| (key, 1_000 + key % 7)).collect()
 }
 
-/// The part of the load that is in its own zone.
+/// Returns the fraction of the load that is held in its own zone.
 fn at_home(cluster: &Cluster) -> f64 {
     let owners = cluster.owners();
     let home =
