@@ -1,8 +1,9 @@
-//! The cluster key: who may join. A mutual challenge when a stream opens and a MAC on every frame after it;
-//! the key itself never crosses the wire. This authenticates peers and protects what they say from change, it
-//! does not hide it: use TLS or a private network where the traffic must not be read. Reading the key file
-//! and deciding when a key is required belong to the caller; where the proofs travel is
-//! `transport::handshake`.
+//! Peer authentication with the cluster key: a mutual challenge when a stream opens, and a MAC on every later
+//! frame. The key itself is never sent.
+//!
+//! This authenticates peers and protects the integrity of their messages, but does not encrypt them. Use TLS
+//! or a private network if the traffic must be confidential. The caller reads the key file and decides
+//! whether a key is required. `transport::handshake` exchanges the proofs.
 
 use std::{
     fmt,
@@ -15,14 +16,14 @@ use std::{
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
-/// Shortest key that is accepted, bytes. A peer that has recorded one handshake can try keys offline at full
-/// speed, so a password-like key would not last; 16 random bytes do.
+/// The minimum key length in bytes. One recorded handshake allows offline guessing, which a password-like key
+/// would not withstand. 16 random bytes do.
 pub const MIN_KEY_BYTES: usize = 16;
 
-/// Longest key that is accepted, bytes: more is surely the wrong file.
+/// The maximum key length in bytes. A longer key indicates the wrong file.
 pub const MAX_KEY_BYTES: usize = 4096;
 
-/// Keys in one file: the one in use, and the next or the last one.
+/// The maximum number of keys in a file: the current key, and the next or previous one.
 pub const MAX_KEYS: usize = 2;
 
 /// Length of a MAC on the wire, bytes (HMAC-SHA256, not truncated).
@@ -31,7 +32,7 @@ pub(crate) const MAC_BYTES: usize = 32;
 /// A MAC or a proof.
 pub(crate) type Tag = [u8; MAC_BYTES];
 
-/// What makes a key unusable.
+/// The reason that a key is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// Fewer bytes than [`MIN_KEY_BYTES`].
@@ -49,33 +50,34 @@ pub enum KeyError {
     TooMany(usize),
 }
 
-/// The secret that all nodes of a cluster share. Only a keyed hash state is kept, never the bytes; `Debug`
-/// prints a placeholder.
+/// The secret that all nodes of a cluster share. Only a keyed hash state is stored, never the bytes, and
+/// `Debug` prints a placeholder.
 ///
-/// There may be two, so that a cluster can go from one to the next without a break: a node proves itself with
-/// the first, and accepts both. First the new key is added as the second everywhere, then the two change
-/// places everywhere, then the old one is removed.
+/// A file may contain two keys, which allows rotation without downtime: a node authenticates with the first
+/// and accepts both. To rotate, add the new key as the second on all nodes, then swap the two on all nodes,
+/// then remove the old one.
 ///
-/// The key is the file's text, however an editor has saved it. Releases up to 0.1.0 took the file's bytes,
-/// with a byte-order mark if there was one: such a key is accepted as well, and shown to nodes of these
+/// The key is the file's decoded text, regardless of encoding. Releases up to 0.1.0 used the file's raw
+/// bytes, including any byte-order mark. That form is also accepted, and is presented to nodes of those
 /// releases.
 #[derive(Clone)]
 pub struct Key {
     mac: Hmac<Sha256>,
     other: Option<Hmac<Sha256>>,
-    /// What earlier releases make of the file, if it is something else.
+    /// The key as earlier releases read the file, if it differs.
     earlier: Option<Arc<Earlier>>,
 }
 
-/// A file as earlier releases read it.
+/// A key file as earlier releases read it.
 struct Earlier {
     key: Key,
-    /// A node of such a release has refused it: there the file has no mark.
+    /// Whether a node of an earlier release rejected this form, which means that its file has no byte-order
+    /// mark.
     refused: AtomicBool,
 }
 
 impl Key {
-    /// Takes the content of a key file: a key a line, white space around it and empty lines ignored.
+    /// Parses a key file with one key per line. Surrounding white space and empty lines are ignored.
     ///
     /// # Errors
     /// A length outside [`MIN_KEY_BYTES`]..=[`MAX_KEY_BYTES`], or more than [`MAX_KEYS`] keys.
@@ -98,7 +100,7 @@ impl Key {
                 earlier: Some(Arc::new(Earlier { key: earlier, refused: AtomicBool::new(false) })),
                 ..key
             }),
-            // What such a release took goes on working.
+            // Keep accepting files that earlier releases accepted.
             (Err(_), Ok(earlier)) => Ok(earlier),
             (key, Err(_)) => key,
         }
@@ -114,7 +116,7 @@ impl Key {
         }
     }
 
-    /// The one of this node's keys with which an opener has made `proof`.
+    /// Returns the key with which the opener computed `proof`, if this node has it.
     pub(crate) fn proven(&self, transcript: &Tag, proof: &[u8]) -> Option<Self> {
         let earlier = self.earlier.iter().flat_map(|earlier| earlier.key.macs());
         let keys =
@@ -126,7 +128,7 @@ impl Key {
         std::iter::once(&self.mac).chain(&self.other)
     }
 
-    /// What to show to a node of an earlier release, and whether that is the file as it reads it.
+    /// Returns the key to present to a node of an earlier release, and whether it is the raw-bytes form.
     pub(crate) fn for_earlier(&self) -> (&Self, bool) {
         match &self.earlier {
             Some(earlier) if !earlier.refused.load(Ordering::Relaxed) => (&earlier.key, true),
@@ -134,16 +136,16 @@ impl Key {
         }
     }
 
-    /// A node of an earlier release has refused what [`Self::for_earlier`] gave: the next one is shown the
-    /// other reading.
+    /// Records that a node of an earlier release rejected the key from [`Self::for_earlier`]. The next
+    /// attempt uses the other form.
     pub(crate) fn refused_by_earlier(&self, as_it_reads: bool) {
         if let Some(earlier) = &self.earlier {
             earlier.refused.store(as_it_reads, Ordering::Relaxed);
         }
     }
 
-    /// A value that only those who have the key can compute, bound to what it is for (`label`) and to
-    /// `parts`, each with its length so that no two lists of parts collide.
+    /// Derives a tag from the key, a purpose (`label`) and `parts`. Each part is length-prefixed, so
+    /// different lists cannot collide.
     fn derive(&self, label: &str, parts: &[&[u8]]) -> Tag {
         let mut mac = self.mac.clone();
         for part in std::iter::once(label.as_bytes()).chain(parts.iter().copied()) {
@@ -153,20 +155,20 @@ impl Key {
         mac.finalize().into_bytes().into()
     }
 
-    /// What the side that opened the stream sends to show that it has the key. It proves first, so that a
-    /// stranger who connects learns nothing that a guessed key could be checked against.
+    /// Returns the proof of the side that opened the stream. That side proves first, so an unauthenticated
+    /// client receives nothing against which it could test guessed keys.
     pub(crate) fn opener_proof(&self, transcript: &Tag) -> Tag {
         self.derive("collector cluster opener", &[transcript])
     }
 
-    /// What the accepting side answers; it also covers what the answer says (`accept`).
+    /// Returns the proof of the accepting side. It also covers the response (`accept`).
     pub(crate) fn accepter_proof(&self, transcript: &Tag, accept: &[u8]) -> Tag {
         self.derive("collector cluster accepter", &[transcript, accept])
     }
 
-    /// The seals of this stream's two directions: opener to accepter, accepter to opener. Both nonces are in
-    /// the transcript, so frames of another stream don't verify here, and neither do those of the other
-    /// direction.
+    /// Returns the seals for the stream's two directions: opener to accepter, and accepter to opener. The
+    /// transcript contains both nonces, so frames from another stream or the other direction fail
+    /// verification.
     pub(crate) fn seals(&self, transcript: &Tag) -> (Seal, Seal) {
         let seal = |label| Seal::new(&self.derive(label, &[transcript]));
         (seal("collector cluster frames of the opener"), seal("collector cluster frames of the accepter"))
@@ -180,7 +182,7 @@ fn secret(secret: &[u8]) -> Result<Hmac<Sha256>, KeyError> {
     if secret.len() > MAX_KEY_BYTES {
         return Err(KeyError::TooLong(secret.len()));
     }
-    // HMAC takes a key of any length: this can't fail, and an all-zero fallback would be worse than an error.
+    // HMAC accepts any key length, so this cannot fail. An error is still safer than an all-zero fallback.
     Hmac::new_from_slice(secret).map_err(|_| KeyError::TooLong(secret.len()))
 }
 
@@ -190,7 +192,7 @@ impl fmt::Debug for Key {
     }
 }
 
-/// What both sides have said so far, in one hash.
+/// Hashes the handshake messages exchanged so far.
 pub(crate) fn transcript(hello: &[u8], challenge: &[u8]) -> Tag {
     let mut hash = Sha256::new();
     for part in [hello, challenge] {
@@ -200,7 +202,7 @@ pub(crate) fn transcript(hello: &[u8], challenge: &[u8]) -> Tag {
     hash.finalize().into()
 }
 
-/// Compares two tags in a time that does not depend on where they differ.
+/// Compares two tags in constant time.
 pub(crate) fn same(expected: &Tag, got: &[u8]) -> bool {
     if got.len() != expected.len() {
         return false;
@@ -209,8 +211,8 @@ pub(crate) fn same(expected: &Tag, got: &[u8]) -> bool {
     std::hint::black_box(difference) == 0
 }
 
-/// MACs the frames of one direction of one stream. The sequence number is part of what is signed and never
-/// sent: a frame that is dropped, repeated or reordered does not verify.
+/// Computes the MACs for one direction of a stream. Each MAC covers an implicit sequence number, so dropped,
+/// replayed or reordered frames fail verification.
 pub(crate) struct Seal {
     mac: Hmac<Sha256>,
     sequence: u64,
@@ -235,7 +237,7 @@ impl Seal {
         mac.finalize().into_bytes().into()
     }
 
-    /// Whether `tag` is the MAC of the next frame. After a `false` the stream is to be closed.
+    /// Returns whether `tag` is the MAC of the next frame. On `false`, the caller must close the stream.
     pub(crate) fn check(&mut self, header: &[u8], payload: &[u8], tag: &[u8]) -> bool {
         let expected = self.next(header, payload);
         same(&expected, tag)
@@ -346,7 +348,7 @@ mod tests {
         let bytes = [&[0xfe; 8][..], b"\x00abc\xff\r", &[0x80; 8]].concat();
         let expected = Key::of(&[&bytes]).unwrap().opener_proof(&transcript);
         assert_eq!(Key::new(&bytes).unwrap().opener_proof(&transcript), expected);
-        // Ten characters are too few, but an earlier release counted twenty-two bytes.
+        // Ten characters are too few, but earlier releases counted 22 bytes.
         assert!(Key::new(&utf16("0123456789", u16::to_le_bytes)).is_ok());
     }
 

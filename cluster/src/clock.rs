@@ -1,6 +1,5 @@
-//! The two clocks of a node: one that never steps, for timeouts, and the steady wall clock, which slots
-//! follow. All components of a node read the same one, so that a slot begins for its scrape loop when it
-//! begins for the ownership machine.
+//! A node's two clocks: a monotonic clock for timeouts and a steady wall clock for slots. All components of a
+//! node share them, so a slot starts at the same time for a scrape loop and for the ownership machine.
 
 mod monitor;
 
@@ -45,8 +44,8 @@ impl Clock {
         Self::new(None)
     }
 
-    /// A wall clock that starts at `start` (since the Unix epoch) and goes as tokio's time goes, for tests
-    /// under paused time.
+    /// Creates a wall clock that starts at `start` (since the Unix epoch) and follows tokio's time, for tests
+    /// with paused time.
     #[must_use]
     pub fn virtual_from(start: Duration) -> Self {
         Self::new(Some(start))
@@ -77,7 +76,7 @@ impl Clock {
         self.read().0
     }
 
-    /// Both clocks, and how far the wall clock is off.
+    /// Reads both clocks and the wall clock's offset.
     pub(crate) fn read(&self) -> (Now, Reading) {
         let mut steady = self.shared.steady.lock();
         // Within the lock, so that readings come in order.
@@ -94,15 +93,14 @@ impl Clock {
         (Now { mono_ms: millis(mono), wall_ms: reading.now_ms }, reading)
     }
 
-    /// Milliseconds of the clock that never steps. Cheap: takes no lock.
+    /// Returns the monotonic clock in milliseconds. Takes no lock.
     pub(crate) fn mono_ms(&self) -> u64 {
         millis(self.shared.origin.elapsed())
     }
 }
 
 fn wall() -> Duration {
-    // Before 1970 there are no clusters; a clock that says so is taken as unset and reported by its offset
-    // once it is set.
+    // A time before 1970 is treated as an unset clock. The offset is reported once the clock is set.
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 

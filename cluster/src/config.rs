@@ -1,5 +1,5 @@
-//! What a node needs to be told: names, addresses, patience. Reading flags and files, and deciding when a key
-//! is required, is the caller's part.
+//! The configuration of a node: names, addresses and timeouts. The caller reads flags and files, and decides
+//! whether a key is required.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -18,71 +18,71 @@ pub const DEFAULT_REJOIN_INTERVAL: Duration = Duration::from_secs(60);
 /// Alloy's default of `--cluster.max-join-peers`.
 pub const DEFAULT_MAX_JOIN_PEERS: usize = 5;
 
-/// Pause between rounds of gossip. At 200 ms a node that is short of CPU declares healthy peers dead.
+/// The interval between gossip rounds. At 200 ms, a CPU-starved node declares healthy peers dead.
 pub const DEFAULT_GOSSIP_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Gossip costs each node some 90 bytes a second for each other one: 18 KB/s at this size.
+/// Gossip costs each node about 90 bytes per second per peer, which is 18 KB/s at this size.
 const DEFAULT_MAX_GOSSIP_NODES: usize = 200;
 
-/// After how long an absent voter is given up by a majority of the others.
+/// The time after which a majority removes an absent voter.
 pub const DEFAULT_FORGET_AFTER: Duration = Duration::from_secs(3600);
 
-/// Who this node is and how it finds its cluster. [`Config::new`] has Alloy's defaults.
+/// A node's identity and how it finds its cluster. [`Config::new`] uses Alloy's defaults.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// Unique in the cluster; the host name by default.
     pub node_name: String,
-    /// Nodes of other names are refused (`--cluster.name`). Part of every key's phase.
+    /// Nodes with another cluster name are rejected (`--cluster.name`). Part of every key's phase.
     pub cluster_name: String,
     /// Where peers reach this node's listener. Neither the IP nor the port may be unspecified.
     pub advertise_addr: SocketAddr,
     /// Port for join addresses without one: the own listen port.
     pub default_port: u16,
-    /// Where to look for peers; none makes a cluster of one that others may join.
+    /// The addresses at which to look for peers. If empty, the node starts a cluster that others may join.
     pub join_addresses: Vec<JoinAddress>,
-    /// A source that is asked for peers besides.
+    /// An additional source of peers.
     pub discovery: Option<Arc<dyn PeerDiscovery>>,
     /// Whether DNS responses may be stale, as in Kubernetes. A node that its join addresses do not list then
     /// waits for the cache to expire before it starts a cluster.
     pub dns_is_cached: bool,
     /// Takes precedence over DNS while the node searches for its cluster.
     pub service_endpoints: Option<Arc<dyn ServiceEndpoints>>,
-    /// How often join addresses are looked at again while in a cluster; zero never does.
+    /// The interval at which a node in a cluster checks the join addresses again. Zero disables this.
     pub rejoin_interval: Duration,
-    /// Most join addresses that are dialled in one round; zero dials all.
+    /// The maximum number of join addresses dialled per round. Zero dials all.
     pub max_join_peers: usize,
-    /// Nodes that a new cluster waits for before it works; a running cluster never stops for it. Zero and one
-    /// wait for nobody.
+    /// The number of nodes that a new cluster waits for before it starts work. A running cluster is not
+    /// affected. Zero and one disable the wait.
     pub wait_for_size: usize,
-    /// How long it waits at most; zero waits for ever.
+    /// The timeout for `wait_for_size`. Zero waits indefinitely.
     pub wait_timeout: Duration,
-    /// Where this node is (`--cluster.zone`): keys prefer nodes of their zone, and their copies go to
-    /// different ones. Empty says nothing.
+    /// This node's zone (`--cluster.zone`), or empty for none. Keys prefer nodes in their zone, and their
+    /// replicas are placed in different zones.
     pub zone: String,
     /// The key that all nodes share, if any. It can be renewed, see [`crate::Cluster::renew_key`].
     pub key: Option<Key>,
-    /// TLS towards peers. With it, streams are taken from peers only over TLS and with a verified certificate
+    /// TLS for peer connections. If set, incoming streams require TLS with a verified certificate
     /// ([`crate::Channel::Verified`]).
     pub tls: Option<Arc<dyn PeerTls>>,
-    /// Pause between rounds of gossip.
+    /// The interval between gossip rounds.
     pub gossip_interval: Duration,
-    /// In a larger cluster gossip rests, unless a node of an earlier release needs it.
+    /// Above this cluster size gossip is disabled, unless a node of an earlier release needs it.
     pub max_gossip_nodes: usize,
-    /// Whether one connection may serve both directions. Earlier releases can't; for tests of upgrades.
+    /// Whether one connection may serve both directions. Upgrade tests disable this to mimic earlier
+    /// releases.
     pub duplex: bool,
-    /// The versions of the protocol between peers: [`Protocols::SPOKEN`]. Others are for tests of clusters
-    /// that are upgraded.
+    /// The supported peer protocol versions, normally [`Protocols::SPOKEN`]. Upgrade tests use other values.
     pub protocols: Protocols,
     /// This program's version, for the list of peers.
     pub version: String,
-    /// What the sides of a split cluster do. In force once all live nodes have the same.
+    /// The behaviour during a partition. Takes effect once all live nodes have the same policy.
     pub partition_policy: PartitionPolicy,
-    /// Under [`PartitionPolicy::Majority`]: after how long a node that is gone without a goodbye no longer
-    /// counts; zero for never.
+    /// Under [`PartitionPolicy::Majority`], the time after which a lost node is removed from the electorate.
+    /// Zero means never.
     pub forget_after: Duration,
 }
 
-/// A configuration that no node can start with.
+/// An invalid node configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The name is empty, too long or not printable.
@@ -100,18 +100,18 @@ pub enum ConfigError {
         "the zone has {0} bytes or unprintable characters, at most {MAX_NAME_BYTES} printable bytes are allowed: set --cluster.zone"
     )]
     Zone(usize),
-    /// Peers can't dial this.
+    /// Peers cannot dial the advertised address.
     #[error(
         "peers can't reach this node at {0}: set --cluster.advertise-address to an IP and port of this node"
     )]
     AdvertiseAddress(SocketAddr),
-    /// Gossip at this pace is none.
+    /// The gossip interval is out of range.
     #[error("the gossip interval of {0:?} is outside 50 ms to 2 s")]
     GossipInterval(Duration),
 }
 
 impl Config {
-    /// A node with Alloy's defaults, alone: the other fields can be set afterwards.
+    /// Creates a configuration with Alloy's defaults and no join addresses.
     #[must_use]
     pub fn new(node_name: impl Into<String>, advertise_addr: SocketAddr) -> Self {
         Self {
@@ -140,10 +140,10 @@ impl Config {
         }
     }
 
-    /// The same, looking for peers at `addresses` (see [`JoinAddress`]).
+    /// Sets the join addresses (see [`JoinAddress`]).
     ///
     /// # Errors
-    /// The first address that can't be meant.
+    /// Returns the error for the first invalid address.
     pub fn joining<'a>(
         mut self,
         addresses: impl IntoIterator<Item = &'a str>,
@@ -158,10 +158,10 @@ impl Config {
         addresses.chain(self.discovery.clone().map(Source::Discovery)).collect()
     }
 
-    /// Checks what types can't.
+    /// Validates the configuration.
     ///
     /// # Errors
-    /// The first field that can't work.
+    /// Returns the error for the first invalid field.
     pub fn check(&self) -> Result<(), ConfigError> {
         let printable = |text: &str| text.len() <= MAX_NAME_BYTES && !text.contains(char::is_control);
         if self.node_name.is_empty() || !printable(&self.node_name) {

@@ -1,22 +1,22 @@
-//! Peers from a source that is asked instead of DNS (`--cluster.discover-peers`): what the node needs of it.
-//! Which sources there are, and how they are asked, is the caller's part.
+//! The interface to peer sources other than DNS (`--cluster.discover-peers`). The caller provides the
+//! implementations.
 
 use std::{borrow::Cow, fmt, net::IpAddr};
 
 use async_trait::async_trait;
 
-/// A source of addresses, asked before each round of dialling.
+/// A source of peer addresses, queried before each round of dialling.
 #[async_trait]
 pub trait PeerDiscovery: fmt::Debug + Send + Sync + 'static {
-    /// What it is called in messages: `k8s`. Not its arguments, which may hold secrets.
+    /// Returns the source's name for messages, such as `k8s`. It must not include arguments, which may
+    /// contain secrets.
     fn name(&self) -> &str;
 
-    /// Where peers may be now, this node included if the source lists it; with a port if the source knows
-    /// one.
+    /// Returns the current peer addresses, with ports where known. Includes this node if the source lists it.
     ///
     /// # Errors
-    /// The source could not be asked, or its answer makes no sense. Finding nobody is not an error here; the
-    /// node takes it for one, as a source that works lists at least the node itself.
+    /// The query failed or its response was invalid. An empty list is not an error here, but the node treats
+    /// it as one, because a working source lists at least the node itself.
     async fn peers(&self) -> Result<Vec<(IpAddr, Option<u16>)>, DiscoveryError>;
 }
 
@@ -28,11 +28,11 @@ pub trait ServiceEndpoints: fmt::Debug + Send + Sync + 'static {
     async fn addresses(&self, host: &str) -> Vec<IpAddr>;
 }
 
-/// Why a source gave no addresses.
+/// A failed query of a peer source.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]
 pub struct DiscoveryError {
-    /// What was seen. No secrets.
+    /// The observed failure. Must not contain secrets.
     pub cause: String,
     /// What an operator can do.
     pub remedy: Cow<'static, str>,

@@ -1,12 +1,14 @@
-//! Who is in the cluster and who owns a key. [`Cluster`] is a node: it finds its peers, keeps streams to them
-//! over the collector's own listener, and tells components which of their keys to scrape; [`Claims`] is what
-//! a component holds. Nothing here knows what a key stands for or what a scrape is.
+//! Cluster membership and key ownership.
 //!
-//! Layers, each of which uses only those before it: the crate `sharding` (rules about keys), `clock` and
-//! `membership` (records, the table of members), `claims` (what a component holds) and `transport` (streams),
-//! `gossip`, `resolve` and `config`, `node` (the parts that decide, and the task that drives them).
+//! [`Cluster`] is a node: it finds its peers, maintains streams to them over the collector's own listener,
+//! and assigns keys to components. A component holds [`Claims`]. This crate treats keys and scrapes as
+//! opaque.
 //!
-//! How the product uses it:
+//! Each layer uses only the layers before it: the crate `sharding` (ownership logic), `clock` and
+//! `membership` (records, the member table), `claims` (the component interface) and `transport` (streams),
+//! `gossip`, `resolve` and `config`, `node` (the state machines and the task that drives them).
+//!
+//! Typical use:
 //!
 //! ```no_run
 //! # use std::{sync::Arc, time::Duration};
@@ -23,7 +25,7 @@
 //! config.key = Some(Key::new(&std::fs::read("/etc/collector/cluster.key")?)?);
 //! let cluster = Cluster::start(config, &registry, &control)?;
 //! let mut narration = cluster.join_events();
-//! // 2. The listener hands requests over whose path `cluster::takes`; peers dial back while this node joins.
+//! // 2. The listener forwards requests that match `cluster::takes`. Peers dial back while this node joins.
 //! let response = cluster.serve(request);
 //! // 3. Components claim as they are built; once the configuration is loaded the node may own keys.
 //! let mut claims = cluster.claims("prometheus.scrape.default");
@@ -32,20 +34,20 @@
 //! cluster.participate();
 //! while let Some(event) = claims.next_event().await {
 //!     match event {
-//!         // The loop scrapes slot k at `claims.slots(spec).instant(k)`, if `start.lease.begin(k)` consents
-//!         // right before.
+//!         // The loop scrapes slot k at `claims.slots(spec).instant(k)`, if `start.lease.begin(k)` returns
+//!         // true immediately before.
 //!         ClaimEvent::Start(start) => drop((start.key, start.first_slot, start.lease, start.state)),
 //!         ClaimEvent::Stop(stop) => {
-//!             // Ends its loop; on a handover says what the next owner needs once the last scrape is done.
+//!             // End the loop. On a handover, pass the state once the last scrape has finished.
 //!             if let Some(handover) = stop.handover {
 //!                 handover.with_state(b"layouts".as_slice().into());
 //!             }
 //!         }
 //!     }
 //! }
-//! // 4. At the end, while the listener still serves and components still take events:
+//! // 4. At the end, while the listener still serves and components still process events:
 //! cluster.drain(Duration::from_secs(10)).await;
-//! // What components still have to give to those who took their keys goes in between, by `cluster.request`.
+//! // In between, components can send remaining data to the next owners with `cluster.request`.
 //! cluster.farewell().await;
 //! # Ok(())
 //! # }
@@ -53,35 +55,35 @@
 //!
 //! # A component that shares its work
 //!
-//! Whatever is pulled once per interval can be shared: [`Claims`], [`KeySpec`](ownership::KeySpec),
-//! [`ClaimEvent`] and [`Lease`] are all that a component sees, whether there is a cluster
-//! ([`Cluster::claims`]) or not ([`Claims::standalone`]). It owes four things:
+//! Any work that is pulled once per interval can be shared. A component uses only [`Claims`],
+//! [`KeySpec`](ownership::KeySpec), [`ClaimEvent`] and [`Lease`], with a cluster ([`Cluster::claims`]) or
+//! without one ([`Claims::standalone`]). It must:
 //!
-//! 1. Keys that are the same on every node that discovers the same thing: a stable hash of what is asked, not
-//!    of what the node calls it.
-//! 2. A question to the lease right before each pull, and no pull without its consent. [`Lease::begin`] if a
-//!    key is one pull, else [`Lease::begin_shared`].
-//! 3. On a stop no further pull. On one with a handover, an answer when the last pull is done and its data is
-//!    on its way.
-//! 4. On a start with a state, to go on from there.
+//! 1. Derive the same key on every node that discovers the same source: a stable hash of the request, not of
+//!    a node-specific name.
+//! 2. Check the lease immediately before each pull, and skip the pull if the check fails. Use
+//!    [`Lease::begin`] if a key is one pull, otherwise [`Lease::begin_shared`].
+//! 3. Start no further pull after a stop event, and complete a handover once the last pull has finished and
+//!    its data has been forwarded.
+//! 4. Resume from the state in a start event, if there is one.
 //!
-//! Here each of some databases is asked for its new rows, by one node at a time, and the next node goes on
-//! after the last row:
+//! In this example, one node at a time queries each database for new rows, and the next owner continues after
+//! the last row:
 //!
 //! ```
 //! use std::{collections::HashMap, time::Duration};
 //! use cluster::{ClaimEvent, Claims, Clock, Lease, ownership::KeySpec, slots::SlotClock};
 //! use tokio::{sync::{mpsc, watch}, task::JoinHandle};
 //!
-//! /// How often a database is asked, in milliseconds.
+//! /// The query interval, in milliseconds.
 //! const INTERVAL_MS: u64 = 20;
 //!
-//! /// What makes a database the same on every node: its address, not how it is labelled here.
+//! /// Identifies a database by its address, which is the same on every node, unlike its labels.
 //! fn spec(address: &str) -> KeySpec {
 //!     KeySpec { key: xxhash_rust::xxh3::xxh3_64(address.as_bytes()), interval_ms: INTERVAL_MS }
 //! }
 //!
-//! /// Asks one database in each slot that the lease consents to. Returns the last row that it has seen.
+//! /// Queries one database in each slot that the lease permits. Returns the last row read.
 //! async fn ask(
 //!     (lease, clock, slots): (Lease, Clock, SlotClock), first_slot: u64, mut last_row: u64,
 //!     mut stop: watch::Receiver<bool>, rows: mpsc::Sender<u64>,
@@ -94,7 +96,7 @@
 //!             () = tokio::time::sleep(Duration::from_millis(wait)) => {}
 //!         }
 //!         if lease.begin(slot) {
-//!             last_row += 1; // Here it asks `SELECT … WHERE id > last_row` and hands the rows on.
+//!             last_row += 1; // Run `SELECT … WHERE id > last_row` here and forward the rows.
 //!             if rows.send(last_row).await.is_err() {
 //!                 return last_row;
 //!             }
@@ -105,7 +107,7 @@
 //!
 //! /// Shares the databases with the other nodes until the node has left its cluster.
 //! async fn share(mut claims: Claims, databases: &[&str], rows: mpsc::Sender<u64>) {
-//!     // Again, with all of them, whenever a discovery brings another list.
+//!     // Call this again with the full list whenever discovery returns a new one.
 //!     claims.set_keys(databases.iter().map(|address| spec(address)).collect());
 //!     let mut running: HashMap<u64, (watch::Sender<bool>, JoinHandle<u64>)> = HashMap::new();
 //!     while let Some(event) = claims.next_event().await {
@@ -113,20 +115,20 @@
 //!             ClaimEvent::Start(start) => {
 //!                 let (stop, stopped) = watch::channel(false);
 //!                 let slots = claims.slots(KeySpec { key: start.key, interval_ms: INTERVAL_MS });
-//!                 // The previous owner's last row; bytes of a peer, so they may be anything.
+//!                 // The previous owner's last row. The bytes come from a peer, so validate them.
 //!                 let state =
 //!                     start.state.and_then(|state| state[..].try_into().ok()).map_or(0, u64::from_le_bytes);
 //!                 let asking = (start.lease, claims.clock().clone(), slots);
 //!                 let task = tokio::spawn(ask(asking, start.first_slot, state, stopped, rows.clone()));
-//!                 // If it was running already, its interval has changed, and the old lease begins nothing
-//!                 // any more.
+//!                 // If the key was already running, its interval has changed and the old lease permits no
+//!                 // more slots.
 //!                 running.insert(start.key, (stop, task));
 //!             }
 //!             ClaimEvent::Stop(order) => {
 //!                 let Some((stop, task)) = running.remove(&order.key) else { continue };
 //!                 stop.send_replace(true);
-//!                 // Waits for the question that is under way in a task of its own: other keys have their
-//!                 // own events.
+//!                 // Wait for the running query in a separate task, so that the events of other keys are
+//!                 // not delayed.
 //!                 tokio::spawn(async move {
 //!                     if let (Ok(last_row), Some(handover)) = (task.await, order.handover) {
 //!                         handover.with_state(last_row.to_le_bytes().to_vec().into());

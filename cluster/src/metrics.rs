@@ -1,6 +1,6 @@
-//! The cluster's metrics: under Alloy's names where Alloy has them and the value means the same here, its own
-//! ones as `collector_cluster_*`. Counters are counters and count once, which Alloy's are not all and don't
-//! all do. Serving them is the caller's part.
+//! The cluster's metrics. They use Alloy's names where the meaning is the same, and `collector_cluster_*`
+//! otherwise. Unlike in Alloy, all counters have the counter type and count each event once. The caller
+//! serves them.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
 
 /// All metrics of one node's cluster.
 pub(crate) struct Metrics {
-    // Alloy's: transport. "Packets" are rounds of gossip, "stream packets" all other messages.
+    // Alloy's transport metrics. "Packets" are gossip messages; "stream packets" are all other messages.
     packets_sent: IntCounter,
     packets_received: IntCounter,
     packet_bytes_sent: IntCounter,
@@ -34,71 +34,71 @@ pub(crate) struct Metrics {
     messages_unsent: IntCounter,
     messages_unread: IntCounter,
     streams: IntGauge,
-    /// Rounds of gossip that wait to be read.
+    /// Gossip messages waiting to be read.
     pub(crate) rx_queue_length: IntGauge,
-    /// Messages that wait to be sent, over all peers.
+    /// Messages waiting to be sent, across all peers.
     pub(crate) tx_queue_length: IntGauge,
-    /// Bytes of all frames sent, handshakes included, as the connection gets them.
+    /// Bytes of all frames written to connections, including handshakes.
     pub(crate) wire_sent: IntCounter,
     /// Bytes of all frames received.
     pub(crate) wire_received: IntCounter,
-    // Alloy's: node.
+    // Alloy's node metrics.
     info: IntGaugeVec,
     peers: IntGaugeVec,
     /// The Lamport time: the highest version of any node's record.
     pub(crate) lamport_time: IntGauge,
     gossip_events: IntCounterVec,
     gossip_broadcasts: IntCounterVec,
-    /// Components that are told about changes of ownership.
+    /// The number of components that receive ownership changes.
     pub(crate) observers: IntGauge,
-    /// Whether a change of nodes waits to be worked into ownership.
+    /// Whether a membership change is waiting to be applied to ownership.
     pub(crate) updating: IntGauge,
-    /// Signs that this node itself is in trouble; 0 is well.
+    /// The number of problems of this node. 0 is healthy.
     pub(crate) health_score: IntGauge,
-    /// How long it took to work a change of nodes into ownership.
+    /// The time taken to apply a membership change to ownership.
     pub(crate) update_duration: Histogram,
     alive_peers: IntGauge,
-    /// Whether components may work: the cluster has reached its wanted size.
+    /// Whether the cluster has reached its minimum size, so that components may work.
     pub(crate) ready: IntGauge,
-    /// The wanted size.
+    /// The configured minimum size.
     pub(crate) minimum_size: IntGauge,
-    // Own ones.
+    // Metrics that Alloy does not have.
     rejected: IntCounterVec,
     join_failures: IntCounterVec,
-    /// Gossip that came faster than it was read.
+    /// Gossip messages dropped because the queue was full.
     pub(crate) gossip_dropped: IntCounter,
     /// Whether gossip runs.
     pub(crate) gossip_running: IntGauge,
-    /// Questions to other nodes about silent members.
+    /// Indirect probes of silent members.
     pub(crate) probes: IntCounter,
     connections: IntGauge,
-    /// Nodes that were declared gone without a goodbye.
+    /// Nodes that were declared lost.
     pub(crate) nodes_lost: IntCounter,
     /// Whether another process has this node's name.
     pub(crate) name_conflict: IntGauge,
-    /// Whether a majority hears this node, or the cluster follows `both`.
+    /// Whether this node has a quorum. Always 1 under the `both` policy.
     pub(crate) quorum: IntGauge,
     /// Nodes of the electorate.
     pub(crate) electors: IntGauge,
     /// Whether nodes have different partition policies.
     pub(crate) policy_mixed: IntGauge,
-    /// Ownership messages that were under way for too long to count.
+    /// Ownership messages dropped because they were too old.
     pub(crate) late_messages: IntCounter,
     /// Nodes whose discovered keys have differed from this node's for too long.
     pub(crate) target_set_mismatch: IntGauge,
     /// Keys held here.
     pub(crate) held_keys: IntGauge,
-    /// Slots that were refused because this node had been late or had lost the key meanwhile.
+    /// Slots rejected because this node had stalled or no longer held the key.
     pub(crate) slots_refused: IntCounter,
     /// Offset of the wall clock from the clock that slots follow, in seconds.
     pub(crate) clock_offset: Gauge,
-    /// Epoch of the table of placement that this node goes by.
+    /// The epoch of the placement table in use.
     pub(crate) placement_epoch: IntGauge,
-    /// Keys in it.
+    /// The number of keys in the placement table.
     pub(crate) placement_keys: IntGauge,
-    /// Keys that tables of this node's writing have moved.
+    /// Keys moved by tables that this node wrote.
     pub(crate) placement_moves: IntCounter,
-    /// What this node's keys weigh.
+    /// The total weight of this node's keys.
     pub(crate) load: IntGauge,
     /// The busiest node's load over the mean of all.
     pub(crate) load_ratio: Gauge,
@@ -121,10 +121,10 @@ impl Drop for OpenConnection<'_> {
 }
 
 impl Metrics {
-    /// Makes the metrics and registers them.
+    /// Creates and registers the metrics.
     ///
     /// # Errors
-    /// If names are taken in the registry: two clusters can't share one.
+    /// A name is already registered. Two clusters cannot share a registry.
     pub(crate) fn new(cluster: &str, registry: &Registry) -> Result<Self, prometheus::Error> {
         let new = Maker { cluster, registry };
         Self {
@@ -220,7 +220,7 @@ impl Metrics {
         let version =
             new.gauge("cluster_node_gossip_proto_version", "Version of the protocol between peers")?;
         version.set(i64::from(Protocols::SPOKEN.newest()));
-        // Alloy's alert on name conflicts takes a rate, which needs the series before the first one.
+        // Alloy's name conflict alert uses a rate, so the series must exist before the first conflict.
         self.gossip_events.with_label_values(&["node_conflict"]);
         for reason in Reason::ALL {
             self.rejected.with_label_values(&[reason.as_str()]);
@@ -231,13 +231,13 @@ impl Metrics {
         Ok(self)
     }
 
-    /// Metrics that nobody shows.
+    /// Creates metrics that are not exposed.
     #[cfg(test)]
     pub(crate) fn unregistered() -> Arc<Self> {
         Arc::new(Self::new("test", &Registry::new()).unwrap())
     }
 
-    /// Counts a connection that serves so many directions, until the result is dropped.
+    /// Counts a connection that serves `directions` directions until the returned guard is dropped.
     pub(crate) fn open_connection(&self, directions: i64) -> OpenConnection<'_> {
         self.connections.inc();
         self.streams.add(directions);
@@ -260,12 +260,12 @@ impl Metrics {
         if kind == Kind::Gossip { &self.packet_bytes_received } else { &self.message_bytes_received }
     }
 
-    /// A message found no stream or no room, or was lost with its stream.
+    /// Returns the counter for messages that had no stream, met a full queue or were lost with their stream.
     pub(crate) fn unsent(&self, kind: Kind) -> &IntCounter {
         if kind == Kind::Gossip { &self.packets_unsent } else { &self.messages_unsent }
     }
 
-    /// A message came that could not be taken: it makes no sense, or it is gossip and came too fast.
+    /// Returns the counter for received messages that were invalid or, for gossip, arrived too fast.
     pub(crate) fn unread(&self, kind: Kind) -> &IntCounter {
         if kind == Kind::Gossip { &self.packets_unread } else { &self.messages_unread }
     }
@@ -274,22 +274,22 @@ impl Metrics {
         self.rejected.with_label_values(&[reason.as_str()])
     }
 
-    /// A peer or a join address could not be reached.
+    /// Counts a failure to reach a peer or join address.
     pub(crate) fn join_failed(&self, step: Step) {
         self.join_failures.with_label_values(&[step.as_str()]).inc();
     }
 
-    /// News about a node; the events' names are Alloy's.
+    /// Counts a received update about a node. The event names are Alloy's.
     pub(crate) fn gossip_event(&self, event: &str) {
         self.gossip_events.with_label_values(&[event]).inc();
     }
 
-    /// News about this node went to all nodes.
+    /// Counts a broadcast of this node's record.
     pub(crate) fn broadcast(&self, event: &str) {
         self.gossip_broadcasts.with_label_values(&[event]).inc();
     }
 
-    /// The state of this node, and live nodes by state without it.
+    /// Sets this node's state and the node counts. `others` counts the live peers in a state.
     pub(crate) fn nodes(&self, own: State, others: impl Fn(State) -> usize) {
         let mut total = 0;
         for state in State::ALL {
@@ -302,8 +302,7 @@ impl Metrics {
         self.info.with_label_values(&[own.as_str()]).set(1);
     }
 
-    /// By how many milliseconds the clocks of live nodes are ahead; those that are not named are shown no
-    /// more.
+    /// Sets each live peer's clock skew, given in milliseconds, and removes the series of all other peers.
     pub(crate) fn clock_skews(&self, skews: impl Iterator<Item = (Arc<str>, i64)>) {
         let mut shown = self.skews_shown.lock();
         let mut gone = std::mem::take(&mut *shown);
@@ -313,7 +312,7 @@ impl Metrics {
             shown.insert(peer);
         }
         for peer in gone {
-            // Shown before, so it is there.
+            // The series was set earlier, so removing it cannot fail.
             drop(self.clock_skew.remove_label_values(&[&*peer]));
         }
     }
@@ -370,7 +369,7 @@ impl Maker<'_> {
 
 type Total = (&'static str, &'static str, fn(&Counters) -> u64);
 
-/// The machine counts for itself; these are the names of its totals.
+/// The metric names for the ownership machine's own counters.
 const TOTALS: [Total; 12] = [
     ("collector_cluster_moves_in_total", "Keys taken over from a peer", |totals| totals.moves_in),
     ("collector_cluster_moves_out_total", "Keys that a peer took over", |totals| totals.moves_out),
@@ -452,7 +451,7 @@ impl Ownership {
         family
     }
 
-    /// A histogram of values that were counted in buckets with these upper bounds and one without.
+    /// Builds a histogram from counts per bucket. `bounds` omits the last, unbounded bucket.
     fn histogram(
         &self,
         names: (&str, &str),

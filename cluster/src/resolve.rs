@@ -1,7 +1,8 @@
-//! Join addresses: what `--cluster.join-addresses` accepts and which socket addresses it stands for. The
-//! rules are Alloy's: an optional port (else the node's own listen port), a prefix that names the kind of
-//! lookup, or without one the first of IP, A/AAAA and SRV that yields something. Peers that are discovered
-//! otherwise are one more address here. Dialling what comes out is `node`'s business.
+//! Parses and resolves the values of `--cluster.join-addresses`.
+//!
+//! The rules are Alloy's: the port is optional and defaults to the node's listen port, and a prefix selects
+//! the lookup type. Without a prefix, the first of IP, A/AAAA and SRV that yields a result is used. Peer
+//! discovery is treated as one more address. `node` dials the results.
 
 mod dns;
 #[cfg(feature = "all")]
@@ -30,24 +31,24 @@ pub use hickory::SystemDns;
 #[cfg(not(feature = "all"))]
 pub use libc::SystemDns;
 
-/// Longest wait for the lookups of one address.
+/// The timeout for the lookups of one address.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longest wait for a discovery: it may take several requests.
+/// The timeout for a discovery, which may need several requests.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Most addresses taken from one name: more is no list of peers.
+/// The maximum number of addresses used from one name. A longer result is not a plausible peer list.
 const MAX_ADDRESSES: usize = 1024;
 
-/// Which lookups an address asks for.
+/// The lookup type of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lookup {
     /// IP, else A/AAAA, else SRV.
     Any,
     /// `dns+`: A/AAAA.
     Ip,
-    /// `dnssrv+` and `dnssrvnoa+`: SRV. Both end in the addresses of the targets; that `noa` leaves their
-    /// lookup to the dialler makes no difference here.
+    /// `dnssrv+` and `dnssrvnoa+`: SRV. Both resolve the targets to addresses here, although `noa` normally
+    /// leaves that to the dialler.
     Srv,
 }
 
@@ -60,7 +61,7 @@ pub struct JoinAddress {
     port: Option<u16>,
 }
 
-/// A join address that can't be meant.
+/// An invalid join address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "join address \"{text}\": {problem}; write host, host:port or [ip6]:port, with dns+, dnssrv+ or dnssrvnoa+ before it if wanted"
@@ -150,13 +151,13 @@ fn host_and_port(text: &str) -> Result<(&str, Option<u16>), &'static str> {
     }
 }
 
-/// Why a join address stands for nothing at the moment.
+/// A failure to resolve a join address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{cause}")]
 pub struct ResolveError {
-    /// Whether the name servers answered that there is nothing, so that nobody can be there.
+    /// Whether DNS responded that no records exist, so that no peer can be there.
     pub absent: bool,
-    /// What was tried and came of it.
+    /// The attempted lookups and their results.
     pub cause: String,
     /// `dns`, or `discovery`.
     pub step: Step,
@@ -173,7 +174,7 @@ impl ResolveError {
         Self { absent, cause, step: Step::Dns, remedy: remedy.into() }
     }
 
-    /// Never absent: somebody may be there.
+    /// Converts a discovery error. It is never `absent`, because peers may exist.
     fn discovery(error: DiscoveryError) -> Self {
         Self { absent: false, cause: error.cause, step: Step::Discovery, remedy: error.remedy }
     }
@@ -198,7 +199,8 @@ impl Resolver {
         Self { dns, default_port }
     }
 
-    /// The addresses that `source` stands for now, sorted, each once. `endpoints` takes precedence over DNS.
+    /// Returns the current addresses of `source`, sorted and deduplicated. `endpoints` takes precedence over
+    /// DNS.
     pub(crate) async fn find(
         &self,
         source: &Source,
@@ -219,10 +221,10 @@ impl Resolver {
         }
     }
 
-    /// The addresses that `address` stands for now, sorted, each once.
+    /// Returns the current addresses of `address`, sorted and deduplicated.
     ///
     /// # Errors
-    /// If there is none.
+    /// The lookup failed or found no address.
     pub async fn resolve(&self, address: &JoinAddress) -> Result<Vec<SocketAddr>, ResolveError> {
         let ips = timeout(LOOKUP_TIMEOUT, self.ips(address)).await.unwrap_or_else(|_| {
             Err(ResolveError::dns(false, format!("DNS gave no answer within {} s", LOOKUP_TIMEOUT.as_secs())))
@@ -286,8 +288,8 @@ impl Resolver {
     }
 }
 
-/// Asks the discovery. One that works finds at least the node itself: nobody at all is taken for a mistake in
-/// its arguments, and somebody may be there.
+/// Queries the discovery. A working one finds at least this node, so an empty result is treated as a
+/// configuration error rather than as the absence of peers.
 async fn discovered(discovery: &dyn PeerDiscovery) -> Result<Vec<(IpAddr, Option<u16>)>, ResolveError> {
     let found = timeout(DISCOVERY_TIMEOUT, discovery.peers()).await.unwrap_or_else(|_| {
         let cause = format!("no answer within {} s", DISCOVERY_TIMEOUT.as_secs());

@@ -1,4 +1,4 @@
-//! What a component is told about its keys, and how it answers a handover.
+//! The events that a component receives about its keys, and its response to a handover.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,28 +12,29 @@ use crate::ownership::{Name, StartReason, StopReason};
 /// the key moves without its state.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a component is to do about a key.
+/// An instruction to a component about a key.
 #[derive(Debug)]
 pub enum ClaimEvent {
-    /// Scrape it. If it is being scraped (its interval changed), replace the schedule and the lease.
+    /// Start scraping the key. If it is already running, its interval changed: replace the schedule and the
+    /// lease.
     Start(StartEvent),
-    /// Stop scraping it. Its lease begins no further slot.
+    /// Stop scraping the key. Its lease permits no further slot.
     Stop(StopEvent),
 }
 
-/// The order to scrape a key.
+/// An instruction to start scraping a key.
 pub struct StartEvent {
     /// The key.
     pub key: u64,
-    /// The first slot to scrape; if its instant has passed, it is the current one: scrape at once.
+    /// The first slot to scrape. If its start time has passed, it is the current slot and is due immediately.
     pub first_slot: u64,
-    /// To be asked before each scrape.
+    /// The lease to check before each scrape.
     pub lease: Lease,
-    /// How the key came here.
+    /// How this node acquired the key.
     pub reason: StartReason,
-    /// What the previous owner's component handed over.
+    /// The state that the previous owner's component handed over.
     pub state: Option<Bytes>,
-    /// Slots that nobody is known to have begun before the first one here; none if nobody knows.
+    /// The number of slots skipped before `first_slot`, or `None` if unknown.
     pub gap: Option<u64>,
 }
 
@@ -47,35 +48,35 @@ impl std::fmt::Debug for StartEvent {
     }
 }
 
-/// The order to stop scraping a key.
+/// An instruction to stop scraping a key.
 #[derive(Debug)]
 pub struct StopEvent {
     /// The key.
     pub key: u64,
-    /// Why.
+    /// The reason for stopping the key.
     pub reason: Stopping,
-    /// With [`Stopping::Handover`]: where to say what the next owner needs. The next owner waits for it, at
-    /// most [`HANDOVER_TIMEOUT`].
+    /// For [`Stopping::Handover`], the handle that passes state to the next owner. The next owner waits for
+    /// it for at most [`HANDOVER_TIMEOUT`].
     pub handover: Option<Handover>,
 }
 
-/// Why a key is to be stopped.
+/// The reason for stopping the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stopping {
-    /// A peer takes it over; its series go on there, so nothing ends.
+    /// A peer takes over the key and continues its series.
     Handover {
         /// The peer.
         to: Name,
     },
-    /// It is no longer among the keys of the domain, and for a few seconds no other node has wanted it: its
-    /// series end.
+    /// The key was removed from the domain and no peer requested it within a few seconds, so its series end.
     Undiscovered,
-    /// Another node holds it too, after a partition, and keeps it; its series go on there.
+    /// Another node also holds the key after a partition, and continues its series.
     Duplicate {
         /// The other node.
         owner: Name,
     },
-    /// This node was late or has lost its name: others may hold the key by now. Its series may go on there.
+    /// This node stalled, lost quorum or lost its name. Another node may hold the key and continue its
+    /// series.
     Fenced,
 }
 
@@ -89,14 +90,14 @@ impl From<StopReason> for Stopping {
     }
 }
 
-/// What a component hands over with a key. Dropping it hands over nothing but the key.
+/// Passes a component's state to a key's next owner. Dropping it hands over the key without state.
 pub struct Handover {
     answer: Box<dyn Fn(Option<Bytes>) + Send + Sync>,
     pub(super) state: Option<Bytes>,
     progress: Arc<Mutex<Progress>>,
 }
 
-/// What the node needs to know about a handover besides its state.
+/// The progress of a handover, shared with the node.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// Added to [`HANDOVER_TIMEOUT`].
@@ -132,9 +133,9 @@ impl Handover {
         self.progress.lock().is_interrupted = true;
     }
 
-    /// Hands over the key with what the next owner needs to continue (layouts, what is acknowledged), at most
-    /// [`crate::ownership::MAX_STATE_BYTES`]. Call it once the last scrape that was begun is done, or at once
-    /// if the next owner should not wait for it.
+    /// Hands over the key with the state that the next owner needs (layouts, acknowledged position), at most
+    /// [`crate::ownership::MAX_STATE_BYTES`]. Call this when the last started scrape has finished, or
+    /// immediately if the next owner should not wait for it.
     pub fn with_state(mut self, state: Bytes) {
         self.state = Some(state);
     }

@@ -1,5 +1,5 @@
-//! Events on their way to a component, bounded by the number of its keys: what cancels out before the
-//! component has looked is never seen by it. What the events mean is `claims`.
+//! The queue of events for a component, bounded by the number of its keys. Events that cancel each other out
+//! before the component reads them are never delivered. `claims` defines the events.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -9,7 +9,7 @@ use tokio::sync::Notify;
 use super::{ClaimEvent, StartEvent, StopEvent};
 use crate::ownership::StartReason;
 
-/// Events of one domain that its component has not taken yet: at most a stop and a start per key.
+/// The pending events of one domain: at most one stop and one start per key.
 #[derive(Default)]
 pub(crate) struct Inbox {
     pub(super) state: Mutex<InboxState>,
@@ -20,20 +20,20 @@ pub(crate) struct Inbox {
 pub(super) struct InboxState {
     pub(super) stops: HashMap<u64, StopEvent>,
     pub(super) starts: HashMap<u64, StartEvent>,
-    /// Keys in the order of their events; a key may be left here whose events cancelled each other out.
+    /// Keys in event order. May contain keys whose events cancelled each other out.
     pub(super) order: VecDeque<u64>,
     queued: HashSet<u64>,
     closed: bool,
 }
 
 impl Inbox {
-    /// Tells of a start; a stop of the same key that was not taken yet comes before it.
+    /// Queues a start. A pending stop of the same key is delivered first.
     pub(crate) fn start(&self, mut start: StartEvent) {
         let mut state = self.state.lock();
         if let Some(unseen) = state.starts.remove(&start.key)
             && start.reason == StartReason::Rescheduled
         {
-            // To the component it is a start like the one that it has not seen.
+            // The component has not seen the earlier start, so keep its reason and state.
             (start.reason, start.state) = (unseen.reason, unseen.state);
         }
         state.enqueue(start.key);
@@ -42,8 +42,7 @@ impl Inbox {
         self.wake.notify_one();
     }
 
-    /// Tells of a stop. A component that has not seen the start needs to see neither: then the start's state
-    /// goes back with the key.
+    /// Queues a stop. If the start is still pending, both are discarded and the start's state is handed over.
     pub(crate) fn stop(&self, mut stop: StopEvent) {
         let mut state = self.state.lock();
         if let Some(unseen) = state.starts.remove(&stop.key)
@@ -61,7 +60,7 @@ impl Inbox {
         self.wake.notify_one();
     }
 
-    /// No events follow.
+    /// Closes the inbox. No further events follow.
     pub(crate) fn close(&self) {
         self.state.lock().closed = true;
         self.wake.notify_one();

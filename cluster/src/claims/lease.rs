@@ -1,6 +1,8 @@
-//! The right to scrape a key: a cell that a scrape loop asks before each scrape and that a handover closes,
-//! under one lock; and the node's own lease, which keeps a node that was late from scraping what others may
-//! have taken over. Who gets a lease is decided by the ownership machine.
+//! The right to scrape a key.
+//!
+//! A scrape loop checks its lease before each scrape, and a handover closes the lease under the same lock.
+//! The node lease additionally prevents a stalled node from scraping keys that peers may have taken over. The
+//! ownership machine decides which keys get a lease.
 
 use std::sync::{
     Arc,
@@ -16,7 +18,7 @@ use crate::{clock::Clock, slots::MAX_SLEWED_BACK_MS};
 /// accounts for a few seconds at most.
 const MAX_AHEAD_MS: u64 = MAX_SLEWED_BACK_MS / 2;
 
-/// Until when slots may be begun at all; shared by all leases of a node.
+/// The deadline until which any slot may start. Shared by all leases of a node.
 #[derive(Clone)]
 pub(crate) struct NodeLease {
     clock: Clock,
@@ -25,17 +27,17 @@ pub(crate) struct NodeLease {
 }
 
 impl NodeLease {
-    /// One that has run out until it is extended.
+    /// Creates a node lease that is expired until it is extended.
     pub(crate) fn new(clock: Clock, refused: IntCounter) -> Self {
         Self { clock, until_ms: Arc::default(), refused: Some(refused) }
     }
 
-    /// One that never runs out.
+    /// Creates a node lease that never expires.
     pub(crate) fn open(clock: Clock) -> Self {
         Self { clock, until_ms: Arc::new(AtomicU64::new(u64::MAX)), refused: None }
     }
 
-    /// Slots may be begun before this reading of the monotonic clock.
+    /// Sets the deadline, as a reading of the monotonic clock.
     pub(crate) fn move_to(&self, until_ms: u64) {
         self.until_ms.store(until_ms, Ordering::Release);
     }
@@ -45,7 +47,7 @@ impl NodeLease {
     }
 }
 
-/// The right to scrape one key, for as long as it lasts. Clones share it.
+/// The revocable right to scrape one key. Clones share it.
 #[derive(Clone)]
 pub struct Lease {
     cell: Arc<Mutex<Cell>>,
@@ -76,16 +78,17 @@ impl Lease {
         Self { cell: Arc::new(Mutex::new(cell)), node }
     }
 
-    /// Begins a slot: to be asked right before its scrape. `false` if the key is no longer held, if the slot
-    /// (or a later one) was begun before or lies before the first one, or if this node was late and others
-    /// may hold the key by now. Costs an uncontended lock and a look at the clock.
+    /// Starts a slot. Call this immediately before the scrape.
+    ///
+    /// Returns `false` if the key is no longer held, if this or a later slot has already started, if the slot
+    /// precedes the first one, or if the node lease has expired. Costs an uncontended lock and a clock read.
     #[must_use]
     pub fn begin(&self, slot: u64) -> bool {
         self.begin_if(slot, |cell| slot >= cell.next)
     }
 
-    /// The same for one of several scrapes that a key stands for: the last slot that was begun may be begun
-    /// again, as long as the key is held. That none of them takes a slot twice is the caller's to see to.
+    /// Like `begin`, for a key that covers several scrapes: the last started slot may be started again while
+    /// the key is held. The caller must ensure that no scrape uses a slot twice.
     #[must_use]
     pub fn begin_shared(&self, slot: u64) -> bool {
         self.begin_if(slot, |cell| slot >= cell.next || cell.last == Some(slot))
@@ -96,7 +99,7 @@ impl Lease {
         if !fits(&cell) && self.node.clock.has_jumped_back() {
             cell.rewind(self.node.clock.now().wall_ms);
         }
-        // Within the lock: a loop that was stopped between the two looks must not pass.
+        // Check under the lock, so that a loop that is suspended between the checks cannot pass.
         let begins = cell.open && fits(&cell) && !self.node.is_passed();
         if begins {
             cell.next = slot.saturating_add(1);
@@ -113,7 +116,7 @@ impl Lease {
         self.cell.lock().open && !self.node.is_passed()
     }
 
-    /// From now on no slot begins; the last one that did.
+    /// Closes the lease and returns the last slot that started.
     pub(crate) fn close(&self) -> Option<u64> {
         let mut cell = self.cell.lock();
         cell.open = false;

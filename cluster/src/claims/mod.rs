@@ -1,7 +1,8 @@
-//! What a component sees of the cluster: it says which keys it has discovered and is told which of them to
-//! scrape, from which slot on. Before each scrape it asks its [`Lease`] whether the slot may begin; the
-//! answer and a handover are decided under one lock, so that no slot is begun by two nodes. Without
-//! clustering [`Claims::standalone`] owns every key.
+//! A component's interface to the cluster.
+//!
+//! The component reports the keys that it has discovered, and receives events that specify which of them to
+//! scrape and from which slot. Before each scrape it checks its [`Lease`]. That check and a handover use the
+//! same lock, so no slot is started by two nodes. Without clustering, [`Claims::standalone`] owns every key.
 
 mod event;
 mod inbox;
@@ -24,29 +25,28 @@ use crate::{
     slots::SlotClock,
 };
 
-/// What a component asks of the node. `number` tells apart components that have claimed one domain.
+/// A request from a component to the node. `number` distinguishes components that claimed the same domain.
 pub(crate) enum Request {
-    /// It claims a domain.
+    /// The component claims a domain.
     Register { domain: Name, number: u64, port: Arc<Port> },
-    /// It has set its keys.
+    /// The component has set its keys.
     SetKeys { domain: Name, number: u64 },
-    /// It is gone.
+    /// The component has stopped.
     Release { domain: Name, number: u64 },
-    /// It has answered the handover of this number.
+    /// The component has completed the handover with this number.
     Stopped { domain: Name, key: u64, handover: u64, state: Option<Bytes> },
 }
 
-/// Takes a request to the node, and says whether the node is still there.
+/// Sends a request to the node. Returns whether the node is still running.
 pub(crate) type ToNode = Arc<dyn Fn(Request) -> bool + Send + Sync>;
 
-/// Says what the keys of a domain that are held here weigh: work in a minute. Keys that were not measured yet
-/// are left out.
+/// Returns the weight (work per minute) of each held key of a domain, omitting unmeasured keys.
 type Weigher = Arc<dyn Fn() -> Vec<(u64, u64)> + Send + Sync>;
 
-/// Says in which zones the keys of a domain are that are held here, as far as that is known.
+/// Returns the zone of each held key of a domain, where known.
 type Locator = Arc<dyn Fn() -> Vec<(u64, Name)> + Send + Sync>;
 
-/// What a domain's component and the node share.
+/// The state shared between a domain's component and the node.
 #[derive(Default)]
 pub(crate) struct Port {
     pub(crate) inbox: Inbox,
@@ -62,21 +62,21 @@ impl Port {
         self.keys.lock().take()
     }
 
-    /// What the held keys weigh, by the component's word.
+    /// Returns the weights that the component reports for its held keys.
     pub(crate) fn weights(&self) -> HashMap<u64, u64> {
         let weigher = self.weigher.lock().clone();
         weigher.into_iter().flat_map(|weigher| weigher()).collect()
     }
 
-    /// Where they are, likewise.
+    /// Returns the zones that the component reports for its held keys.
     pub(crate) fn zones(&self) -> HashMap<u64, Name> {
         let locator = self.locator.lock().clone();
         locator.into_iter().flat_map(|locator| locator()).collect()
     }
 }
 
-/// A component's claims: the keys of one domain. Dropping it releases the domain, and its leases begin no
-/// further slot from the moment that the node hears of it.
+/// A component's claims on the keys of one domain. Dropping this releases the domain: its leases permit no
+/// further slot once the node has processed the release.
 pub struct Claims {
     port: Arc<Port>,
     keys: KeySetter,
@@ -84,7 +84,7 @@ pub struct Claims {
     cluster: Arc<str>,
 }
 
-/// Sets the keys of a domain, apart from its events; clones set those of the same domain.
+/// Sets the keys of a domain independently of its event stream. Clones refer to the same domain.
 #[derive(Clone)]
 pub struct KeySetter {
     to: Arc<Setter>,
@@ -96,10 +96,11 @@ enum Setter {
 }
 
 impl KeySetter {
-    /// Says which keys the component has discovered: all of them, each time. Of specs with the same key the
-    /// first counts. The leases of keys that are left out begin no slot from now on. What becomes of their
-    /// series is told later: [`Stopping::Handover`] if another node still knows such a key and goes on with
-    /// it, else [`Stopping::Undiscovered`].
+    /// Replaces the full set of keys that the component has discovered. If a key occurs more than once, the
+    /// first spec is used.
+    ///
+    /// The leases of omitted keys permit no further slot. A stop event follows later: [`Stopping::Handover`]
+    /// if another node still discovers the key and continues it, otherwise [`Stopping::Undiscovered`].
     pub fn set_keys(&self, keys: Vec<KeySpec>) {
         match &*self.to {
             Setter::Cluster { domain, number, port, node } => {
@@ -141,14 +142,14 @@ impl Claims {
         Self { port, keys, clock, cluster }
     }
 
-    /// Claims without a cluster: every key is held here from its next slot on. The cluster name is part of
-    /// each key's phase, so that turning clustering on moves no scrape.
+    /// Creates claims without a cluster: every key is held from its next slot on. The cluster name is part of
+    /// each key's phase, so enabling clustering does not shift any scrape.
     #[must_use]
     pub fn standalone(cluster_name: &str) -> Self {
         Self::standalone_with(cluster_name, Clock::system())
     }
 
-    /// The same with a given clock.
+    /// Like `standalone`, with the given clock.
     #[must_use]
     pub fn standalone_with(cluster_name: &str, clock: Clock) -> Self {
         let port = Arc::new(Port::default());
@@ -169,16 +170,16 @@ impl Claims {
         self.keys.set_keys(keys);
     }
 
-    /// Lets the cluster balance the keys by what they cost: `weigher` says what each key that is held here
-    /// takes, as work in a minute, in units that are the same in all domains and on all nodes (samples, for
-    /// scrapes). It leaves out what it has not measured yet. It is called every few seconds on a thread for
-    /// blocking work. Without it keys count as equal to nothing, and the ring alone places them.
+    /// Enables balancing by cost. `weigher` returns the work per minute of each held key, in a unit that is
+    /// the same in all domains and on all nodes (samples, for scrapes), and omits unmeasured keys. It is
+    /// called every few seconds on a blocking thread. Without a weigher, keys have no weight and only the
+    /// ring places them.
     pub fn weigh_with(&self, weigher: impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static) {
         *self.port.weigher.lock() = Some(Arc::new(weigher));
     }
 
-    /// Lets weighed keys go to nodes of their own zone, as far as loads stay even: `locator` says where those
-    /// are that are held here. It is called like the weigher, and only if nodes have zones.
+    /// Enables moving weighed keys to nodes in their own zone, as long as loads stay balanced. `locator`
+    /// returns the zone of each held key. It is called like the weigher, but only if nodes have zones.
     pub fn locate_with(&self, locator: impl Fn() -> Vec<(u64, Name)> + Send + Sync + 'static) {
         *self.port.locator.lock() = Some(Arc::new(locator));
     }
@@ -189,7 +190,7 @@ impl Claims {
         self.keys.clone()
     }
 
-    /// The next thing to do; `None` once the node has shut down or another component has claimed the same
+    /// Returns the next event, or `None` once the node has shut down or another component has claimed the
     /// domain. Cancel-safe.
     pub async fn next_event(&mut self) -> Option<ClaimEvent> {
         self.port.inbox.next().await
@@ -208,7 +209,7 @@ impl Claims {
     }
 }
 
-/// Owns every key.
+/// The owner of every key when clustering is disabled.
 struct Standalone {
     port: Arc<Port>,
     node_lease: NodeLease,

@@ -1,4 +1,4 @@
-//! Tests of claims: what the code beside it promises, case by case.
+//! Tests of claims, leases and the inbox.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! Keeps what gossip remembers within bounds: this chitchat takes every process that a digest names and every
-//! value of those, and computes with lengths that it does not check. A message that names more processes than
-//! there is room for is dropped; if values pile up beyond any cluster's, the loop is to begin anew without
-//! them, and whoever brought them is not heard for a while.
+//! Bounds the state of gossip.
+//!
+//! This version of chitchat stores every process in a digest with all its values, and does not check lengths
+//! in its arithmetic. The filter drops messages that exceed the process capacity. If the stored values exceed
+//! their limit, the loop is restarted without them and the sender is muted for a while.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -19,12 +20,11 @@ use tokio::time::Instant;
 
 use crate::{membership::Identity, transport::gossip_round::Round};
 
-/// What one name costs in gossip's digest beyond its bytes (length, generation, address, heartbeat,
-/// versions).
+/// The size of a digest entry without its name (length, generation, address, heartbeat, versions).
 const DIGEST_BYTES_PER_NODE: usize = 2 + 8 + 19 + 24;
 
-/// What the digest may take of a message of 65,507 bytes. This chitchat subtracts unchecked, so the digest
-/// must leave room; what is left carries changes.
+/// The maximum size of the digest in a 65,507-byte message. chitchat subtracts it unchecked, so it must leave
+/// space, which is used for deltas.
 const MAX_DIGEST_BYTES: usize = 48 * 1024;
 
 /// Bytes that processes of these names take in the digest.
@@ -32,28 +32,27 @@ pub(crate) fn digest_bytes<'a>(names: impl Iterator<Item = &'a str>) -> usize {
     names.map(|name| name.len() + DIGEST_BYTES_PER_NODE).sum()
 }
 
-/// Whether the digest has room for another name beside what it holds.
+/// Returns whether the digest has capacity for another name.
 pub(crate) fn has_room(digest_bytes: usize, name: &str) -> bool {
     digest_bytes + name.len() + DIGEST_BYTES_PER_NODE <= MAX_DIGEST_BYTES
 }
 
-/// Bytes of keys and values of all processes together: a multiple of what the largest cluster says.
+/// The maximum total size of all processes' keys and values. A multiple of what the largest cluster needs.
 const MAX_VALUES: usize = 4 * 1024 * 1024;
 
-/// Values are counted again once messages may have brought so many bytes: counting takes a look at all of
-/// them.
+/// Values are recounted after messages may have added this many bytes, because counting visits all of them.
 const UNCOUNTED: usize = MAX_VALUES / 4;
 
-/// How long a peer that broke the bound is not heard.
+/// How long a peer that exceeded the limit is ignored.
 const MUTED: Duration = Duration::from_secs(600);
 
-/// Peers whose offences are remembered: more than a cluster has.
+/// The maximum number of peers whose violations are remembered. Larger than a cluster.
 const MAX_REMEMBERED: usize = 1024;
 
-/// When each peer was last told to misbehave.
+/// The time of each peer's last violation.
 type Offences = Arc<Mutex<HashMap<SocketAddr, Instant>>>;
 
-/// Watches one gossip loop.
+/// Filters the messages of one gossip loop.
 #[derive(Clone, Default)]
 pub(crate) struct Filter {
     watched: Arc<Watched>,
@@ -68,7 +67,7 @@ struct Watched {
     uncounted: Mutex<Uncounted>,
 }
 
-/// Bytes of values that messages may have brought since values were counted, by sender.
+/// An upper bound of the value bytes received since the last count, by sender.
 #[derive(Default)]
 struct Uncounted {
     total: usize,
@@ -83,7 +82,7 @@ impl Uncounted {
         }
     }
 
-    /// Who may have brought most.
+    /// Returns the sender with the most bytes.
     fn first(&self) -> Option<SocketAddr> {
         self.by_sender.iter().max_by_key(|(_, bytes)| **bytes).map(|(sender, _)| *sender)
     }
@@ -94,28 +93,28 @@ impl Uncounted {
 pub(crate) enum Verdict {
     Take,
     Drop,
-    /// Take nothing more: the loop is to begin anew.
+    /// Accept no more messages, because the loop must be restarted.
     Stop,
 }
 
 impl Filter {
-    /// For another loop; who misbehaved stays known.
+    /// Returns a filter for a new loop that keeps the recorded violations.
     pub(crate) fn renewed(&self) -> Self {
         Self { watched: Arc::default(), ..self.clone() }
     }
 
-    /// From now on this is what is looked at.
+    /// Sets the chitchat instance to monitor.
     pub(crate) fn watch(&self, chitchat: Arc<tokio::sync::Mutex<Chitchat>>) {
         // Each filter watches one loop.
         drop(self.watched.chitchat.set(chitchat));
     }
 
-    /// Whether the loop must begin anew.
+    /// Returns whether the loop must be restarted.
     pub(crate) fn is_overrun(&self) -> bool {
         self.watched.overrun.load(Ordering::Relaxed)
     }
 
-    /// Looks at a message before it is taken, and at what the one before has led to.
+    /// Checks a message before it is processed, and the state that earlier messages produced.
     pub(crate) async fn judge(&self, round: &Round) -> Verdict {
         let from = round.from;
         if recent(&self.muted, from) {
@@ -151,7 +150,7 @@ impl Filter {
     }
 }
 
-/// Whether there is room for the processes that a message names and that are not known yet.
+/// Returns whether the digest has capacity for the unknown processes in a message.
 fn fits(states: &BTreeMap<ChitchatId, NodeState>, named: &[Identity]) -> bool {
     let id = |process: &Identity| ChitchatId::new(process.name.clone(), process.generation, process.addr);
     let unknown = named.iter().filter(|process| !states.contains_key(&id(process)));
@@ -168,7 +167,7 @@ fn recent(offences: &Offences, from: SocketAddr) -> bool {
     offences.lock().get(&from).is_some_and(|at| at.elapsed() < MUTED)
 }
 
-/// Notes an offence; whether it is the first for a while.
+/// Records a violation. Returns whether it is the peer's first recent one.
 fn note(offences: &Offences, from: SocketAddr) -> bool {
     let mut offences = offences.lock();
     offences.retain(|_, at| at.elapsed() < MUTED);

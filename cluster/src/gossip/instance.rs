@@ -20,7 +20,7 @@ use crate::{
     transport::{frame::Kind, gossip_round::Round, pool::Pool},
 };
 
-/// Heartbeats that must be missing, in means of their intervals; chitchat's default.
+/// The phi threshold of the failure detector, in mean heartbeat intervals. This is chitchat's default.
 const PHI: f64 = 8.0;
 
 /// Intervals that the failure detector averages over; chitchat's default.
@@ -29,7 +29,7 @@ const SAMPLING_WINDOW: usize = 1000;
 /// Longer intervals are outages, not samples.
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What gossip knows of a process.
+/// Gossip's state for a process.
 pub(crate) struct Seen {
     pub(crate) identity: Identity,
     pub(crate) heartbeat: u64,
@@ -38,8 +38,8 @@ pub(crate) struct Seen {
     pub(crate) record: Option<Record>,
 }
 
-/// How far a process has counted. Peers ignore versions and heartbeats that they have seen, so its next loop
-/// goes on from there.
+/// A process's version and heartbeat counters. Peers ignore values that they have already seen, so a
+/// restarted loop must continue from these.
 #[derive(Clone, Copy)]
 pub(super) struct Counts {
     version: u64,
@@ -52,7 +52,7 @@ pub(super) struct Instance {
     filter: Filter,
 }
 
-/// What it takes to start a loop.
+/// The parameters for starting a loop.
 pub(crate) struct Setup {
     cluster: Arc<str>,
     pub(super) interval: Duration,
@@ -82,7 +82,7 @@ impl Setup {
             cluster_id: self.cluster.to_string(),
             gossip_interval: self.interval,
             listen_addr: identity.addr,
-            // Peers are given by address once a stream to them is open.
+            // Peers are added by address once a stream to them is open.
             seed_nodes: Vec::new(),
             failure_detector_config: FailureDetectorConfig {
                 phi_threshold: PHI,
@@ -111,13 +111,14 @@ impl Setup {
 }
 
 impl Instance {
-    /// Spreads this record from now on.
+    /// Publishes this record through gossip.
     pub(super) async fn publish(&self, record: &Record) {
         let values = key_values(record);
         self.with_own_state(|state| values.iter().for_each(|(key, value)| state.set(key, value))).await;
     }
 
-    /// Whether the loop has stopped (a peer's message can make this chitchat panic), or takes nothing more.
+    /// Returns whether the loop has stopped (a peer's message can make this chitchat version panic) or has
+    /// been overrun.
     pub(super) fn has_ended(&self) -> bool {
         use futures_util::FutureExt;
         self.filter.is_overrun() || self.handle.termination_watcher().now_or_never().is_some()
@@ -139,7 +140,7 @@ impl Instance {
         }
     }
 
-    /// All processes that gossip knows, without the own.
+    /// Returns all processes known to gossip, excluding this one.
     pub(super) async fn seen(&self) -> Vec<Seen> {
         let chitchat = self.handle.chitchat();
         let chitchat = chitchat.lock().await;
@@ -163,8 +164,8 @@ fn seen(id: &ChitchatId, state: &NodeState, live: bool) -> Seen {
     Seen { identity, heartbeat: state.heartbeat().into(), live, record }
 }
 
-/// chitchat's transport: sending means queueing, which never waits; receiving skips what makes no sense,
-/// since an error would end the loop.
+/// The transport for chitchat. Sending queues a message and never waits. Receiving skips invalid messages,
+/// because an error would end the loop.
 #[derive(Clone)]
 pub(super) struct Wire {
     pub(super) pool: Arc<Pool>,
@@ -176,7 +177,7 @@ pub(super) struct Wire {
 impl Wire {
     /// The next message of a peer.
     pub(super) async fn next(&self) -> Round {
-        // Without senders the node is gone, whose drop ends the loop.
+        // The channel closes when the node is dropped, which also ends the loop.
         let Some(round) = self.inbox.lock().await.recv().await else { return std::future::pending().await };
         self.metrics.rx_queue_length.dec();
         round

@@ -1,7 +1,8 @@
-//! chitchat over the peers' streams: it spreads every node's record and heartbeat, so that news which a
-//! stream lost still arrives, and its failure detector gives a second opinion on silent nodes. Joins and
-//! changes don't wait for it; they are pushed over the streams. It is version 0.11.2, the last one that lets
-//! a transport of its own carry its messages.
+//! Gossip with chitchat over the peer streams.
+//!
+//! Gossip spreads every node's record and heartbeat, so that updates lost on a stream still arrive, and its
+//! failure detector corroborates silence. Joins and changes do not wait for gossip; they are pushed over the
+//! streams. chitchat is pinned to 0.11.2, the last version that supports a custom transport.
 
 mod filter;
 mod instance;
@@ -23,14 +24,14 @@ pub(crate) use instance::{Seen, Setup};
 
 use crate::membership::{Identity, Record};
 
-/// Gossip that may wait to be read.
+/// The capacity of the queue of received gossip messages.
 pub(crate) const INBOX: usize = 256;
 
-/// Nodes that gossip is told of in one of its rounds. A round with all nodes that a node meets as it starts
-/// would be as many digests of the whole cluster.
+/// The number of peers introduced to gossip per round. Introducing all peers of a starting node at once would
+/// send a digest of the whole cluster to each.
 const INTRODUCTIONS: usize = 3;
 
-/// Spreads the own record for as long as gossip is `wanted`, and reports after each interval what it sees.
+/// Gossips this node's record while `wanted` is true, and reports the known processes after each interval.
 /// Ends with the node.
 pub(crate) async fn run(
     setup: Setup,
@@ -50,7 +51,7 @@ pub(crate) async fn run(
             }
             Ok(()) = record.changed() => {}
             changed = wanted.changed() => if changed.is_err() { return },
-            // Of peers that still gossip.
+            // Discard messages from peers that still gossip.
             _ = task.setup.wire.next(), if task.running.is_none() => continue,
         }
         let (record, wanted) = (record.borrow().clone(), *wanted.borrow());
@@ -61,14 +62,14 @@ pub(crate) async fn run(
 struct Task {
     setup: Setup,
     running: Option<Instance>,
-    /// Where the last loop stopped.
+    /// The counters at which the last loop stopped.
     counts: Option<Counts>,
-    /// What the running loop spreads.
+    /// The record that the running loop publishes.
     published: Option<Record>,
 }
 
 impl Task {
-    /// Sees to it that a loop spreads this record, or that none runs.
+    /// Ensures that a loop publishes this record if `wanted`, and that none runs otherwise.
     async fn keep(&mut self, record: Record, wanted: bool) {
         let ended = self.running.as_ref().is_some_and(Instance::has_ended);
         if ended {
@@ -94,8 +95,8 @@ impl Task {
         }
     }
 
-    /// What gossip knows. It is told of peers that it does not know, as this node starts or as two clusters
-    /// meet, and learns of the others from those.
+    /// Returns the processes known to gossip. Also introduces a few unknown peers, as after a start or when
+    /// two clusters merge; gossip learns the rest from them.
     async fn look(&self) -> Option<Vec<Seen>> {
         let running = self.running.as_ref()?;
         let seen = running.seen().await;

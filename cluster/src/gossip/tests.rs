@@ -1,4 +1,4 @@
-//! The task of gossip between two nodes, over queues and frames in memory.
+//! Tests of the gossip task between two nodes, over in-memory queues and frames.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! A record as the keys and values that gossip spreads.
+//! Converts a record to and from gossip's keys and values.
 
 use chitchat::NodeState;
 
@@ -29,7 +29,7 @@ pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
     targets.into_iter().chain(others).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// What `key_values` made of a digest.
+/// Parses a digest written by `key_values`.
 fn digest(text: &str) -> Option<KeysDigest> {
     let (count, sum) = text.split_once(':')?;
     Some(KeysDigest { count: count.parse().ok()?, sum: u64::from_str_radix(sum, 16).ok()? })

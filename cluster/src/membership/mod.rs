@@ -1,5 +1,5 @@
-//! Who is in the cluster: what nodes say of themselves, and the table that merges it with what is seen of
-//! them. Opening streams, gossip, joining and owning are other modules' work.
+//! Cluster membership: the records that nodes publish, and the table that combines them with local
+//! observations. Streams, gossip, joining and ownership are in other modules.
 
 mod record;
 pub(crate) mod table;

@@ -1,4 +1,4 @@
-//! The words for a node: which process it is, what it says of itself.
+//! The identity of a node and the record that it publishes.
 
 use std::{fmt, net::SocketAddr, sync::Arc};
 
@@ -6,10 +6,10 @@ use crate::ownership::KeysDigest;
 use crate::placement::Version as Placement;
 use crate::quorum::PartitionPolicy;
 
-/// Longest node name, bytes.
+/// The maximum length of a node name in bytes.
 pub const MAX_NAME_BYTES: usize = 128;
 
-/// A process: a node name, and what tells apart the processes that have had it.
+/// The identity of a process: a node name, and the fields that distinguish processes with that name.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Identity {
     /// The node's name, unique in the cluster.
@@ -22,8 +22,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Whether this process is the one to open the stream between both: the younger one is, so that a
-    /// newcomer dials at its own pace instead of being dialled by all at once.
+    /// Returns whether this process opens the stream to `other`. The younger process does, so that a new node
+    /// dials at its own pace instead of being dialled by all peers at once.
     pub(crate) fn dials(&self, other: &Self) -> bool {
         (self.generation, &self.name) > (other.generation, &other.name)
     }
@@ -35,14 +35,14 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// What a node does for the cluster. The names are Alloy's.
+/// A node's role in the cluster. The names are Alloy's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum State {
-    /// It watches and owns nothing: it is starting, or was refused.
+    /// The node owns no keys, because it is starting or was rejected.
     Viewer,
-    /// It owns its share.
+    /// The node owns its share of the keys.
     Participant,
-    /// It hands over what it owns and will go.
+    /// The node is handing over its keys before it exits.
     Terminating,
 }
 
@@ -74,12 +74,12 @@ impl fmt::Display for State {
     }
 }
 
-/// How far a starting process is with finding its cluster; see `join`.
+/// The progress of a starting process in finding its cluster. See `join`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
     /// Some join addresses are not accounted for.
     Searching,
-    /// All are; no running cluster was found.
+    /// All join addresses are accounted for, and no running cluster was found.
     Bootstrapping,
     /// Part of a cluster that may work.
     Joined,
@@ -97,33 +97,34 @@ impl Phase {
     }
 }
 
-/// All that a process says of itself. It alone writes it; `counter` orders its versions.
+/// The state that a process publishes about itself. Only that process writes it, and `counter` orders its
+/// versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Record {
     pub(crate) identity: Identity,
     pub(crate) state: State,
     pub(crate) phase: Phase,
-    /// It has seen the cluster at its wanted size, or belongs to one that has.
+    /// Whether the process has seen the cluster at its minimum size, or joined a cluster that has.
     pub(crate) ready: bool,
-    /// It said goodbye.
+    /// Whether the process has left gracefully.
     pub(crate) left: bool,
     /// Grows with each change.
     pub(crate) counter: u64,
     pub(crate) version: String,
     pub(crate) config_hash: String,
-    /// The table of placement that it goes by.
+    /// The version of the placement table in use.
     pub(crate) placement: Placement,
-    /// What it holds weighs so much: work in a minute, in the units of its components.
+    /// The total weight of the held keys: work per minute, in the units of the components.
     pub(crate) load: u64,
-    /// Where it is, empty if it has not been told.
+    /// The zone, or empty if none is configured.
     pub(crate) zone: String,
-    /// The keys that it has discovered; versions that did not tell have none.
+    /// The digest of the discovered keys. `None` for versions that do not publish it.
     pub(crate) targets: Option<KeysDigest>,
     pub(crate) policy: PartitionPolicy,
 }
 
 impl Record {
-    /// What a process says as it starts.
+    /// Creates the record of a starting process.
     pub(crate) fn new(identity: Identity) -> Self {
         Self {
             identity,
@@ -156,7 +157,7 @@ impl Record {
         }
     }
 
-    /// Whether this is later news of the same name than `other`.
+    /// Returns whether this record is newer than `other`, which has the same name.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
         (self.identity.generation, self.counter) > (other.identity.generation, other.counter)
     }

@@ -1,16 +1,15 @@
-//! The table of nodes, a state machine without IO: records, signs of life, broken streams and time go in; who
-//! counts as alive comes out.
+//! The member table: a sans-IO state machine that determines which nodes are alive from records, heartbeats,
+//! broken streams and time.
 //!
-//! A node is lost, without a goodbye, in one of two ways:
-//! - *Refused.* The stream to it broke and its address refuses connections, here and, within
-//!   [`WITNESS_WINDOW`], as seen by one other node. Where no other node could be asked, this node's own sight
-//!   suffices. This takes a fraction of a second.
-//! - *Silent.* Nothing is heard of it, directly or through others, for [`SILENCE_MIN`] while gossip's
-//!   failure detector agrees, or for [`SILENCE_MAX`] in any case. A peer that stands still for 5 s
-//!   is therefore never lost.
+//! A node that did not leave gracefully is *lost* in one of two ways:
+//! - *Refused.* Its stream broke and its address refuses connections, as observed by this node and, within
+//!   [`WITNESS_WINDOW`], by one other node. If there is no other node, this node's observation suffices. This
+//!   takes a fraction of a second.
+//! - *Silent.* No sign of life arrives, directly or indirectly, for [`SILENCE_MIN`] if gossip's failure
+//!   detector agrees, or for [`SILENCE_MAX`] in any case. A peer that stalls for 5 s is therefore never lost.
 //!
-//! A lost node comes back when this node hears it on a stream with it, never on hearsay: gossip goes on
-//! repeating what a crashed process once said.
+//! A lost node is revived only by a message on a direct stream, because gossip keeps repeating the last
+//! record of a crashed process.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -19,66 +18,64 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Identity, Record, State};
 
-/// Age up to which two sights of a refusing address support each other.
+/// The window within which two observations of a refusing address confirm each other.
 pub(crate) const WITNESS_WINDOW: Duration = Duration::from_secs(5);
 
-/// How long after a loss its refusals are told, for newcomers that have it from an old list.
+/// How long after a loss refusals are still broadcast, for new nodes that have an outdated member list.
 const REFUSALS_TOLD: Duration = Duration::from_secs(20);
 
-/// Silence from which the failure detector is believed. Beyond the 5 s for which a stalled process must be
-/// borne, with room for a round of gossip.
+/// The silence after which the failure detector is trusted: the tolerated 5 s stall plus a gossip round.
 pub(crate) const SILENCE_MIN: Duration = Duration::from_secs(6);
 
 const _: () =
     assert!(SILENCE_MIN.as_millis() >= crate::quorum::SILENCE_MS as u128, "leases end before a loss counts");
 
-/// Silence that needs no second opinion; the promise is 10 s.
+/// The silence after which a node is lost without confirmation. The guarantee is 10 s.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(9);
 
-/// Longest time between two signs of life on a stream: with a stall of 5 s, less than [`SILENCE_MAX`].
+/// The maximum heartbeat interval on a stream. Together with a 5 s stall it is below [`SILENCE_MAX`].
 pub(crate) const MAX_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 
-/// How long gossip may take. If it had no news of a node for longer while that was heard, it says nothing
-/// about its silence: it rests, there or here.
+/// The maximum expected gossip delay. If gossip lags further behind a node's direct heartbeats, it is
+/// disabled on one of the two nodes and its failure detector is ignored.
 const GOSSIP_LAG: Duration = Duration::from_secs(2);
 
-/// A pause of the own process from which on silence is its own fault: everybody gets the time of the pause
-/// back.
+/// A stall of this process of at least this length is not counted as its peers' silence.
 const OWN_PAUSE: Duration = Duration::from_secs(1);
 
-/// Ticks within this time of one another are one: a tick takes a look at every node, and in a large cluster
-/// events come by the hundred.
+/// Ticks within this interval are coalesced, because a tick visits every node and a large cluster produces
+/// hundreds of events.
 const TICK_PAUSE: Duration = Duration::from_millis(20);
 
-/// How long a pause of the own process is told of.
+/// How long a stall of this process is reported.
 const PAUSE_SHOWN: Duration = Duration::from_secs(60);
 
-/// What is heard on a stream so soon after a loss may have been under way before it.
+/// Messages received this soon after a loss may have been sent before it.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// How long nodes that left or were lost are remembered: gossip forgets them within this time too, and lost
-/// ones are looked for as long.
+/// How long nodes that left or were lost are remembered. Gossip forgets them within this time too, and lost
+/// nodes are dialled for as long.
 pub(crate) const MEMORY: Duration = Duration::from_secs(600);
 
-/// How a node stands.
+/// The liveness of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// It counts.
+    /// The node is alive.
     Alive,
-    /// It does not count and did not say goodbye.
+    /// The node disappeared without leaving gracefully.
     Lost,
-    /// It said goodbye.
+    /// The node left gracefully.
     Left,
 }
 
-/// Most nodes that are remembered, those that are gone included: a cluster of 2,000 may replace all of its
-/// names within [`MEMORY`].
+/// The maximum number of remembered nodes, including departed ones. A cluster of 2,000 nodes may replace all
+/// of its names within [`MEMORY`].
 pub(crate) const MAX_NODES: usize = 4096;
 
-/// The processes that a node holds for alive, itself included, in short.
+/// A summary of the processes that a node considers alive, including itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
-    /// Equal on two nodes that have nobody to tell each other of.
+    /// Equal on two nodes that have the same live members.
     pub(crate) hash: u64,
     pub(crate) count: usize,
 }
@@ -99,18 +96,18 @@ impl Summary {
     }
 }
 
-/// What happened to the table, for logs, metrics and the node's further steps.
+/// A change of the table, for logs, metrics and the other parts of the node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Change {
-    /// A new name, or one that came back.
+    /// A node joined or returned.
     Joined(Identity),
     /// A node's record changed.
     Updated(Identity),
-    /// A process took the place of an older one of the same name.
+    /// A process replaced an older one with the same name.
     Replaced { old: Identity, new: Identity },
-    /// A node said goodbye.
+    /// A node left gracefully.
     Left(Identity),
-    /// A node is gone without a goodbye.
+    /// A node was lost.
     Lost { who: Identity, why: &'static str },
     /// Another process with this node's name and a higher generation is in the cluster.
     Superseded(Identity),
@@ -120,15 +117,15 @@ struct Entry {
     record: Record,
     presence: Presence,
     since: Instant,
-    /// When it was last heard, directly or through others.
+    /// The time of the last sign of life, direct or indirect.
     heard: Instant,
-    /// When it was last heard on a stream with it.
+    /// The time of the last sign of life on a direct stream.
     heard_directly: Option<Instant>,
-    /// When gossip last had news of it.
+    /// When gossip last delivered a new heartbeat.
     gossiped: Option<Instant>,
     /// Gossip's latest heartbeat.
     heartbeat: u64,
-    /// Whether gossip's failure detector holds it for alive.
+    /// Whether gossip's failure detector considers the node alive.
     gossip_live: bool,
     linked: bool,
     refused: Option<Instant>,
@@ -136,7 +133,7 @@ struct Entry {
     reported: Option<Instant>,
 }
 
-/// Who is in the cluster, as this node sees it.
+/// The cluster's members, as this node sees them.
 pub(crate) struct Members {
     me: Identity,
     entries: BTreeMap<Arc<str>, Entry>,
@@ -164,7 +161,7 @@ impl Members {
         }
     }
 
-    /// This node starts anew under another generation.
+    /// Replaces this node's identity after a change of generation.
     pub(crate) fn set_me(&mut self, me: Identity) {
         self.summary.remove(&self.me);
         self.summary.add(&me);
@@ -196,7 +193,7 @@ impl Members {
         self.changes.push(change);
     }
 
-    /// What happened since the last call.
+    /// Returns the changes since the last call.
     pub(crate) fn take_changes(&mut self) -> Vec<Change> {
         std::mem::take(&mut self.changes)
     }
@@ -206,12 +203,12 @@ impl Members {
         self.with(Presence::Alive)
     }
 
-    /// Nodes that are gone without a goodbye, by name.
+    /// Returns the lost nodes, ordered by name.
     pub(crate) fn lost(&self) -> impl Iterator<Item = &Record> {
         self.with(Presence::Lost)
     }
 
-    /// Nodes that have said goodbye, by name.
+    /// Returns the nodes that left gracefully, ordered by name.
     pub(crate) fn left(&self) -> impl Iterator<Item = &Record> {
         self.with(Presence::Left)
     }
@@ -220,19 +217,19 @@ impl Members {
         self.entries.values().filter(move |entry| entry.presence == presence).map(|entry| &entry.record)
     }
 
-    /// What is known of a name, and how it stands.
+    /// Returns the record and presence for a name.
     pub(crate) fn get(&self, name: &str) -> Option<(&Record, Presence)> {
         self.entries.get(name).map(|entry| (&entry.record, entry.presence))
     }
 
-    /// How a process stands, unless its name is unknown or another one's by now.
+    /// Returns the presence of a process, or `None` if its name is unknown or belongs to another process.
     pub(crate) fn presence(&self, identity: &Identity) -> Option<Presence> {
         self.get(&identity.name)
             .filter(|(known, _)| known.identity == *identity)
             .map(|(_, presence)| presence)
     }
 
-    /// Live nodes of which nothing was heard for so long.
+    /// Returns the live nodes that have been silent for at least `time`.
     pub(crate) fn silent(&self, time: Duration, now: Instant) -> impl Iterator<Item = &Record> {
         let is_silent = move |entry: &&Entry| entry.presence == Presence::Alive && now - entry.heard >= time;
         self.entries.values().filter(is_silent).map(|entry| &entry.record)
@@ -256,11 +253,11 @@ impl Members {
             .map(|entry| (&entry.record.identity, entry.presence, entry.heard))
     }
 
-    /// A process that is not lost, and when this node last heard it itself.
+    /// Returns the record of a process that is not lost, and the time of its last direct sign of life.
     pub(crate) fn heard_directly(&self, identity: &Identity) -> Option<(&Record, Instant)> {
         let entry = self.entries.get(&identity.name)?;
         let counts = entry.record.identity == *identity && entry.presence != Presence::Lost;
-        // What is read right after a pause of this process may have waited all that time.
+        // Messages read right after a stall of this process may have been buffered during the stall.
         let at =
             entry.heard_directly.filter(|at| self.last_pause.is_none_or(|end| *at > end + LAST_WORDS))?;
         counts.then_some((&entry.record, at))
@@ -271,19 +268,19 @@ impl Members {
         self.alive().filter(|record| record.state == state).count()
     }
 
-    /// All names that are remembered, this node's included: what gossip's digest may carry.
+    /// Returns all remembered names, including this node's. Gossip's digest may contain all of them.
     pub(crate) fn remembered_names(&self) -> impl Iterator<Item = &str> {
         self.entries.keys().map(|name| &**name).chain([&*self.me.name])
     }
 
-    /// A node's own word, over a stream with it: it is there.
+    /// Merges a record received directly from its node, which proves that the node is alive.
     pub(crate) fn met(&mut self, record: Record, now: Instant) {
         let identity = record.identity.clone();
         self.merge(record, true, now);
         self.beat(&identity, now);
     }
 
-    /// A node's record through another node, which holds it for alive.
+    /// Merges a record relayed by another node that considers it alive.
     pub(crate) fn told(&mut self, record: Record, now: Instant) {
         self.merge(record, false, now);
     }
@@ -315,7 +312,7 @@ impl Members {
         }
     }
 
-    /// A sign of life of a process on a stream with it.
+    /// Records a sign of life on a direct stream.
     pub(crate) fn beat(&mut self, identity: &Identity, at: Instant) {
         let Some(entry) = self.process(identity) else { return };
         entry.heard = entry.heard.max(at);
@@ -327,14 +324,14 @@ impl Members {
         }
     }
 
-    /// Another node has heard a process, at this time or later.
+    /// Records that another node heard from a process at or after `at`.
     pub(crate) fn heard_by_other(&mut self, identity: &Identity, at: Instant) {
         if let Some(entry) = self.process(identity) {
             entry.heard = entry.heard.max(at);
         }
     }
 
-    /// What gossip has of a process: its heartbeat and the failure detector's opinion.
+    /// Records gossip's heartbeat and failure detector result for a process.
     pub(crate) fn gossiped(&mut self, identity: &Identity, heartbeat: u64, live: bool, now: Instant) {
         if let Some(entry) = self.process(identity) {
             entry.gossip_live = live;
@@ -346,7 +343,7 @@ impl Members {
         }
     }
 
-    /// The stream to a process is open.
+    /// Records that the stream to a process is open.
     pub(crate) fn linked(&mut self, identity: &Identity) {
         if let Some(entry) = self.process(identity) {
             entry.linked = true;
@@ -355,8 +352,8 @@ impl Members {
         }
     }
 
-    /// The stream to a process is gone, or was not to be had; `refused` if its address showed that the
-    /// process is not there. Whether that is news which other nodes should hear.
+    /// Records that the stream to a process closed or could not be opened. `refused` means that the process
+    /// is not at its address. Returns whether other nodes should be notified.
     pub(crate) fn unlinked(&mut self, identity: &Identity, refused: bool, now: Instant) -> bool {
         let Some(entry) = self.process(identity) else {
             return false;
@@ -366,8 +363,7 @@ impl Members {
         if first {
             entry.refused = Some(now);
         }
-        // Lost nodes are dialled for minutes; that all tell all each time would cost more than everything
-        // else.
+        // Lost nodes are dialled for minutes, and broadcasting every refusal would dominate the traffic.
         let is_news = first && (entry.presence == Presence::Alive || now - entry.since <= REFUSALS_TOLD);
         if refused {
             self.judge(now);
@@ -375,7 +371,7 @@ impl Members {
         is_news
     }
 
-    /// Another node saw that a process' address refuses connections.
+    /// Records that another node saw a process's address refuse connections.
     pub(crate) fn reported(&mut self, by: &Arc<str>, identity: &Identity, now: Instant) {
         if by == &identity.name {
             return;
@@ -387,7 +383,7 @@ impl Members {
         }
     }
 
-    /// [`Self::tick`], after the signs of life that streams have noted meanwhile.
+    /// Applies the heartbeats that streams have recorded, then calls [`Self::tick`].
     pub(crate) fn advance(
         &mut self,
         heartbeats: impl IntoIterator<Item = (Identity, Instant)>,
@@ -397,8 +393,8 @@ impl Members {
         self.tick(now);
     }
 
-    /// Time passes; to be called several times a second, and before whatever a pause of the own process may
-    /// have made look like a loss.
+    /// Advances time. Call this several times per second, and before processing anything that a stall of this
+    /// process could make look like a loss.
     pub(crate) fn tick(&mut self, now: Instant) {
         let pause = now.duration_since(self.last_tick);
         if pause < TICK_PAUSE {
@@ -419,7 +415,7 @@ impl Members {
         self.roster_version += u64::from(self.entries.len() < before);
     }
 
-    /// Whether the own process stood still within the last minute.
+    /// Returns whether this process stalled within the last minute.
     pub(crate) fn paused_lately(&self, now: Instant) -> bool {
         self.last_pause.is_some_and(|at| now.duration_since(at) < PAUSE_SHOWN)
     }
@@ -428,7 +424,7 @@ impl Members {
         self.entries.get_mut(&identity.name).filter(|entry| entry.record.identity == *identity)
     }
 
-    /// Decides who is lost now.
+    /// Marks the nodes that are now lost.
     fn judge(&mut self, now: Instant) {
         let verdicts: Vec<_> = self
             .entries
@@ -459,7 +455,8 @@ impl Members {
         entry.is_silent(now).then_some("nothing was heard of it")
     }
 
-    /// Whether another node could tell about `name`: one that is alive and not itself refusing.
+    /// Returns whether another node could confirm the loss of `name`: one that is alive and not refusing
+    /// connections itself.
     fn has_witness(&self, name: &str, now: Instant) -> bool {
         self.entries.iter().any(|(other, entry)| {
             let refusing =
@@ -492,7 +489,7 @@ impl Entry {
 
     fn is_silent(&self, now: Instant) -> bool {
         let silence = now - self.heard;
-        // What gossip brought last may have been on its way for some rounds.
+        // The last gossiped heartbeat may have been in transit for several rounds.
         let by_gossip = self.heard_directly.filter(|_| self.gossiped == Some(self.heard));
         let lag = by_gossip.map_or(Duration::ZERO, |directly| (self.heard - directly).min(GOSSIP_LAG));
         silence + lag >= SILENCE_MAX || (silence >= SILENCE_MIN && self.is_dead_to_gossip())

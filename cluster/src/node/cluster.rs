@@ -1,5 +1,5 @@
-//! [`Cluster`] is what the product holds of a node: it takes peers' streams from the listener, gives
-//! components their [`Claims`] and answers who is there.
+//! [`Cluster`], the public handle of a node. It accepts peer streams from the listener, provides [`Claims`]
+//! to components and exposes the membership.
 
 use std::{
     collections::HashMap,
@@ -65,8 +65,8 @@ pub enum StartError {
     Metrics(#[from] prometheus::Error),
 }
 
-/// A running node. Clones share it; it stops without a goodbye when the last one is dropped, see
-/// [`Self::leave`].
+/// A running node. Clones share it. When the last clone is dropped, the node stops without leaving
+/// gracefully; see [`Self::leave`].
 #[derive(Clone)]
 pub struct Cluster {
     shared: Arc<Shared>,
@@ -92,9 +92,9 @@ impl Drop for Shared {
 }
 
 impl Cluster {
-    /// Starts a node on `handle`'s runtime (the one with a thread of its own, so that load never looks like
-    /// death). The listener at the advertised address should hand requests to [`Self::serve`] before or soon
-    /// after, since peers dial back. Metrics go into `registry`.
+    /// Starts a node on `handle`'s runtime, which should have a dedicated thread so that load is never
+    /// mistaken for a failure. Peers dial back, so the listener at the advertised address should forward
+    /// requests to [`Self::serve`] before or soon after this call. Metrics are registered in `registry`.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -103,7 +103,7 @@ impl Cluster {
         Self::start_with_dns(config, Arc::new(SystemDns::new()), registry, handle)
     }
 
-    /// The same with name servers of one's own.
+    /// Like `start`, with a custom DNS resolver.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -118,8 +118,8 @@ impl Cluster {
         Self::start_in(config, Environment { connector, dns, clock: Clock::system() }, registry, handle)
     }
 
-    /// Starts a node on an in-memory network, with a wall clock that goes with tokio's time. It listens at
-    /// its advertised address until it stops.
+    /// Starts a node on an in-memory network, with a wall clock that follows tokio's time. It listens at its
+    /// advertised address until it stops.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -171,23 +171,23 @@ impl Cluster {
         Ok(Self { shared: Arc::new(shared) })
     }
 
-    /// Answers a request whose path it [`crate::takes`]: with a stream, or with a status that says why not
-    /// (505 for HTTP/1). Put the sender's `SocketAddr` into the request's extensions to have it in logs,
-    /// and its [`crate::Channel`], without which it counts as plain text.
+    /// Serves a request whose path matches [`crate::takes`]. The response is a stream or an error status (505
+    /// for HTTP/1). The request's extensions should contain the sender's `SocketAddr`, for logs, and its
+    /// [`crate::Channel`], which defaults to plain text.
     #[must_use]
     pub fn serve(&self, request: Request<Incoming>) -> Response<StreamBody> {
         let _runtime = self.shared.handle.enter();
         http2::serve(&self.shared.inbound, request)
     }
 
-    /// Counts, and logs once per address, a connection that could not become a peer's: its TLS failed as
-    /// `cause` says, or it spoke TLS though [`Config::tls`] is not set.
+    /// Counts a rejected peer connection and logs it once per address. Either its TLS handshake failed with
+    /// `cause`, or it used TLS although [`Config::tls`] is not set.
     pub fn refuse_tls(&self, from: std::net::SocketAddr, cause: &str) {
         self.shared.inbound.refuse(Some(from), Reason::Tls, cause);
     }
 
-    /// Shakes hands with another key from now on. Open streams stay, so that a cluster can change its key
-    /// without a break: see [`Key`]. Does nothing in a cluster without a key, since that would tear it apart.
+    /// Replaces the key for future handshakes. Open streams are kept, so that a cluster can rotate its key
+    /// without downtime; see [`Key`]. Has no effect in a cluster without a key, which the change would split.
     pub fn renew_key(&self, key: Key) {
         if self.shared.config.key.is_some() {
             self.shared.node.transport.local.key.store(Some(Arc::new(key)));
@@ -200,14 +200,16 @@ impl Cluster {
         self.shared.node.connectivity.during(start, end)
     }
 
-    /// How joining goes. The first caller gets all events since the start, later ones those that follow.
+    /// Subscribes to join events. The first caller receives all events since the start; later callers receive
+    /// only new ones.
     #[must_use]
     pub fn join_events(&self) -> broadcast::Receiver<JoinEvent> {
         self.shared.node.status.join_events()
     }
 
-    /// The node may own keys from now on: its configuration is loaded. Until then it is a viewer and looks
-    /// for nobody, though it answers those who find it. Components may claim before.
+    /// Allows the node to own keys. Call this once the configuration is loaded. Until then the node is a
+    /// viewer and dials no join address, but responds to peers that find it. Components may create claims
+    /// earlier.
     pub fn participate(&self) {
         self.command(Input::Join(JoinInput::Participate));
     }
@@ -231,13 +233,13 @@ impl Cluster {
         self.shared.discoveries.register(component)
     }
 
-    /// Tells peers the hash of the configuration, so that they see whether all run the same.
+    /// Publishes the configuration hash, so that nodes can detect differing configurations.
     pub fn set_config_hash(&self, hash: impl Into<String>) {
         self.command(Input::ConfigHash(hash.into()));
     }
 
-    /// A component's claims in `domain`, a name that is the same on all nodes (its component id). A domain
-    /// has one claimant: a second one sends the first away. Dropping the claims releases what was held.
+    /// Creates a component's claims in `domain`, a name that is the same on all nodes (the component ID). A
+    /// domain has one claimant, so a second call evicts the first. Dropping the claims releases their keys.
     #[must_use]
     pub fn claims(&self, domain: &str) -> Claims {
         let number = self.shared.next_claim.fetch_add(1, Ordering::Relaxed);
@@ -252,20 +254,20 @@ impl Cluster {
         self.shared.node.status.peers()
     }
 
-    /// Nodes that were lost without a goodbye within the last hour, as this node has seen it. None of them
-    /// has come back or left since.
+    /// Returns the nodes that this node saw being lost within the last hour and that have not returned or
+    /// left since.
     #[must_use]
     pub fn lost_nodes(&self) -> Vec<LostNode> {
         self.shared.node.status.lost_nodes()
     }
 
-    /// What has come to this node and left it lately; does not keep the node running.
+    /// Returns the log of recent key moves. It does not keep the node running.
     #[must_use]
     pub fn move_log(&self) -> MoveLog {
         self.shared.node.moves.clone()
     }
 
-    /// A look at where keys stand, which does not keep the node running.
+    /// Returns a reader for the status of keys. It does not keep the node running.
     #[must_use]
     pub fn status(&self) -> StatusReader {
         StatusReader::new(self.shared.node.commands.clone())
@@ -286,8 +288,8 @@ impl Cluster {
         self.status().candidates(domain, key).await
     }
 
-    /// Where keys would be if nodes of these names came and went, by the steps that the cluster would really
-    /// take: `add` may name nodes that don't exist yet.
+    /// Predicts key placement after adding and removing the named nodes, using the steps that the cluster
+    /// would take. `add` may name nodes that do not exist yet.
     ///
     /// # Errors
     /// See [`ForecastError`].
@@ -296,15 +298,15 @@ impl Cluster {
         io::predict(&self.shared.node.requests, &self.shared.node.commands, names(add), names(remove)).await
     }
 
-    /// What keeps this node from its cluster at present: the last failure of joining, or that the cluster is
-    /// too small. `None` while nothing does.
+    /// Returns what currently keeps this node from working in its cluster, if anything: the last join
+    /// failure, or a cluster below its minimum size.
     #[must_use]
     pub fn trouble(&self) -> Option<Arc<String>> {
         self.shared.node.status.trouble()
     }
 
-    /// Whether a majority of the cluster hears this node, under the policy `majority`;
-    /// without one it scrapes nothing. Always so while the cluster follows `both`.
+    /// Returns whether this node has a quorum. Under the `majority` policy it scrapes nothing without one.
+    /// Always true under `both`.
     #[must_use]
     pub fn has_majority(&self) -> bool {
         self.shared.node.status.has_quorum()
@@ -322,8 +324,8 @@ impl Cluster {
         &self.shared.node.clock
     }
 
-    /// Asks the node `peer` (or this node itself, by its name) and waits for its answer, at most
-    /// [`crate::REQUEST_TIMEOUT`].
+    /// Sends a request to the node named `peer`, which may be this node, and waits at most
+    /// [`crate::REQUEST_TIMEOUT`] for the response.
     ///
     /// # Errors
     /// See [`RequestError`].
@@ -331,8 +333,8 @@ impl Cluster {
         self.shared.node.requests.request(peer, kind, body).await
     }
 
-    /// Answers other nodes' questions of `kind` with `handler`, which runs on the node's runtime: heavy work
-    /// belongs elsewhere. An error's text reaches the asker.
+    /// Registers the handler for requests of `kind`. It runs on the node's runtime, so it must offload heavy
+    /// work. An error's text is returned to the requester.
     pub fn on_request<H, F>(&self, kind: &str, handler: H)
     where
         H: Fn(Bytes) -> F + Send + Sync + 'static,
@@ -341,45 +343,46 @@ impl Cluster {
         self.shared.node.transport.handlers.set(kind, handler);
     }
 
-    /// Hands over everything that is held, as long as `patience` lasts. Components keep taking events
-    /// meanwhile; a handover needs their answer. The node then stays, as one that takes nothing, until
-    /// [`Self::farewell`]: it can ask and be asked.
+    /// Hands over all held keys, waiting at most `patience`. Components must keep processing events, because
+    /// a handover needs their response. The node then accepts no keys but can send and serve requests until
+    /// [`Self::farewell`].
     pub async fn drain(&self, patience: Duration) -> LeaveReport {
         let (done, report) = oneshot::channel();
         self.command(Input::Leave(LeaveInput::Drain { deadline: Instant::now() + patience, done }));
-        // The deadline is looked at with every tick of the node.
+        // The node only checks the deadline on each tick.
         let bound = patience + Duration::from_secs(1);
         let report = timeout(bound, report).await.ok().and_then(Result::ok);
         self.shared.next_owners.store(Arc::new(next_owner::of(self.owners().await)));
         report.unwrap_or(LeaveReport { drained: false, keys_left: 0 })
     }
 
-    /// Who has what this node handed over, by key: as it was at the end of [`Self::drain`], since the
-    /// components' claims may be gone when this is asked for. Empty before.
+    /// Returns the next owner of each key that this node handed over. This is a snapshot from the end of
+    /// [`Self::drain`], because the claims may be gone by now. Empty before the drain.
     #[must_use]
     pub fn next_owners(&self) -> Arc<HashMap<u64, NextOwner>> {
         self.shared.next_owners.load_full()
     }
 
-    /// Says goodbye to all nodes and stops; after a [`Self::drain`] that is under way.
+    /// Announces the departure to all peers and stops the node, after any [`Self::drain`] in progress.
     pub async fn farewell(&self) {
         let (gone, is_gone) = oneshot::channel();
         self.command(Input::Leave(LeaveInput::Farewell { gone }));
-        // Saying goodbye is bounded as well; beyond that the node does not answer.
+        // The node bounds the farewell itself, so this timeout only expires if the node is unresponsive.
         if timeout(leave::FAREWELL + Duration::from_secs(2), is_gone).await.is_err() {
             tracing::warn!("the cluster node did not say goodbye in time");
         }
         self.shutdown();
     }
 
-    /// [`Self::drain`] and [`Self::farewell`], for whoever has nothing to do in between.
+    /// Calls [`Self::drain`] and then [`Self::farewell`].
     pub async fn leave(&self, patience: Duration) -> LeaveReport {
         let report = self.drain(patience).await;
         self.farewell().await;
         report
     }
 
-    /// Stops at once, without a goodbye: peers take it for a crash. No lease begins a slot any more.
+    /// Stops the node immediately without notifying peers, which treat it as a crash. No lease permits
+    /// further slots.
     pub fn shutdown(&self) {
         for task in self.shared.tasks.lock().drain(..) {
             task.abort();

@@ -1,5 +1,5 @@
-//! Tracks whether this node's own network works. Components use that to tell an unreachable target from a
-//! node that is cut off.
+//! Tracks whether this node's own network works. Components use this to distinguish an unreachable target
+//! from an isolated node.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,5 @@
-//! What a part is given with each event: the time, the members, the own record, and a place for its effects.
+//! The context passed to a node's parts with each event: the time, the members, this node's record and the
+//! effect queue.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -23,13 +24,13 @@ use crate::{
     },
 };
 
-/// What all parts read.
+/// The state shared by all parts.
 pub(super) struct Context {
     pub(super) config: Arc<Config>,
     pub(super) metrics: Arc<Metrics>,
     /// The time of the event, for timeouts.
     pub(super) now: Instant,
-    /// The same by the clocks that leases and slots follow.
+    /// The time of the event on the clocks that leases and slots follow.
     pub(super) clock: Now,
     pub(super) members: Members,
     pub(super) record: OwnRecord,
@@ -84,20 +85,20 @@ impl Context {
         self.act(Action::Broadcast(news.encode_to_vec().into()));
     }
 
-    /// The oldest effect that has not taken place.
+    /// Returns the oldest pending effect.
     pub(super) fn next_effect(&mut self) -> Option<Effect> {
         self.effects.extend(self.members.take_changes().into_iter().map(Signal::Member).map(Effect::Signal));
         self.effects.pop_front()
     }
 
-    /// For the one writer of a field of the own record.
+    /// Changes this node's record. Each field must have a single writer.
     pub(super) fn change_record(&mut self, change: impl FnOnce(&mut Record)) {
         if self.record.change(change) {
             self.act(Action::SetRecord(self.me().clone()));
         }
     }
 
-    /// Sends the own record to all, if it has changed.
+    /// Broadcasts this node's record if it has changed.
     pub(super) fn publish(&mut self) {
         if let Some(news) = self.record.unpublished() {
             self.broadcast(&news);
@@ -105,7 +106,7 @@ impl Context {
         }
     }
 
-    /// Takes over what a node says of itself and of others.
+    /// Merges the records that a peer sent about itself and other nodes.
     pub(super) fn learn(&mut self, nodes: &Nodes) {
         self.record.witness(nodes.lamport);
         if let Some(sender) = nodes.sender.as_ref().and_then(Node::record) {
@@ -115,14 +116,14 @@ impl Context {
         nodes.others.iter().filter_map(Node::record).for_each(|record| self.hear_of(record));
     }
 
-    /// Takes over a record that has come through another node.
+    /// Merges a record relayed by another node.
     pub(super) fn hear_of(&mut self, record: Record) {
         self.record.witness(record.counter);
         self.members.told(record, self.now);
     }
 
-    /// Whether somebody who is not admitted yet has the name of a live node elsewhere. It answers where a
-    /// node was that is gone; to have its name it has to ask, as every newcomer.
+    /// Returns whether a peer that has not joined yet uses the name of a live node at another address. Such a
+    /// peer may respond at a departed node's address, but must request admission like any new node.
     pub(super) fn is_twin(&self, peer: &Record) -> bool {
         let holder = match self.members.get(&peer.identity.name) {
             Some((known, Presence::Alive)) => Some(&known.identity),
@@ -135,7 +136,7 @@ impl Context {
 
 #[cfg(test)]
 impl Context {
-    /// Of the participant "me", which has met these.
+    /// Creates the context of the participant "me" with the peers `names`.
     pub(super) fn among(names: &[&str]) -> Self {
         let me = Record::named("me");
         let config = Arc::new(Config::new("me", me.identity.addr));
@@ -156,7 +157,7 @@ impl Context {
         self.clock = Now { mono_ms: self.clock.mono_ms + ms, wall_ms: self.clock.wall_ms + ms };
     }
 
-    /// Takes the actions that were asked for; signals stay.
+    /// Removes and returns the queued actions, leaving the signals.
     pub(super) fn actions(&mut self) -> Vec<Action> {
         let mut actions = Vec::new();
         for effect in std::mem::take(&mut self.effects) {

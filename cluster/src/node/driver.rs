@@ -1,5 +1,5 @@
-//! The node's task: it routes inputs to the parts, and their effects to `io` or to each other. It decides
-//! nothing but the order.
+//! The node's task. It routes inputs to the parts, and their effects to `io` or to other parts. Its only
+//! logic is the order of these calls.
 
 use tokio::time::Instant;
 
@@ -57,9 +57,9 @@ impl Driver {
     pub(super) async fn run(mut self, mut inputs: Inputs) {
         while !self.leave.is_over(&self.cx, self.peers.open_streams()) {
             let batch = inputs.next().await;
-            // First, so that a pause of this process is not held against its peers.
+            // First, so that a stall of this process does not count as its peers' silence.
             self.step(|d| d.cx.members.advance(d.io.local().heartbeats.take(), d.cx.now));
-            // Second, so that a lease that has run out is noticed before an input can renew it.
+            // Second, so that an expired lease is detected before an input can renew it.
             self.step(|d| d.quorum.check_lease(&mut d.cx));
             for input in batch {
                 self.step(|d| d.route(input));
@@ -70,7 +70,7 @@ impl Driver {
         self.leave.end();
     }
 
-    /// The order is the flow of data: each line reads what those above it have decided.
+    /// Polls the parts in data flow order: each step reads the results of the steps before it.
     fn poll(&mut self) {
         self.step(|d| d.join.poll(&mut d.cx, d.leave.has_begun(), &|addr| d.peers.reaches(addr)));
         self.step(|d| d.keys.poll(&mut d.cx));
@@ -83,7 +83,7 @@ impl Driver {
         self.step(|d| d.peers.poll(&mut d.cx));
     }
 
-    /// Calls a part at the present time, and lets its effects take place.
+    /// Updates the time, calls a part and executes its effects.
     fn step(&mut self, call: impl FnOnce(&mut Self)) {
         (self.cx.now, self.cx.clock) = (Instant::now(), self.clock.now());
         call(self);
@@ -124,7 +124,7 @@ impl Driver {
         }
     }
 
-    /// No signal leads to itself, so a step ends.
+    /// Dispatches a signal. No signal causes itself, so every step terminates.
     fn signal(&mut self, signal: Signal) {
         let Self { cx, join, peers, keys, quorum, leave, .. } = self;
         match signal {

@@ -1,5 +1,5 @@
-//! What parts ask for: something to be done outside, or something that other parts must know. Effects take
-//! place in the order in which they were asked for.
+//! The effects that parts emit: I/O actions, and signals to other parts. Effects are executed in the order in
+//! which they were emitted.
 
 use std::net::SocketAddr;
 
@@ -13,40 +13,41 @@ use crate::{
     transport::{DialError, frame::Kind, pool::StreamId},
 };
 
-/// One of the two.
+/// An I/O action or a signal.
 pub(super) enum Effect {
     Io(Action),
     Signal(Signal),
 }
 
-/// For `io`. Results come back as inputs.
+/// An action for `io`. Results return as inputs.
 pub(super) enum Action {
-    /// Without a stream nothing goes: whoever needs more repeats it on [`Signal::Connected`].
+    /// Send a message. It is dropped if there is no stream, so reliable senders resend on
+    /// [`Signal::Connected`].
     Send {
         to: Name,
         kind: Kind,
         payload: Bytes,
     },
-    /// News of nodes, for all.
+    /// Send node records to all peers.
     Broadcast(Bytes),
-    /// Find out whom the join address of this index stands for.
+    /// Resolve the join address with this index.
     Resolve {
         index: usize,
         source: Source,
         /// Takes precedence over DNS.
         endpoints: Option<std::sync::Arc<dyn crate::discovery::ServiceEndpoints>>,
     },
-    /// Ask a join address who is there.
+    /// Request the identity and member list of the node at a join address.
     DialJoinAddress(SocketAddr),
-    /// Ask a member for its list.
+    /// Request a member's list of nodes.
     Resync(SocketAddr),
-    /// Find out who answers at a newcomer's address, and at that of an older process of its name.
+    /// Identify the processes at a new node's address and at the address of an older process with its name.
     Check {
         ticket: u64,
         newcomer: SocketAddr,
         namesake: Option<SocketAddr>,
     },
-    /// Begin an attempt at a lasting stream.
+    /// Start opening a persistent stream.
     Open {
         addr: SocketAddr,
         stream: StreamId,
@@ -57,44 +58,44 @@ pub(super) enum Action {
         peer: Identity,
     },
     Close(StreamId),
-    /// All streams send what is queued, and end.
+    /// Flush and close all streams.
     Finish,
-    /// Whether gossip is to run.
+    /// Enable or disable gossip.
     Gossip(bool),
     Placement(Job),
-    /// Handshakes and gossip say this from now on.
+    /// Set the record that handshakes and gossip publish.
     SetRecord(Record),
     Show(Shown),
 }
 
-/// What the product gets to see.
+/// A status update for the application.
 pub(super) enum Shown {
     Join(JoinEvent),
-    /// What keeps this node from its cluster.
+    /// The problem that keeps this node from working in its cluster, if any.
     Trouble(Option<String>),
     Peers(Vec<Peer>),
     Member(Change),
-    /// Whether this node may work by its majority.
+    /// Whether this node has a quorum.
     Quorum(bool),
 }
 
-/// All that parts tell each other.
+/// A notification from one part to the others.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Signal {
     /// The table of members has changed.
     Member(Change),
-    /// There is a stream to a peer; what was sent before may be lost.
+    /// A stream to a peer is open. Earlier messages may have been lost.
     Connected(Identity),
-    /// A member refused this node, or could not be reached though it may be there.
+    /// A member rejected this node, or was unreachable although it may be running.
     DialFailed {
         addr: SocketAddr,
         error: DialError,
     },
     /// Another process has taken this node's name.
     NameLost,
-    /// This node goes on as another process of its name.
+    /// This node continues under a new generation.
     NewGeneration,
-    /// The majority lets slots begin until this reading of the monotonic clock.
+    /// The quorum permits slots to start until this reading of the monotonic clock.
     NodeLease(u64),
     QuorumLost,
     QuorumRegained,
@@ -106,7 +107,7 @@ pub(super) enum Signal {
         to: Name,
         message: Bytes,
     },
-    /// This node was late, and holds nothing any more.
+    /// This node was fenced and holds no keys.
     Fenced,
     /// Nothing is left to hand over.
     Drained,

@@ -1,4 +1,4 @@
-//! All that reaches a node: from streams, from components and the product, from its own tasks, and time.
+//! The inputs of a node: stream events, commands from components and the application, task results and ticks.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -21,15 +21,15 @@ use crate::{
     transport::{DialError, event::Event, wire::Nodes},
 };
 
-/// Pause between two looks at the time.
+/// The tick interval.
 const TICK: Duration = Duration::from_millis(100);
 
 const TICKS_PER_SECOND: u64 = 10;
 
-/// Commands that are taken in one go, so that what components hand over reaches the machine in batches.
+/// The maximum number of commands per batch. Batching lets the machine process handovers together.
 const COMMAND_BATCH: usize = 1024;
 
-/// Events of streams that may wait, and are taken in one go: consequences are drawn once for all of them.
+/// The maximum number of stream events per batch. The parts are polled once per batch.
 pub(super) const EVENT_BATCH: usize = 64;
 
 /// One input.
@@ -47,12 +47,12 @@ pub(super) enum Input {
     Second,
 }
 
-/// Who answers at an address, and whom it knows.
+/// The record of the node at an address, and the nodes that it knows.
 pub(super) type Introduction = Result<(Record, Nodes), DialError>;
 
 /// For `join`.
 pub(super) enum JoinInput {
-    /// The configuration runs: the node may own keys.
+    /// The configuration is running, so the node may own keys.
     Participate,
     /// Whether the components are still discovering their keys.
     Discovering(bool),
@@ -67,7 +67,7 @@ pub(super) enum JoinInput {
     Resynced(Introduction),
 }
 
-/// Who answers at the addresses of a check.
+/// The identities found at the addresses of a check.
 pub(super) struct Checked {
     pub(super) ticket: u64,
     pub(super) newcomer: Result<Identity, DialError>,
@@ -78,13 +78,13 @@ pub(super) struct Checked {
 pub(super) enum KeysInput {
     Claims(Request),
     Placement(Done),
-    /// Where each key stands.
+    /// Requests the status of each key.
     Owners(oneshot::Sender<Vec<Owner>>),
-    /// The table of placement that the node goes by.
+    /// Requests the placement table in use.
     Table(oneshot::Sender<Arc<Table>>),
-    /// What placement rests on.
+    /// Requests a snapshot of the placement inputs.
     Snapshot(oneshot::Sender<Snapshot>),
-    /// Who should hold a key, in order.
+    /// Requests a key's candidate owners in order of preference.
     Candidates {
         domain: Name,
         key: u64,
@@ -96,16 +96,16 @@ pub(super) enum KeysInput {
 pub(super) enum LeaveInput {
     /// Hand over everything.
     Drain { deadline: Instant, done: oneshot::Sender<LeaveReport> },
-    /// Go, once everything is handed over.
+    /// Leave once all keys are handed over.
     Farewell { gone: oneshot::Sender<()> },
 }
 
-/// The way to a node from within its process.
+/// Sends commands to a node from within its process.
 #[derive(Clone)]
 pub(super) struct Commands(mpsc::UnboundedSender<Input>);
 
 impl Commands {
-    /// Whether the node is still there.
+    /// Sends an input. Returns whether the node is still running.
     pub(super) fn send(&self, input: Input) -> bool {
         self.0.send(input).is_ok()
     }
@@ -115,7 +115,7 @@ impl Commands {
         Arc::new(move |request| node.send(Input::Keys(KeysInput::Claims(request))))
     }
 
-    /// The answer to a question, unless the node has stopped.
+    /// Sends a request and returns the response, or `None` if the node has stopped.
     pub(super) async fn ask<T>(&self, question: impl FnOnce(oneshot::Sender<T>) -> KeysInput) -> Option<T> {
         let (sender, answer) = oneshot::channel();
         self.send(Input::Keys(question(sender)));
@@ -123,7 +123,7 @@ impl Commands {
     }
 }
 
-/// Where inputs wait.
+/// The node's input queues.
 pub(super) struct Inputs {
     events: mpsc::Receiver<Event>,
     commands: mpsc::UnboundedReceiver<Input>,

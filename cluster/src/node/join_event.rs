@@ -1,23 +1,23 @@
-//! How joining goes, told as it happens, for whoever starts the node to show.
+//! Events that report the progress of joining, for the application to display.
 
 use std::net::SocketAddr;
 
 use crate::transport::Step;
 
-/// A step of joining. Failures are told once until they change.
+/// A step of joining. A failure is reported once until it changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum JoinEvent {
-    /// A join address stands for these.
+    /// A join address was resolved.
     Resolved {
         /// The join address as it was given.
         address: String,
-        /// What it stands for.
+        /// The resolved addresses.
         addrs: Vec<SocketAddr>,
     },
-    /// A peer let this node in.
+    /// A peer admitted this node.
     Reached {
-        /// Where.
+        /// The peer's address.
         addr: SocketAddr,
         /// The peer's name.
         name: String,
@@ -28,43 +28,43 @@ pub enum JoinEvent {
         peer: String,
         /// The step at which it failed.
         step: Step,
-        /// What was seen.
+        /// The observed failure.
         cause: String,
         /// What to do about it.
         remedy: String,
     },
-    /// This node stays a viewer for now; it tries again at most 2 s apart. Told when the list changes.
+    /// This node remains a viewer and retries at most 2 s apart. Emitted when the list changes.
     Waiting {
-        /// Join addresses where somebody may be who was not reached.
+        /// Join addresses at which an unreached peer may exist.
         unaccounted: Vec<String>,
     },
-    /// This node is part of a cluster. Told once its own configuration is known too.
+    /// This node is part of a cluster. Emitted once its own configuration is known too.
     Ring {
         /// Live nodes, this node included.
         nodes: usize,
-        /// Those of them that have loaded the same configuration as this node.
+        /// The number of live nodes that have loaded the same configuration as this node.
         same_config: usize,
         /// Whether this node starts a new cluster, alone or with others that were starting too.
         new_cluster: bool,
     },
-    /// The cluster is smaller than a new cluster should be to begin work.
+    /// A new cluster is below the minimum size for starting work.
     BelowSize {
         /// Participants, this node included.
         participants: usize,
-        /// Those wanted.
+        /// The minimum number of participants.
         wanted: usize,
     },
     /// This node now takes its share of the keys.
     Admitting,
-    /// This node lost its place in the cluster to another process of its name, and searches again.
+    /// Another process took over this node's name, so this node searches for its cluster again.
     Superseded {
-        /// How it was learnt.
+        /// How the conflict was detected.
         cause: String,
     },
 }
 
 impl JoinEvent {
-    /// What keeps the node from its cluster, if this event says so.
+    /// Returns the problem that this event reports, if any.
     pub(crate) fn trouble(&self) -> Option<String> {
         match self {
             Self::Failed { peer, step, cause, remedy } => {
@@ -78,7 +78,7 @@ impl JoinEvent {
         }
     }
 
-    /// Whether earlier trouble is over with this event.
+    /// Returns whether this event clears an earlier problem.
     pub(crate) fn is_progress(&self) -> bool {
         matches!(self, Self::Reached { .. } | Self::Ring { .. } | Self::Admitting)
     }

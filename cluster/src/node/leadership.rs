@@ -1,4 +1,5 @@
-//! Work that one node of a cluster does for all, such as keeping something elsewhere up to date.
+//! Leader election for work that one node performs for the whole cluster, such as updating an external
+//! system.
 
 use super::cluster::Cluster;
 use crate::{
@@ -9,14 +10,14 @@ use crate::{
 /// The only key of such a component.
 const WORK: KeySpec = KeySpec { key: 1, interval_ms: 1000 };
 
-/// Whether this node does a component's work. Without a cluster it does.
+/// Tracks whether this node is the leader for a component. Without a cluster it always becomes the leader.
 pub struct Leadership {
     claims: Claims,
     lease: Option<Lease>,
 }
 
 impl Leadership {
-    /// Asks for the work of the component with this ID, which is the same on all nodes.
+    /// Claims the leadership for the component with this ID, which is the same on all nodes.
     #[must_use]
     pub fn new(cluster: Option<&Cluster>, component: &str) -> Self {
         let claims =
@@ -25,13 +26,13 @@ impl Leadership {
         Self { claims, lease: None }
     }
 
-    /// Whether this node is to work now. To be asked right before it does.
+    /// Returns whether this node is the leader. Check this immediately before doing the work.
     #[must_use]
     pub fn is_mine(&self) -> bool {
         self.lease.as_ref().is_some_and(Lease::is_held)
     }
 
-    /// Waits until the work comes here or goes. Cancel-safe.
+    /// Waits until this node gains or loses the leadership. Cancel-safe.
     pub async fn changed(&mut self) {
         match self.claims.next_event().await {
             Some(ClaimEvent::Start(start)) => self.lease = Some(start.lease),

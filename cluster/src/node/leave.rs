@@ -1,25 +1,25 @@
-//! The way out: hand over, wait for whoever still needs the cluster, say goodbye, go. The handover itself is
-//! the ownership machine's, which sees this node terminating.
+//! Graceful leave: hand over keys, wait for components that still need the cluster, announce the departure
+//! and exit. The ownership machine performs the handover when it sees this node terminating.
 
 use tokio::{sync::oneshot, time::Instant};
 
 use super::{context::Context, effect::Action, input::LeaveInput, peer::LeaveReport};
 use crate::membership::State;
 
-/// How long the goodbye may take to reach all peers.
+/// The timeout for delivering the farewell to all peers.
 pub(super) const FAREWELL: std::time::Duration = std::time::Duration::from_secs(3);
 
-/// How far a node is on its way out.
+/// The progress of a node's departure.
 #[derive(Default)]
 pub(super) struct Leave {
-    /// Until when the handover may take; there once the node leaves.
+    /// The handover deadline. Set once the node starts leaving.
     deadline: Option<Instant>,
-    /// Those who wait for the handover to end.
+    /// The callers waiting for the handover to end.
     done: Vec<oneshot::Sender<LeaveReport>>,
     drained: bool,
-    /// The goodbye may be said, and who waits for it.
+    /// The caller waiting for the farewell. Set once the farewell is allowed.
     released: Option<oneshot::Sender<()>>,
-    /// The goodbye was said; when to stop waiting for it to arrive.
+    /// The deadline for delivering the farewell. Set once it has been sent.
     farewell: Option<Instant>,
     keys_left: usize,
 }
@@ -38,7 +38,7 @@ impl Leave {
                 self.deadline = Some(self.deadline.map_or(deadline, |earlier| earlier.min(deadline)));
                 self.done.push(done);
             }
-            // A node that was not told to hand over does so without patience.
+            // Without a preceding drain, the handover deadline is now.
             LeaveInput::Farewell { gone } => {
                 self.deadline.get_or_insert(cx.now);
                 self.released = Some(gone);
@@ -50,8 +50,8 @@ impl Leave {
         self.drained = self.has_begun();
     }
 
-    /// Ends the handover once nothing is left to hand over, or patience is, and then says goodbye as soon as
-    /// that is allowed. `is_needed`: whether the others can't do without this node's vote yet.
+    /// Ends the handover when no key is left or the deadline passes, then sends the farewell once it is
+    /// allowed. `is_needed` returns whether the other nodes still need this node's vote.
     pub(super) fn poll(&mut self, cx: &mut Context, held: usize, is_needed: impl FnOnce(&Context) -> bool) {
         let Some(deadline) = self.deadline.filter(|_| self.farewell.is_none()) else { return };
         // A node that never joined has nothing to hand over.
@@ -76,7 +76,7 @@ impl Leave {
         cx.act(Action::Finish);
     }
 
-    /// Whether the goodbye has arrived everywhere, or was waited for long enough.
+    /// Returns whether the farewell has been delivered to all peers or has timed out.
     pub(super) fn is_over(&self, cx: &Context, open_streams: usize) -> bool {
         self.farewell.is_some_and(|until| open_streams == 0 || cx.now >= until)
     }
@@ -88,21 +88,21 @@ impl Leave {
             "this node has left the cluster"
         );
         if let Some(gone) = self.released {
-            // Whoever asked may have gone.
+            // The caller may have dropped its receiver.
             let _gone = gone.send(());
         }
     }
 
-    /// Tells those who wait how the handover went. `held`: what is left.
+    /// Reports the result of the handover to the waiting callers. `held` is the number of remaining keys.
     fn end_handover(&mut self, held: usize) {
         self.keys_left = held;
-        // A node that is alone keeps its keys: nobody is there to take them.
+        // A lone node is drained while it still holds keys, so it does not warn.
         if held > 0 && !self.drained && !self.done.is_empty() {
             tracing::warn!(targets = held, "the deadline passed before all targets were handed over");
         }
         let report = LeaveReport { drained: self.drained, keys_left: held };
         for done in self.done.drain(..) {
-            // Whoever asked may have gone.
+            // The caller may have dropped its receiver.
             let _gone = done.send(report);
         }
     }

@@ -1,5 +1,4 @@
-//! Nodes that were lost without a goodbye, for whoever looks for one of them: each for an hour, or until it
-//! is back or has left after all.
+//! Records lost nodes for status queries. Each is kept for an hour, or until it returns or leaves gracefully.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -11,26 +10,26 @@ use crate::{membership::table::Change, ownership::Name};
 /// How long a lost node is remembered.
 const REMEMBERED: Duration = Duration::from_secs(3600);
 
-/// Most that are remembered, the latest ones: a peer may invent nodes.
+/// The maximum number of remembered nodes, since a peer may invent nodes. The latest are kept.
 const MAX_LOST: usize = 256;
 
-/// A node that went without a goodbye.
+/// A node that disappeared without leaving gracefully.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LostNode {
     /// Its name.
     pub name: String,
-    /// Where it was reached.
+    /// Its address.
     pub addr: SocketAddr,
-    /// How long ago this node missed it.
+    /// The time since this node declared it lost.
     pub ago: Duration,
 }
 
-/// All of them.
+/// The recently lost nodes.
 #[derive(Default)]
 pub(super) struct LostNodes(Mutex<BTreeMap<Name, (SocketAddr, Instant)>>);
 
 impl LostNodes {
-    /// Something happened to a node.
+    /// Applies a membership change.
     pub(super) fn note(&self, change: &Change, now: Instant) {
         let mut lost = self.0.lock();
         match change {
@@ -49,7 +48,7 @@ impl LostNodes {
         }
     }
 
-    /// Those of the last hour, by name.
+    /// Returns the nodes lost within the last hour, ordered by name.
     pub(super) fn list(&self, now: Instant) -> Vec<LostNode> {
         let mut lost = self.0.lock();
         lost.retain(|_, (_, at)| now.duration_since(*at) < REMEMBERED);

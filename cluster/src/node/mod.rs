@@ -1,16 +1,16 @@
-//! A node of the cluster. [`Cluster`] is what the product holds; behind it `driver` routes inputs to parts
-//! that each own their state and do no I/O:
+//! A cluster node. [`Cluster`] is its public handle. Behind it, `driver` routes inputs to parts that each own
+//! their state and perform no I/O:
 //!
-//! | part | decides |
+//! | Part | Decides |
 //! |---|---|
-//! | `join` | when this node is in a cluster, has its name, and takes part |
-//! | `peers` | who is admitted, who is dialled, who is asked about whom |
-//! | `quorum` | whether this node may work while the cluster is split |
-//! | `keys` | which keys are held here, and where they should be |
-//! | `leave` | when this node says goodbye |
-//! | `view` | when `keys` and the product see what has changed |
+//! | `join` | When this node has joined a cluster, holds its name and participates |
+//! | `peers` | Which peers are admitted, dialled and probed |
+//! | `quorum` | Whether this node may work during a partition |
+//! | `keys` | Which keys are held here, and where they should be |
+//! | `leave` | When this node announces its departure |
+//! | `view` | When changes are published to `keys` and the application |
 //!
-//! What they share is a `context`, what they ask for an `effect`, and `io` carries it out.
+//! The parts share a `context` and emit the actions defined in `effect`, which `io` executes.
 
 mod cluster;
 mod connectivity;

@@ -1,13 +1,13 @@
-//! What this node tells the others about itself. Each field has one writer:
+//! The record that this node publishes about itself. Each field has one writer:
 //!
-//! | field | writer |
+//! | Field | Writer |
 //! |---|---|
 //! | `phase` | `join` |
 //! | `identity.generation`, the name conflict | `join::name_conflict` |
 //! | `state`, `ready` | `join::readiness` |
 //! | `placement`, `load`, `targets` | `keys` |
 //! | `left` | `leave` |
-//! | `config_hash` | the product |
+//! | `config_hash` | The application |
 
 use crate::{
     membership::Record,
@@ -19,9 +19,9 @@ pub(super) struct OwnRecord {
     record: Record,
     /// The highest counter that was seen in the cluster.
     lamport: u64,
-    /// The counter of the version that peers were sent.
+    /// The counter of the last version sent to peers.
     published: Option<u64>,
-    /// Another process has this node's name. Peers are not told: they know.
+    /// Whether another process has this node's name. This is not published, because peers already know.
     name_conflict: bool,
 }
 
@@ -34,7 +34,7 @@ impl OwnRecord {
         &self.record
     }
 
-    /// Makes a new version, unless nothing changes; whether it did.
+    /// Applies a change and creates a new version if the record differs. Returns whether it did.
     pub(super) fn change(&mut self, change: impl FnOnce(&mut Record)) -> bool {
         let before = self.record.clone();
         change(&mut self.record);
@@ -46,7 +46,8 @@ impl OwnRecord {
         changed
     }
 
-    /// A peer has counted so far. One that makes it up must leave room to count on.
+    /// Advances the Lamport time to a peer's counter, clamped so that a forged value cannot cause an
+    /// overflow.
     pub(super) fn witness(&mut self, counter: u64) {
         self.lamport = self.lamport.max(counter.min(u64::MAX / 4));
     }
@@ -55,12 +56,12 @@ impl OwnRecord {
         self.lamport
     }
 
-    /// A message with the record and nothing else.
+    /// Returns a message that contains only this node's record.
     pub(super) fn news(&self) -> Nodes {
         Nodes { sender: Some(Node::from(&self.record)), lamport: self.lamport, ..Nodes::default() }
     }
 
-    /// The same, once for each version.
+    /// Like `news`, but returns each version only once.
     pub(super) fn unpublished(&mut self) -> Option<Nodes> {
         (self.published.replace(self.record.counter) != Some(self.record.counter)).then(|| self.news())
     }
@@ -69,7 +70,7 @@ impl OwnRecord {
         self.name_conflict
     }
 
-    /// Returns what was so before.
+    /// Sets the name conflict flag and returns its previous value.
     pub(super) fn set_name_conflict(&mut self, conflict: bool) -> bool {
         std::mem::replace(&mut self.name_conflict, conflict)
     }

@@ -1,4 +1,4 @@
-//! Nodes and the way out as the product sees them.
+//! The public types that describe nodes and the result of leaving.
 
 use std::{
     net::SocketAddr,
@@ -8,41 +8,42 @@ use std::{
 use crate::membership::{Record, State};
 use crate::placement::Version;
 
-/// A node as the API and the UI show it.
+/// A node as exposed in the API and the UI.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     /// Its name.
     pub name: String,
-    /// Where it is reached.
+    /// Its advertised address.
     pub addr: SocketAddr,
     /// Whether it is this node.
     pub is_self: bool,
-    /// What it does.
+    /// Its role in the cluster.
     pub state: State,
     /// Its program's version.
     pub version: String,
-    /// The hash of its configuration, empty if it has not said.
+    /// The hash of its configuration, or empty if it has not published one.
     pub config_hash: String,
-    /// Whether its cluster has reached its wanted size, as it sees it.
+    /// Whether it considers the cluster to have reached its minimum size.
     pub ready: bool,
     /// When its process started, by its own clock.
     pub started: SystemTime,
-    /// The table of placement that it goes by.
+    /// The version of the placement table that it uses.
     pub placement: Version,
-    /// What it holds weighs so much: work in a minute, in the units of its components. A few seconds old.
+    /// The total weight of its keys: work per minute, in the units of its components. A few seconds old.
     pub load: u64,
-    /// Where it is, empty if it has not been told.
+    /// Its zone, or empty if none is configured.
     pub zone: String,
-    /// How many keys it has discovered in all domains, held or not; `None` if its version does not tell.
+    /// The number of keys that it has discovered in all domains, held or not. `None` if its version does not
+    /// publish this.
     pub keys: Option<u64>,
-    /// Whether these have been others than this node's for longer than discoveries lag, though its
-    /// configuration is the same.
+    /// Whether its keys have differed from this node's for longer than discovery lag explains, despite the
+    /// same configuration.
     pub keys_differ: bool,
     /// Milliseconds by which its clock is ahead of this node's, once that was measured; `None` for this node.
     pub clock_ahead_ms: Option<i64>,
 }
 
-/// What this node sees of another, beside what that one says of itself.
+/// This node's observations of a peer, in addition to the peer's own record.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sight {
     pub(super) keys_differ: bool,
@@ -70,11 +71,11 @@ impl Peer {
     }
 }
 
-/// How leaving went.
+/// The result of leaving the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaveReport {
-    /// Whether nothing was left that another node should have taken.
+    /// Whether every key that another node could take over was handed over.
     pub drained: bool,
-    /// Keys that were still held at the end: all of them if nobody else is there.
+    /// The number of keys still held at the end. A lone node still holds all its keys.
     pub keys_left: usize,
 }

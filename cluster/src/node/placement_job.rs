@@ -1,4 +1,4 @@
-//! Work for placement that takes time or needs other nodes, and what comes of it.
+//! Placement jobs that are slow or need other nodes, and their results.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -12,12 +12,12 @@ use crate::{
     transport::rpc::RequestError,
 };
 
-/// Each is answered with one [`Done`].
+/// A placement job. Each produces one [`Done`].
 pub(super) enum Job {
-    /// Ask this node for its table.
+    /// Fetch the table from this node.
     Fetch(Name),
     Weigh(Snapshot),
-    /// Ask these nodes what they hold.
+    /// Request the reports of these nodes.
     AskReports(Vec<Name>),
     Plan {
         proposal: Arc<Proposal>,
@@ -27,29 +27,30 @@ pub(super) enum Job {
     },
 }
 
-/// What came of a [`Job`].
+/// The result of a [`Job`].
 pub(super) enum Done {
     Fetched(Option<Table>),
-    /// What this node holds weighs so much.
+    /// The total weight of this node's keys.
     Weighed(Option<u64>),
-    /// In the order in which nodes were named.
+    /// The reports, in the order of the requested nodes.
     Reports(Vec<(Name, Result<Report, RequestError>)>),
     Planned(Option<Plan>, Memory),
 }
 
-/// What the node knows about placement at one moment.
+/// A snapshot of the node's placement inputs.
 pub(super) struct Snapshot {
     pub(super) table: Arc<Table>,
     pub(super) proposal: Arc<Proposal>,
     /// Keys held here, without their weights.
     pub(super) held: Vec<Weighed>,
     pub(super) ports: Vec<(Name, Arc<Port>)>,
-    /// Where this node is.
+    /// This node's zone.
     pub(super) zone: Name,
 }
 
 impl Snapshot {
-    /// What is held here, weighed by the components. Takes some milliseconds with 100,000 keys.
+    /// Builds the report of the held keys, weighed by their components. Takes several milliseconds with
+    /// 100,000 keys.
     pub(super) fn report(self, limit: usize) -> Report {
         let with_nodes: HashSet<Name> = self.proposal.zones().into_values().collect();
         let zones = |port: &Port| if with_nodes.is_empty() { HashMap::new() } else { port.zones() };

@@ -1,6 +1,6 @@
-//! The policy `majority` at work: reports go out and come in, this node stops when no majority hears it and
-//! goes on when one does, and losses count once they are agreed. The rules are those of `sharding::quorum`;
-//! with the policy `both` nothing here does anything.
+//! Enforces the `majority` policy: exchanges reports, stops this node when it loses quorum, resumes it
+//! afterwards, and applies losses only once they are agreed. The rules are in `sharding::quorum`. Under the
+//! `both` policy this module does nothing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,28 +22,28 @@ use crate::{
     transport::{frame::Kind, quorum_report},
 };
 
-/// How long nodes that are not ready to take part may keep the first electorate from being founded.
+/// How long nodes that are not participants yet may delay the founding of the first electorate.
 const FOUNDING_GRACE: Duration = Duration::from_secs(2);
 
-/// This node's part in the majority, and what follows from it.
+/// This node's quorum state and its consequences.
 pub(super) struct QuorumGuard {
     quorum: Quorum,
-    /// The policy is in force: all live nodes have it, and this node has not worked without it since. From
-    /// the start on, so that no node works before it knows better.
+    /// Whether the policy is in force: all live nodes have it, and this node has obtained a quorum since they
+    /// last differed. Initially true under the policy, so that no node works without a quorum.
     enforced: bool,
-    /// This node may work.
+    /// Whether this node may work.
     works: bool,
-    /// Some nodes have another policy.
+    /// Whether some nodes have another policy.
     mixed: bool,
-    /// Some had, and this node may be working without a majority since.
+    /// Whether policies have differed, so that this node may have been working without a quorum since.
     was_mixed: bool,
     /// Losses that a majority has agreed on.
     agreed: BTreeSet<(Name, u64)>,
-    /// Since when this node is the one to found the electorate.
+    /// Since when this node has been the designated founder of the electorate.
     founding_since: Option<Instant>,
-    /// Voters that are not there, and since when.
+    /// Absent voters, and since when they have been absent.
     absent: BTreeMap<Name, Instant>,
-    /// Grows when something changes that a view rests on.
+    /// Increases with each change that affects the view.
     version: u64,
 }
 
@@ -65,7 +65,7 @@ impl QuorumGuard {
         }
     }
 
-    /// This node begins anew under another generation.
+    /// Resets the state for a new generation.
     pub(super) fn restart(&mut self, cx: &Context) {
         self.quorum = without_voters(cx);
     }
@@ -78,8 +78,8 @@ impl QuorumGuard {
         self.version
     }
 
-    /// Before every input: beyond the time that the majority grants it a node does nothing but give up what
-    /// it holds. A grant that has run out must be noticed before it is renewed.
+    /// Checks the quorum lease. This runs before every input, because an expired lease must be detected
+    /// before it is renewed. Without a lease the node only releases its keys.
     pub(super) fn check_lease(&mut self, cx: &mut Context) {
         if !self.enforced {
             return;
@@ -112,9 +112,9 @@ impl QuorumGuard {
         }
     }
 
-    /// Whether the policy is in force. While a live node has another one it is not: otherwise a cluster could
-    /// not change it node by node. A node that works takes it up once it has a majority, so that nothing
-    /// rests for it.
+    /// Decides whether the policy is in force. It is suspended while a live node has another policy, so that
+    /// a cluster can change it node by node. A working node enforces it only once it has a quorum, so that
+    /// the change does not interrupt scraping.
     fn enforce(&mut self, cx: &mut Context) {
         let now_ms = cx.clock.mono_ms;
         let mixed = cx.members.alive().any(|record| !wants_majority(record));
@@ -144,8 +144,8 @@ impl QuorumGuard {
         }
     }
 
-    /// The node with the smallest name founds the electorate of a cluster that has none, once it has heard
-    /// from all that they know of none either.
+    /// Founds the electorate if none exists and this node has the smallest name, after all peers have
+    /// reported that they know none either.
     fn found_if_due(&mut self, cx: &Context) {
         let me = cx.me();
         let takes_part =
@@ -209,7 +209,7 @@ impl QuorumGuard {
         }
     }
 
-    /// A node has told whom it hears. One that is held for lost is not told that it was heard.
+    /// Handles a peer's quorum report. The report of a lost peer is not acknowledged.
     pub(super) fn receive(&mut self, cx: &mut Context, from: &Identity, report: QuorumReport) {
         let held_for_lost = match cx.members.presence(from).filter(|_| wants_majority(cx.me())) {
             Some(Presence::Alive) => false,
@@ -233,8 +233,8 @@ impl QuorumGuard {
         cx.act(Action::Send { to, kind, payload });
     }
 
-    /// Whether an ownership message may count. One that was under way for long may be from before its
-    /// sender's keys were given to others.
+    /// Returns whether an ownership message is recent enough. A delayed one may predate the reassignment of
+    /// its sender's keys.
     pub(super) fn is_fresh(&self, cx: &Context, dated: Option<u64>) -> bool {
         let fresh =
             !self.enforced || dated.is_some_and(|number| self.quorum.is_fresh(cx.clock.mono_ms, number));
@@ -244,18 +244,20 @@ impl QuorumGuard {
         fresh
     }
 
-    /// Nodes that are lost in this node's own sight, but perhaps not dead. Each loss is one from its first
-    /// moment, not from the next tick: a view without it would let its keys be claimed.
+    /// Returns the nodes that this node considers lost but whose loss is not agreed yet. A node is a suspect
+    /// from the moment of its loss, not from the next tick, because a view without it would allow its keys to
+    /// be claimed.
     pub(super) fn suspects<'a>(&self, cx: &'a Context) -> impl Iterator<Item = &'a Record> {
         cx.members.lost().filter(|record| !self.is_given_up(&record.identity))
     }
 
-    /// Whether the process is dead for certain, as far as the policy wants that to be known.
+    /// Returns whether the process is dead with the certainty that the policy requires.
     pub(super) fn is_given_up(&self, who: &Identity) -> bool {
         !self.enforced || self.agreed.contains(&(who.name.clone(), who.generation))
     }
 
-    /// Whether the others still need this leaver's vote: then they first agree to do without it.
+    /// Returns whether the other nodes still need this leaving node's vote and must first remove it from the
+    /// electorate.
     pub(super) fn needs_this_node(&self, cx: &Context) -> bool {
         self.enforced && self.works && !self.quorum.may_go() && cx.members.count(State::Participant) > 0
     }
@@ -274,7 +276,7 @@ fn without_voters(cx: &Context) -> Quorum {
     Quorum::new(cx.me().identity.name.clone(), cx.me().identity.generation, cx.clock.mono_ms)
 }
 
-/// Without a stream nothing goes: the next one says the same.
+/// Sends a report. It is dropped if there is no stream, since the next report repeats its content.
 fn send(cx: &mut Context, to: Name, report: &QuorumReport) {
     cx.act(Action::Send {
         to,

@@ -1,4 +1,4 @@
-//! Puts a node together and starts its task.
+//! Assembles a node and starts its task.
 
 use std::sync::Arc;
 
@@ -28,14 +28,14 @@ use crate::{
     transport::{Connector, Local, outbound::Outbound, stream::Transport},
 };
 
-/// What a node runs on, apart from its configuration.
+/// A node's dependencies other than its configuration.
 pub(super) struct Environment {
     pub(super) connector: Arc<dyn Connector>,
     pub(super) dns: Arc<dyn Dns>,
     pub(super) clock: Clock,
 }
 
-/// The ways to a running node.
+/// The handles of a running node.
 pub(super) struct Running {
     pub(super) commands: Commands,
     pub(super) transport: Arc<Transport>,

@@ -1,4 +1,4 @@
-//! What the product sees of a running node: what the node has last shown, and what it can be asked.
+//! The status that the application can read from a running node: published values and queries.
 
 use std::sync::{
     Arc,
@@ -22,14 +22,14 @@ use crate::{
     quorum::PartitionPolicy,
 };
 
-/// Steps of joining that are kept for a reader that is slow.
+/// The number of join events buffered for a slow reader.
 const JOIN_EVENTS: usize = 256;
 
-/// What is not ready without a majority.
+/// The problem reported while the node has no quorum.
 const NO_QUORUM: &str =
     "it hears no majority of the cluster and scrapes nothing (--cluster.partition-policy=majority)";
 
-/// What the node has last shown; read without waiting for it.
+/// The status that the node last published. Reading it does not wait for the node.
 pub(super) struct Status {
     peers: ArcSwap<Vec<Peer>>,
     trouble: ArcSwapOption<String>,
@@ -54,7 +54,7 @@ impl Status {
 
     pub(super) fn show(&self, shown: Shown) {
         match shown {
-            // Nobody needs to listen.
+            // There may be no subscriber.
             Shown::Join(event) => drop(self.join_events.send(event)),
             Shown::Trouble(trouble) => self.trouble.store(trouble.map(Arc::new)),
             Shown::Peers(peers) => self.peers.store(Arc::new(peers)),
@@ -84,8 +84,8 @@ impl Status {
     }
 }
 
-/// A view into a node for those who answer questions about it. Unlike a [`crate::Cluster`] it does not keep
-/// the node running, so that a handler of the node's may own it.
+/// Queries the status of a node's keys. Unlike a [`crate::Cluster`], it does not keep the node running, so
+/// the node's own request handlers may hold one.
 #[derive(Clone)]
 pub struct StatusReader {
     commands: Commands,
@@ -96,19 +96,19 @@ impl StatusReader {
         Self { commands }
     }
 
-    /// Where each key that this node knows stands. Empty once the node has stopped.
+    /// Returns the status of each key that this node knows. Empty once the node has stopped.
     pub async fn owners(&self) -> Vec<Owner> {
         self.commands.ask(KeysInput::Owners).await.unwrap_or_default()
     }
 
-    /// Whether this node has keys of a domain or hands one over. Whoever drops the domain's [`crate::Claims`]
-    /// before takes away what it wants to hand over.
+    /// Returns whether this node holds or is handing over keys of a domain. Dropping the domain's
+    /// [`crate::Claims`] while this is true discards their handover state.
     pub async fn holds_any(&self, domain: &str) -> bool {
         let is_held = |owner: &Owner| !matches!(owner.phase, Phase::Idle | Phase::Wanting);
         self.owners().await.iter().any(|owner| *owner.domain == *domain && is_held(owner))
     }
 
-    /// Nodes in the order in which they should hold a key of a domain, by this node's view.
+    /// Returns the candidate owners of a key, in this node's order of preference.
     pub async fn candidates(&self, domain: &str, key: u64) -> Vec<Candidacy> {
         self.commands
             .ask(|answer| KeysInput::Candidates { domain: domain.into(), key, answer })

@@ -1,4 +1,4 @@
-//! When `keys` and the product see what has changed: the view of the cluster, the list of peers, the gauges.
+//! Publishes changes to `keys` and the application: the cluster view, the peer list and the gauges.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ use crate::{
     ownership::{Node, NodeState, View},
 };
 
-/// Least time between two views for the ownership machine: each may build a ring, and a cluster that starts
-/// changes by the dozen. A change after a quiet time counts at once.
+/// The minimum interval between views for the ownership machine. Each view may build a ring, and a starting
+/// cluster changes rapidly. A change after a quiet period applies immediately.
 const VIEW_PAUSE: Duration = Duration::from_millis(100);
 
-/// The parts that are read.
+/// The parts from which the view is built.
 #[derive(Clone, Copy)]
 pub(super) struct Parts<'a> {
     pub(super) join: &'a Join,
@@ -31,7 +31,7 @@ pub(super) struct Parts<'a> {
     pub(super) quorum: &'a QuorumGuard,
 }
 
-/// What a view rests on. Numbers are compared, not lists, or large clusters would pay for each event.
+/// The versions of a view's inputs. Comparing numbers instead of lists keeps events cheap in large clusters.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Versions {
     members: u64,
@@ -41,7 +41,7 @@ struct Versions {
     quorum: u64,
 }
 
-/// Remembers what was last shown.
+/// Tracks what was last published.
 pub(super) struct ViewPublisher {
     shown: Option<Versions>,
     next: Instant,
@@ -82,7 +82,7 @@ impl Parts<'_> {
         }
     }
 
-    /// Renews the list of peers and the gauges.
+    /// Updates the peer list and the gauges.
     pub(super) fn show(self, cx: &mut Context) {
         let sight = |name: &str| Sight {
             keys_differ: self.keys.differ_at(name),
@@ -101,8 +101,7 @@ impl Parts<'_> {
         self.quorum.report_metrics(metrics);
     }
 
-    /// How ill this node itself is: each live node without a stream from here counts, and so does having
-    /// stood still lately.
+    /// Returns the number of live peers without a stream, plus one if this node stalled recently.
     fn health_score(self, cx: &Context) -> i64 {
         let without = cx.members.alive().filter(|record| !self.peers.reaches(record.identity.addr)).count();
         without as i64 + i64::from(cx.members.paused_lately(cx.now))
@@ -128,7 +127,7 @@ mod tests {
     use super::*;
     use crate::clock::Clock;
 
-    /// The sizes of the views that a poll brings.
+    /// Returns the sizes of the views that a poll publishes.
     fn views(publisher: &mut ViewPublisher, cx: &mut Context, join: &Join) -> Vec<usize> {
         let keys = Keys::new(cx, Clock::system(), Arc::new(|_| true));
         let (peers, quorum) = (Peers::new(cx), QuorumGuard::new(cx));

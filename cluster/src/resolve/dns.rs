@@ -1,16 +1,16 @@
-//! What is asked of name servers.
+//! The DNS interface that join addresses use.
 
 use std::net::IpAddr;
 
 use async_trait::async_trait;
 
-/// Why a lookup gave nothing.
+/// A failed lookup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LookupError {
-    /// The name servers say that there is no such name or record.
+    /// The name or record does not exist.
     #[error("the name has no such records")]
     Absent,
-    /// No answer, or one that says nothing about the name.
+    /// There was no response, or an inconclusive one.
     #[error("{0}")]
     Failed(String),
 }
@@ -18,15 +18,15 @@ pub enum LookupError {
 /// The lookups that join addresses need.
 #[async_trait]
 pub trait Dns: Send + Sync + 'static {
-    /// A and AAAA records, including those that the hosts file gives.
+    /// Looks up A and AAAA records, including entries of the hosts file.
     ///
     /// # Errors
-    /// No records, or no answer.
+    /// No records exist, or the lookup failed.
     async fn ips(&self, host: &str) -> Result<Vec<IpAddr>, LookupError>;
 
-    /// The targets of SRV records.
+    /// Looks up the targets of SRV records.
     ///
     /// # Errors
-    /// No records, or no answer.
+    /// No records exist, or the lookup failed.
     async fn srv_targets(&self, name: &str) -> Result<Vec<String>, LookupError>;
 }

@@ -1,4 +1,4 @@
-//! Lookups at the name servers of the system.
+//! DNS lookups with hickory and the system's name servers.
 
 use std::net::IpAddr;
 
@@ -17,11 +17,11 @@ pub struct SystemDns {
 }
 
 impl SystemDns {
-    /// Reads the system's configuration; a failure shows at the first lookup, since addresses that are IPs
-    /// need none.
+    /// Reads the system's configuration. A failure is deferred to the first lookup, since IP addresses need
+    /// no resolver.
     pub fn new() -> Self {
         let built = TokioResolver::builder_tokio().and_then(|mut builder| {
-            // Peers come and go faster than records' lifetimes; a cached answer would hide a newcomer.
+            // Peers change faster than record TTLs, so a cached response would hide new ones.
             builder.options_mut().cache_size = 0;
             builder.build()
         });
@@ -63,7 +63,8 @@ impl Dns for SystemDns {
     }
 }
 
-/// Given a text, hickory refuses underscores within a label, as in Docker's `tasks.stack_service`.
+/// Parses a name leniently. By default hickory rejects underscores within a label, as in Docker's
+/// `tasks.stack_service`.
 fn dns_name(text: &str) -> Result<Name, LookupError> {
     Name::from_str_relaxed(text).map_err(|error| LookupError::Failed(error.to_string()))
 }
@@ -84,7 +85,7 @@ mod tests {
 
     #[tokio::test]
     async fn names_with_underscores_are_looked_up() {
-        // Without servers: of names below `invalid` the resolver knows itself that there are none.
+        // No servers are needed, because the resolver handles names below `invalid` locally.
         let config = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
         let resolver = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default()).build();
         let dns = SystemDns { resolver: Ok(resolver.unwrap()) };

@@ -1,4 +1,4 @@
-//! Lookups through the C library, for the program that is quick to build.
+//! DNS lookups through the C library, for the build without default features.
 
 use std::net::IpAddr;
 
@@ -6,16 +6,16 @@ use async_trait::async_trait;
 
 use super::dns::{Dns, LookupError};
 
-/// `EAI_NONAME` and `EAI_NODATA` in glibc's words (sysdeps/posix/gai_strerror-strs.h): Rust's error has only
-/// the text.
+/// glibc's messages for `EAI_NONAME` and `EAI_NODATA` (sysdeps/posix/gai_strerror-strs.h). Rust's error only
+/// exposes the text.
 const ABSENT: [&str; 2] = ["Name or service not known", "No address associated with hostname"];
 
-/// Resolves as other programs of the system do, which have no SRV records.
+/// The system resolver. It does not support SRV records.
 #[derive(Default)]
 pub struct SystemDns;
 
 impl SystemDns {
-    /// There is nothing to read.
+    /// Creates the resolver, which needs no configuration.
     pub fn new() -> Self {
         Self
     }

@@ -1,4 +1,4 @@
-//! Tests of join addresses: what the code beside it promises, case by case.
+//! Tests of parsing and resolving join addresses.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::*;
 
-/// Name servers with fixed answers; names that are not listed are absent, `broken` fails.
+/// A mock DNS with fixed responses. Unlisted names are absent, and `broken` fails.
 #[derive(Default)]
 struct Answers {
     ips: HashMap<&'static str, Vec<&'static str>>,

@@ -1,5 +1,5 @@
-//! Grafana Alloy's nodes, told apart from other strangers. Their protocol (ckit, over HTTP/2 on the same port
-//! as here) is not spoken: who dials one by mistake, or is dialled by one, should read that name and not a
+//! Detects Grafana Alloy nodes. Their protocol (ckit, over HTTP/2 on the same port) is not supported.
+//! Detection lets an accidental connection in either direction produce an error that names Alloy instead of a
 //! status code.
 
 use std::{convert::Infallible, net::SocketAddr};
@@ -12,14 +12,14 @@ use hyper::client::conn::http2::SendRequest;
 /// A connection on which a stream was tried.
 type Connection = SendRequest<BoxBody<Bytes, Infallible>>;
 
-/// Below this lies what Alloy's nodes send to each other.
+/// The path prefix of Alloy's cluster transport.
 pub(super) const ALLOY: &str = "/api/v1/ckit/transport/";
 
-/// The content type without which Alloy takes none of it.
+/// The content type that Alloy's transport requires.
 const CONTENT_TYPE: &str = "application/x.ckit";
 
-/// Whether Alloy is at the other end, by what only its transport does: it refuses an empty list of messages
-/// of a foreign content type as a bad request, and takes one of its own. Neither has an effect.
+/// Returns whether the peer is Alloy. Only its transport rejects an empty message list with a foreign content
+/// type as a bad request, and accepts one with its own. Neither request has side effects.
 pub(super) async fn answers(sender: &mut Connection, scheme: &str, addr: SocketAddr) -> bool {
     post(sender, scheme, addr, "text/plain").await == Some(StatusCode::BAD_REQUEST)
         && post(sender, scheme, addr, CONTENT_TYPE).await == Some(StatusCode::OK)

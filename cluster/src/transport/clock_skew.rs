@@ -1,6 +1,5 @@
-//! How far the clocks of peers are from this node's: each ping says when it was sent, its answer says that
-//! again and what the peer's clock showed, as in NTP. What is compared are the clocks that slots follow. Who
-//! is told, and when, is the node's part.
+//! Measures the clock skew of peers. As in NTP, a ping carries its send time, and the response echoes it with
+//! the peer's own time. The compared clocks are those that slots follow. The node reports the results.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -12,8 +11,8 @@ use parking_lot::Mutex;
 
 use crate::{clock::Clock, membership::Identity, ownership::Name};
 
-/// Measurements that are kept of each peer; the one whose answer came fastest counts. At a ping every four
-/// seconds this is half a minute.
+/// The number of measurements kept per peer. The one with the shortest round trip is used. At one ping every
+/// four seconds, this covers half a minute.
 const KEPT: usize = 8;
 
 /// Bytes of a reading: milliseconds since the epoch.
@@ -24,12 +23,12 @@ const READING: usize = 8;
 pub(crate) struct Skew {
     /// Milliseconds; negative if it is behind.
     pub(crate) ahead_ms: i64,
-    /// By how many milliseconds that may be wrong: the answer may have spent all its time in one direction.
+    /// The error bound in milliseconds: the whole round trip may have been spent in one direction.
     pub(crate) within_ms: u64,
 }
 
 impl Skew {
-    /// The least that the clocks differ by, in milliseconds.
+    /// Returns the lower bound of the absolute skew, in milliseconds.
     pub(crate) fn at_least_ms(self) -> u64 {
         self.ahead_ms.unsigned_abs().saturating_sub(self.within_ms)
     }
@@ -47,12 +46,12 @@ impl Skews {
         Self { clock, measured: Arc::default() }
     }
 
-    /// What a ping carries.
+    /// Returns the payload of a ping.
     pub(crate) fn ping(&self) -> Bytes {
         Bytes::copy_from_slice(&self.clock.now().wall_ms.to_be_bytes())
     }
 
-    /// What its answer carries. A peer that says nothing of its clock is told nothing.
+    /// Returns the payload of the response to a ping. It is empty if the ping has no timestamp.
     pub(crate) fn pong(&self, ping: &[u8]) -> Bytes {
         let Some(sent) = ping.first_chunk::<READING>() else { return Bytes::new() };
         let mut pong = BytesMut::with_capacity(2 * READING);
@@ -61,7 +60,7 @@ impl Skews {
         pong.freeze()
     }
 
-    /// Takes the answer of a peer.
+    /// Records a measurement from a peer's response.
     pub(crate) fn answered(&self, peer: &Identity, mut pong: Bytes) {
         if pong.len() < 2 * READING {
             return;
@@ -78,12 +77,12 @@ impl Skews {
         kept.push_front(Skew { ahead_ms, within_ms: trip_ms.div_ceil(2) });
     }
 
-    /// A peer's clock, as well as it is known.
+    /// Returns the most accurate recent measurement for a peer.
     pub(crate) fn of(&self, peer: &str) -> Option<Skew> {
         self.measured.lock().get(peer)?.iter().min_by_key(|skew| skew.within_ms).copied()
     }
 
-    /// Forgets all peers but those that `keep` names.
+    /// Removes all peers that do not satisfy `keep`.
     pub(crate) fn retain(&self, keep: impl Fn(&str) -> bool) {
         self.measured.lock().retain(|peer, _| keep(peer));
     }

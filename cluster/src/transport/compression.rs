@@ -1,41 +1,42 @@
-//! Compression of what repeats itself on a stream: a digest of gossip differs from the one before it in
-//! little more than the heartbeats, so each is compressed against its predecessor in the same direction of
-//! the same stream. Both sides keep that one message and no compressor: at 150 nodes a hundred times less
-//! memory than zstd's own streams take. What is compressed is a zstd frame of its own that declares its
-//! length, which is looked at before anything is allocated.
+//! Compression of repetitive messages.
+//!
+//! Consecutive gossip digests differ in little more than their heartbeats, so each is compressed against its
+//! predecessor in the same direction of the same stream. Both sides keep only that message and no compressor,
+//! which at 150 nodes needs a hundredth of the memory of zstd streams. Each compressed message is a separate
+//! zstd frame whose declared length is checked before anything is allocated.
 
 use std::io;
 
 use bytes::Bytes;
 use zstd::zstd_safe::{self, CCtx, CParameter, DCtx};
 
-/// Longest message that is compressed, and longest that comes out, bytes: gossip's are at most 65,507.
+/// The maximum uncompressed size in bytes. Gossip messages are at most 65,507 bytes long.
 pub(crate) const MAX_COMPRESSED: usize = 64 * 1024;
 
-/// Shorter messages are left as they are: the frame's own header would eat the gain.
+/// Shorter messages are not compressed, because the zstd header would cancel the gain.
 const MIN_COMPRESSED: usize = 64;
 
 /// Higher levels make digests no shorter.
 const LEVEL: i32 = 1;
 
-/// Why a payload does not expand.
+/// An error decompressing a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExpandError {
-    /// It declares so many bytes, more than [`MAX_COMPRESSED`].
+    /// The declared length exceeds [`MAX_COMPRESSED`].
     Oversize(usize),
-    /// It does not come out as declared.
+    /// The payload is invalid or does not match its declared length.
     Malformed,
 }
 
-/// The message that the next one is compressed against. Both sides of a direction go by the same messages.
+/// The reference message for compressing the next one. Both ends of a direction track the same messages.
 #[derive(Default)]
 pub(crate) struct Context {
     last: Vec<u8>,
 }
 
 impl Context {
-    /// A message has passed. One that is much shorter has little in common with the long ones, which come
-    /// again.
+    /// Makes a message the reference, unless it is much shorter than the current one and so has little in
+    /// common with the long messages that follow.
     fn passed(&mut self, message: &[u8]) {
         if message.len() <= MAX_COMPRESSED && message.len() >= self.last.len() / 2 {
             self.last.clear();
@@ -43,7 +44,7 @@ impl Context {
         }
     }
 
-    /// The message as it is to be sent, if that is shorter.
+    /// Compresses a message. Returns `None` unless that makes it shorter.
     pub(crate) fn compress(&mut self, message: &[u8]) -> Option<Bytes> {
         let worth_it = (MIN_COMPRESSED..=MAX_COMPRESSED).contains(&message.len());
         let compressed = worth_it.then(|| pack(&self.last, message)).and_then(|compressed| {
@@ -57,15 +58,15 @@ impl Context {
         compressed.filter(|compressed| compressed.len() < message.len()).map(Bytes::from)
     }
 
-    /// A message that was sent as it is.
+    /// Records a message that was sent uncompressed.
     pub(crate) fn plain(&mut self, message: &[u8]) {
         self.passed(message);
     }
 
-    /// What was compressed on the other side.
+    /// Decompresses a message.
     ///
     /// # Errors
-    /// No declared length, one beyond [`MAX_COMPRESSED`], or bytes that don't make up a message of that
+    /// The declared length is missing or exceeds [`MAX_COMPRESSED`], or the bytes do not decode to that
     /// length.
     pub(crate) fn expand(&mut self, compressed: &[u8]) -> Result<Bytes, ExpandError> {
         let declared =
@@ -93,7 +94,7 @@ fn unpack(context: &[u8], compressed: &[u8], length: usize) -> io::Result<Vec<u8
     let mut message = Vec::with_capacity(length);
     let mut decompressor = DCtx::create();
     decompressor.ref_prefix(context).map_err(named)?;
-    // It writes at most as much as there is room for.
+    // zstd writes at most the capacity of the vector.
     decompressor.decompress(&mut message, compressed).map_err(named)?;
     if message.len() == length { Ok(message) } else { Err(io::Error::other("another length than declared")) }
 }
@@ -106,7 +107,7 @@ fn named(code: usize) -> io::Error {
 mod tests {
     use super::*;
 
-    /// Something like a digest: names, addresses, heartbeats.
+    /// Builds a digest-like message of names, addresses and heartbeats.
     fn digest(nodes: u32, beat: u64) -> Vec<u8> {
         let entry = |node: u32| {
             let scattered = node.wrapping_mul(2_654_435_761);
@@ -162,7 +163,7 @@ mod tests {
         assert!(bomb.len() < 16 << 10);
         let refused = Context::default().expand(&bomb).unwrap_err();
         assert_eq!(refused, ExpandError::Oversize(64 << 20));
-        // A frame header with one byte of length: what is declared is less than what comes.
+        // Lower the header's one-byte length, so that the content exceeds the declared size.
         let mut liar = zstd::bulk::compress(&[7; 200], 1).unwrap();
         assert_eq!(liar[5], 200, "where zstd puts the length of a short frame");
         liar[5] = 100;

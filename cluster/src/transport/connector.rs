@@ -1,4 +1,4 @@
-//! What streams run on: HTTP/2, or memory in tests.
+//! The connection layer below streams: HTTP/2, or memory in tests.
 
 use std::net::SocketAddr;
 
@@ -6,7 +6,7 @@ use async_trait::async_trait;
 
 use super::{failure::ConnectError, frame::Pipe};
 
-/// Chunks that may wait between a frame writer and the connection.
+/// The number of chunks buffered between a frame writer and the connection.
 pub(crate) const PIPE_CHUNKS: usize = 4;
 
 /// Opens byte streams to peers.
@@ -15,6 +15,6 @@ pub(crate) trait Connector: Send + Sync + 'static {
     /// Connects to the cluster endpoint at `addr`.
     ///
     /// # Errors
-    /// What stands in the way, as far as it can be told.
+    /// The most specific cause that can be determined.
     async fn connect(&self, addr: SocketAddr) -> Result<Pipe, ConnectError>;
 }

@@ -1,4 +1,4 @@
-//! What streams tell the node.
+//! The events that streams send to the node.
 
 use std::net::SocketAddr;
 
@@ -16,31 +16,31 @@ use crate::{
     quorum::QuorumReport,
 };
 
-/// Where a handshake waits to hear whether its peer is let in.
+/// Returns the admission decision to a waiting handshake.
 pub(crate) type Verdict = oneshot::Sender<Result<Nodes, Reject>>;
 
-/// Something has happened on a stream.
+/// An event on a stream.
 pub(crate) enum Event {
-    /// It is about who is there.
+    /// A membership or connection event.
     Peer(PeerEvent),
-    /// A message for the ownership machine, perhaps with the receiver's number that shows its age.
+    /// A message for the ownership machine, optionally with the receiver's report number that proves its age.
     Ownership { from: Identity, dated: Option<u64>, envelope: Envelope },
-    /// A peer tells whom it hears.
+    /// A peer's quorum report.
     QuorumReport { from: Identity, report: QuorumReport },
 }
 
-/// Streams that come and go, and news of members.
+/// Stream lifecycle events and membership updates.
 pub(crate) enum PeerEvent {
-    /// A peer wants in.
+    /// A peer requests admission.
     Hello { hello: PeerHello, verdict: Verdict },
-    /// Somebody answers at an address that was dialled. Nothing is read before the stream is routed.
+    /// A dial completed its handshake. Nothing is read until the stream is routed.
     Dialled { addr: SocketAddr, stream: StreamId, peer: Record, nodes: Nodes, mode: Mode },
-    /// A peer's stream to this node is open; with its number if this node may send on it too.
+    /// A peer opened a stream to this node. `duplex` is its ID if this node may also send on it.
     Accepted { peer: Record, duplex: Option<StreamId> },
     /// A stream that this node may send on did not open, or has ended.
     Closed { addr: SocketAddr, stream: StreamId, error: DialError },
-    /// A peer tells what it knows.
+    /// A peer sent node records.
     Nodes { from: Identity, nodes: Nodes },
-    /// A peer asks about members that it does not hear, or answers that question.
+    /// A peer sent a probe about silent members, or a response to one.
     Probe { from: Identity, probe: Probe },
 }

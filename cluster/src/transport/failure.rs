@@ -1,5 +1,4 @@
-//! Why a peer could not be reached or would not have this node: at which step, what was seen, and what to do
-//! about it.
+//! The errors of reaching and being admitted by a peer, each with the failed step, the cause and a remedy.
 
 use super::{
     frame::FrameError,
@@ -14,13 +13,13 @@ pub enum Step {
     Dns,
     /// `--cluster.discover-peers` found no peers.
     Discovery,
-    /// No connection to the address.
+    /// The TCP connection failed.
     Tcp,
-    /// Only one side speaks TLS, or one side does not accept the other's certificate.
+    /// Only one side uses TLS, or one side rejects the other's certificate.
     Tls,
-    /// Something answers that is not this protocol.
+    /// The server does not implement this protocol.
     Http,
-    /// The peer speaks another version of the protocol.
+    /// The peer supports no common protocol version.
     Version,
     /// The peer belongs to a cluster of another name.
     Name,
@@ -30,7 +29,7 @@ pub enum Step {
     Conflict,
     /// The peer can't reach the address that this node advertises.
     Advertise,
-    /// The peer broke off, refused for want of room, or made no sense.
+    /// The peer closed the stream, had no capacity or sent an invalid message.
     Stream,
 }
 
@@ -67,7 +66,7 @@ impl Step {
     }
 }
 
-/// Why a peer refuses a stream; the numbers are the wire's.
+/// The reason that a peer rejects a stream. The discriminants are the wire values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Reason {
     /// Another protocol version.
@@ -78,17 +77,18 @@ pub(crate) enum Reason {
     Key = 3,
     /// The node name belongs to another live process.
     Conflict = 4,
-    /// A process of this name with a higher generation is remembered; start again above it.
+    /// A process with this name and a higher generation is known. The node must restart above it.
     Generation = 5,
     /// The advertised address does not lead to the peer.
     Advertise = 6,
-    /// The table of members has no room for another name, or gossip's digest where a node needs gossip.
+    /// The member table has no capacity for another name, or gossip's digest has none while a node needs
+    /// gossip.
     Full = 7,
     /// The opener broke the protocol.
     Protocol = 8,
     /// The accepting node has not started or is shutting down.
     Unavailable = 9,
-    /// A stream without TLS or without a certificate where both are required, or TLS where none is spoken.
+    /// TLS or a certificate is required but missing, or TLS was used but is not enabled.
     Tls = 10,
     /// A Grafana Alloy node.
     Alloy = 11,
@@ -129,7 +129,7 @@ impl Reason {
         Self::ALL.into_iter().find(|reason| *reason as u32 == number).unwrap_or(Self::Protocol)
     }
 
-    /// A refusal for this reason.
+    /// Builds a rejection with this reason.
     pub(crate) fn reject(self, detail: impl Into<String>) -> wire::Reject {
         wire::Reject { reason: self as u32, detail: detail.into(), generation: 0 }
     }
@@ -147,7 +147,7 @@ impl Reason {
         }
     }
 
-    /// What an operator can do, told from the side of the node that was refused.
+    /// Returns the remedy from the perspective of the rejected node.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
             Self::Version => "run the same release on all nodes, or upgrade to a release in between first",
@@ -169,39 +169,39 @@ impl Reason {
     }
 }
 
-/// Their protocols have nothing in common, and neither do their rules of who scrapes what.
+/// The remedy for contact with Alloy, whose protocol and ownership rules are incompatible.
 const APART_FROM_ALLOY: &str = "collectors and Alloy nodes form no cluster together: give each cluster its own addresses to join, and never let \
                                 both scrape the same targets";
 
-/// What helps where only some nodes speak TLS.
+/// The remedy when only some nodes use TLS.
 pub(super) const SAME_EVERYWHERE: &str = "start all nodes with --cluster.enable-tls and with certificates of the authority in --cluster.tls-ca-path";
 
-/// Why no byte stream to an address came about.
+/// An error opening a byte stream to an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ConnectError {
-    /// The host is there and nothing listens.
+    /// The host refused the connection.
     #[error("connection refused")]
     Refused,
-    /// The network says that the host can't be reached.
+    /// The network reported the host as unreachable.
     #[error("{0}")]
     Unreachable(String),
-    /// No answer.
+    /// The connection attempt timed out.
     #[error("no answer within {} s", CONNECT_TIMEOUT.as_secs())]
     TimedOut,
-    /// Something listens, and it does not speak HTTP/2 on this path.
+    /// A server is listening, but does not serve this protocol over HTTP/2 on this path.
     #[error("{0}")]
     NotOurs(String),
-    /// Something speaks, and it is Alloy.
+    /// The server is Grafana Alloy.
     #[error("that is a Grafana Alloy node")]
     Alloy,
-    /// Only one side speaks TLS, or one side does not accept the other's certificate.
+    /// Only one side uses TLS, or one side rejects the other's certificate.
     #[error("{cause}")]
     Tls {
-        /// What was seen.
+        /// The observed failure.
         cause: String,
         /// What to do about it.
         remedy: &'static str,
-        /// The peer would not have this node, rather than the other way round.
+        /// Whether the peer rejected this node, rather than the reverse.
         refused: bool,
     },
 }
@@ -224,24 +224,24 @@ pub(crate) enum DialError {
 }
 
 impl DialError {
-    /// Whether this shows that the process which was there is gone: nothing listens at its address. A timeout
-    /// shows nothing.
+    /// Returns whether the error proves that the process is gone, because nothing listens at its address. A
+    /// timeout proves nothing.
     pub(crate) fn nobody_there(&self) -> bool {
         matches!(self, Self::Connect(ConnectError::Refused))
     }
 
-    /// Whether the peer was given too little time, or is not there: which of both, this does not tell.
+    /// Returns whether the dial timed out. The peer may be slow or absent.
     pub(crate) fn timed_out(&self) -> bool {
         matches!(self, Self::Connect(ConnectError::TimedOut) | Self::Handshake)
     }
 
-    /// Whether the network says so, which may also be this node's own network.
+    /// Returns whether the host was reported as unreachable. This node's own network may be at fault.
     pub(crate) fn unreachable(&self) -> bool {
         matches!(self, Self::Connect(ConnectError::Unreachable(_)))
     }
 
-    /// Whether a collector is there that would not have this node for what it is: its key, certificate, name
-    /// or version. Trying again does not help, and there is a cluster that the node should be in.
+    /// Returns whether a collector rejected this node's key, certificate, name or version. Retrying does not
+    /// help, and the rejection shows that a cluster exists.
     pub(crate) fn is_refusal(&self) -> bool {
         match self {
             Self::Rejected { reason, .. } => {

@@ -1,8 +1,9 @@
-//! Frames: what crosses a stream. `u32 length | u8 kind | u8 flags | payload | MAC`, the length (big endian)
-//! counting all that follows it, the MAC only once a key has been agreed on. Long messages are cut into
-//! fragments so that gossip never waits behind one; every length is checked before anything is allocated for
-//! it. The MAC covers what is on the wire, compressed or not. What the payloads mean is `wire` and the
-//! callers'.
+//! The framing of a stream: `u32 length | u8 kind | u8 flags | payload | MAC`.
+//!
+//! The big-endian length counts everything after it. The MAC is present only once a key has been agreed, and
+//! covers the bytes on the wire, compressed or not. Long messages are fragmented so that gossip never waits
+//! behind one. Every length is checked before memory is allocated for it. `wire` and the callers define the
+//! payloads.
 
 use std::{pin::Pin, time::Duration};
 
@@ -18,73 +19,73 @@ use crate::{
     ownership::MAX_FRAME_BYTES,
 };
 
-/// Longest payload of one frame, bytes: what another frame may have to wait for.
+/// The maximum payload of one frame in bytes. This bounds how long another frame has to wait.
 pub(crate) const MAX_PAYLOAD: usize = 256 * 1024;
 
-/// Longest body of a question or an answer, bytes. The targets of 100,000 scrape targets with 20 labels each
-/// stay below it.
+/// The maximum body of a request or response in bytes. A list of 100,000 scrape targets with 20 labels each
+/// fits.
 pub const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;
 
-/// Longest message put together from fragments, bytes: the longest body of a request, with room for its
-/// frame. Ownership messages stay below.
+/// The maximum size of a reassembled message in bytes: the largest request body plus its framing. Ownership
+/// messages are smaller.
 pub(crate) const MAX_MESSAGE: usize = MAX_BODY_BYTES + 1024 * 1024;
 
-/// How long a peer may take to make room for one chunk before its stream is given up. Longer than the 5 s for
-/// which a stalled peer must not count as dead.
+/// How long a write of one chunk may block before the stream is closed. Longer than the tolerated 5 s stall
+/// of a peer.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const HEADER_BYTES: usize = 2;
-/// Flag: another piece follows.
+/// Flag: another fragment follows.
 const MORE: u8 = 1;
 
 /// Flag: the payload is compressed, see [`compression`].
 const COMPRESSED: u8 = 2;
 
-/// Chunks of bytes in the order in which the peer sent them, cut anywhere.
+/// The peer's bytes in order, with arbitrary chunk boundaries.
 pub(crate) type Chunks = Pin<Box<dyn Stream<Item = Result<Bytes, String>> + Send>>;
 
 /// A two-way byte stream to a peer. Dropping both halves closes it.
 pub(crate) struct Pipe {
-    /// Where bytes for the peer go; bounded, so a slow peer is felt here.
+    /// Outgoing bytes. The channel is bounded, so a slow peer causes backpressure.
     pub(crate) outgoing: mpsc::Sender<Bytes>,
-    /// What the peer sends.
+    /// Incoming bytes.
     pub(crate) incoming: Chunks,
 }
 
-/// What a frame carries.
+/// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub(crate) enum Kind {
-    /// Opens a stream: who I am ([`super::wire::Hello`]).
+    /// Opens a stream and identifies the sender ([`super::wire::Hello`]).
     Hello = 0,
-    /// Answers a hello: prove it ([`super::wire::Challenge`]).
+    /// Responds to a hello and requests a proof of the key ([`super::wire::Challenge`]).
     Challenge = 1,
-    /// Answers a challenge ([`super::wire::Proof`]).
+    /// Responds to a challenge ([`super::wire::Proof`]).
     Proof = 2,
-    /// Ends a handshake well ([`super::wire::Accept`]).
+    /// Completes a handshake successfully ([`super::wire::Accept`]).
     Accept = 3,
-    /// Ends a handshake badly ([`super::wire::Reject`]).
+    /// Rejects a handshake ([`super::wire::Reject`]).
     Reject = 4,
     /// A round of anti-entropy, in chitchat's own format.
     Gossip = 5,
     /// A message of the ownership machine.
     Ownership = 6,
-    /// What the sender knows of the nodes ([`super::wire::Nodes`]).
+    /// Node records ([`super::wire::Nodes`]).
     Nodes = 7,
-    /// A question ([`super::wire::Request`]).
+    /// A request ([`super::wire::Request`]).
     Request = 8,
-    /// Its answer ([`super::wire::Response`]).
+    /// A response ([`super::wire::Response`]).
     Response = 9,
-    /// Are you there?
+    /// A heartbeat.
     Ping = 10,
-    /// Yes.
+    /// The response to a ping.
     Pong = 11,
-    /// Do you hear them? ([`super::wire::Probe`]). Sent on duplex streams only.
+    /// An indirect probe ([`super::wire::Probe`]). Sent on duplex streams only.
     Probe = 12,
-    /// Who heard whom, for the policy `majority` (`quorum_report`). Sent to nodes of that
-    /// policy only.
+    /// A report for the `majority` policy (`quorum_report`). Sent only to nodes with that policy.
     QuorumReport = 20,
-    /// An ownership message behind the number that shows its age. Likewise.
+    /// An ownership message prefixed with the number that proves its age. Sent only to nodes with the
+    /// `majority` policy.
     Dated = 21,
 }
 
@@ -110,23 +111,23 @@ impl Kind {
         })
     }
 
-    /// Whether a message of this kind may be cut. The others are small, so at most a few messages are ever
-    /// half received.
+    /// Returns whether messages of this kind may be fragmented. The other kinds are small, so only a few
+    /// messages are ever partially received.
     fn may_be_cut(self) -> bool {
         self.limit() > MAX_PAYLOAD
     }
 
-    /// Whether messages of a kind are compressed. News are short and seldom; what components hand over,
-    /// they compress if it is worth it.
+    /// Returns whether messages of this kind are compressed. Node records are short and rare, and components
+    /// compress their own handover state.
     fn repeats(self) -> bool {
         self == Self::Gossip
     }
 
-    /// Longest message of this kind, bytes.
+    /// Returns the maximum size of a message of this kind in bytes.
     fn limit(self) -> usize {
         match self {
             Self::Ownership => MAX_FRAME_BYTES,
-            // With the receiver's number before it.
+            // Includes the receiver's number as a prefix.
             Self::Dated => MAX_FRAME_BYTES + size_of::<u64>(),
             Self::Accept | Self::Nodes | Self::Probe => super::wire::MAX_NODES_BYTES,
             Self::Request | Self::Response => MAX_MESSAGE,
@@ -142,7 +143,7 @@ pub(crate) struct Frame {
     pub(crate) payload: Bytes,
 }
 
-/// What ends a stream.
+/// An error that ends a stream.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error("a frame of {length} bytes exceeds the limit of {limit}")]
@@ -192,13 +193,14 @@ pub(crate) struct FrameReader {
     seal: Option<Box<Seal>>,
     max_payload: usize,
     partial: Vec<(Kind, BytesMut)>,
-    /// There once compression was agreed on.
+    /// Set once compression has been negotiated.
     context: Option<Context>,
     bytes: Option<IntCounter>,
 }
 
 impl FrameReader {
-    /// Reads frames of at most `max_payload` bytes: little until the peer has shown who it is.
+    /// Creates a reader for frames of at most `max_payload` bytes, which is small until the peer has
+    /// authenticated.
     pub(crate) fn new(chunks: Chunks, max_payload: usize) -> Self {
         Self {
             chunks,
@@ -211,18 +213,18 @@ impl FrameReader {
         }
     }
 
-    /// Counts what comes, as it is on the wire.
+    /// Counts the received wire bytes.
     pub(crate) fn counting(mut self, bytes: IntCounter) -> Self {
         self.bytes = Some(bytes);
         self
     }
 
-    /// From the next frame on payloads may be compressed.
+    /// Accepts compressed payloads from the next frame on.
     pub(crate) fn compressed(&mut self) {
         self.context = Some(Context::default());
     }
 
-    /// From the next frame on: MACs are required if there is a seal, and frames may have their full length.
+    /// Accepts full-length frames from the next frame on, and requires MACs if there is a seal.
     pub(crate) fn established(&mut self, seal: Option<Seal>) {
         self.seal = seal.map(Box::new);
         self.max_payload = MAX_PAYLOAD;
@@ -237,7 +239,7 @@ impl FrameReader {
                 }
             }
             if self.buffer.is_empty() {
-                // Otherwise each quiet stream would keep the room of its longest frame.
+                // Free the buffer, or each idle stream would retain the capacity of its longest frame.
                 self.buffer = BytesMut::new();
             }
             match self.chunks.next().await {
@@ -301,7 +303,7 @@ impl FrameReader {
         if position.is_none() && !more {
             return Ok(Some(Frame { kind, payload }));
         }
-        // Pieces would let a stranger, whose frames must be short, fill as much memory as a member may.
+        // Fragments would let an unauthenticated peer bypass its small frame limit.
         if !kind.may_be_cut() || self.max_payload < MAX_PAYLOAD {
             return Err(FrameError::UnexpectedFragment);
         }
@@ -327,7 +329,7 @@ impl FrameReader {
 pub(crate) struct FrameWriter {
     chunks: mpsc::Sender<Bytes>,
     seal: Option<Box<Seal>>,
-    /// There once compression was agreed on.
+    /// Set once compression has been negotiated.
     context: Option<Context>,
     bytes: Option<IntCounter>,
 }
@@ -337,29 +339,29 @@ impl FrameWriter {
         Self { chunks, seal: None, context: None, bytes: None }
     }
 
-    /// Counts what is sent, as it is on the wire.
+    /// Counts the sent wire bytes.
     pub(crate) fn counting(mut self, bytes: IntCounter) -> Self {
         self.bytes = Some(bytes);
         self
     }
 
-    /// From the next frame on payloads are compressed where it pays.
+    /// Compresses payloads from the next frame on, where that reduces their size.
     pub(crate) fn compressed(&mut self) {
         self.context = Some(Context::default());
     }
 
-    /// From the next frame on MACs are added if there is a seal.
+    /// Adds MACs from the next frame on if there is a seal.
     pub(crate) fn established(&mut self, seal: Option<Seal>) {
         self.seal = seal.map(Box::new);
     }
 
-    /// Ends when the peer has dropped its reading half.
+    /// Completes when the peer has dropped its reading half.
     pub(crate) async fn closed(&self) {
         self.chunks.closed().await;
     }
 
-    /// Sends the first piece of `payload` and takes it off; whether more is left. Not cancel-safe: a frame
-    /// that was numbered and not sent ends the stream.
+    /// Sends and removes the first fragment of `payload`. Returns whether more remains. Not cancel-safe: a
+    /// frame that is numbered but not sent breaks the stream.
     pub(crate) async fn send_piece(&mut self, kind: Kind, payload: &mut Bytes) -> Result<bool, FrameError> {
         let piece = payload.split_to(payload.len().min(MAX_PAYLOAD));
         let more = !payload.is_empty();

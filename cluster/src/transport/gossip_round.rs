@@ -1,6 +1,6 @@
-//! What of gossip is let in at all. This chitchat unpacks whatever it is sent: here the parts of a message
-//! are counted by their declared lengths before it sees them. What a message says is chitchat's business,
-//! what it leads to `gossip` watches.
+//! Validates the size of gossip messages. This version of chitchat decompresses any input, so the parts of a
+//! message are counted by their declared lengths first. chitchat interprets the message, and `gossip` bounds
+//! the resulting state.
 
 use std::{
     fmt,
@@ -11,17 +11,17 @@ use bytes::Bytes;
 
 use crate::membership::{Identity, MAX_NAME_BYTES};
 
-/// Longest message, bytes: chitchat keeps to what fits into a UDP datagram.
+/// The maximum message size in bytes. chitchat limits messages to a UDP datagram.
 const MAX_BYTES: usize = 65_507 + 64;
 
-/// Most blocks of a delta. Each unpacks to 64 KiB at most, so all to 8 MiB. An honest delta fills its blocks
-/// to 16 KiB and is short when packed: text that packs by a factor of 20 makes 80.
+/// The maximum number of blocks in a delta. Each decompresses to at most 64 KiB, 8 MiB in total. A valid
+/// delta fills its blocks to 16 KiB, so text that compresses by a factor of 20 yields 80 blocks.
 const MAX_BLOCKS: usize = 128;
 
-/// A block unpacks to as much at most.
+/// The maximum decompressed size of a block.
 const MAX_BLOCK_BYTES: usize = 65_536;
 
-/// Most processes in a digest: what a cluster's may take, with the shortest names.
+/// The maximum number of processes in a digest: the digest's size limit with the shortest names.
 const MAX_PROCESSES: usize = 1024;
 
 /// Magic number, version and type.
@@ -33,18 +33,18 @@ const SYN_ACK: u8 = 1;
 const ACK: u8 = 2;
 const NO_MORE_BLOCKS: u8 = 0;
 
-/// What is wrong with a message.
+/// The reason that a message is invalid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Unfit {
-    /// Longer than chitchat's longest, bytes.
+    /// The message, of this many bytes, exceeds chitchat's maximum.
     Long(usize),
-    /// More processes than a cluster has.
+    /// The digest lists too many processes.
     Processes(usize),
-    /// A name that is none.
+    /// A node name is too long or not UTF-8.
     Name(usize),
-    /// It would unpack to more than any delta.
+    /// The delta has too many blocks.
     Blocks,
-    /// It ends within a part.
+    /// The message is truncated.
     Short,
 }
 
@@ -64,7 +64,7 @@ impl fmt::Display for Unfit {
     }
 }
 
-/// A message of gossip that is within its bounds.
+/// A gossip message that is within its limits.
 #[derive(Debug)]
 pub(crate) struct Round {
     /// The advertised address of its sender.
@@ -72,21 +72,21 @@ pub(crate) struct Round {
     pub(crate) message: Bytes,
     /// The processes that its digest names.
     pub(crate) processes: Vec<Identity>,
-    /// To how many bytes of keys and values it may unpack at most.
+    /// An upper bound of the decompressed size of its keys and values.
     pub(crate) most_values: usize,
 }
 
 impl Round {
-    /// Looks at the bounds of a message.
+    /// Checks a message against the limits.
     ///
     /// # Errors
-    /// The first one that it breaks.
+    /// The first limit that the message exceeds.
     pub(crate) fn read(from: SocketAddr, message: Bytes) -> Result<Self, Unfit> {
         if message.len() > MAX_BYTES {
             return Err(Unfit::Long(message.len()));
         }
         let (kind, mut input) = open(&message)?;
-        // Other kinds have no parts, or are unknown to chitchat too.
+        // Other kinds have no parts, or are also unknown to chitchat.
         let processes = if matches!(kind, SYN | SYN_ACK) { input.digest()? } else { Vec::new() };
         let blocks = if matches!(kind, SYN_ACK | ACK) { input.blocks()? } else { 0 };
         Ok(Self { from, message, processes, most_values: blocks * MAX_BLOCK_BYTES })
@@ -146,7 +146,7 @@ impl<'a> Input<'a> {
         Ok(Identity { name: name.into(), generation, addr: SocketAddr::new(ip, port) })
     }
 
-    /// How many there are.
+    /// Skips the blocks of a delta and returns their number.
     fn blocks(&mut self) -> Result<usize, Unfit> {
         for count in 0..=MAX_BLOCKS {
             if self.byte()? == NO_MORE_BLOCKS {

@@ -1,7 +1,9 @@
-//! How a stream opens: hello, challenge, proof, accept. Version and cluster name are checked first, then the
-//! key on both sides, then whether the node may have its name and can be reached at the address it
-//! advertises. Each failed check has its own answer, so that both sides can say which it was. After the
-//! handshake every frame carries a MAC if there is a key.
+//! The stream handshake: hello, challenge, proof, accept.
+//!
+//! The protocol version and cluster name are checked first, then the key on both sides, then whether the node
+//! may use its name and is reachable at its advertised address. Each check has its own rejection reason, so
+//! that both sides can report which one failed. After the handshake, every frame carries a MAC if there is a
+//! key.
 
 use std::{future::Future, net::SocketAddr};
 
@@ -21,7 +23,7 @@ use crate::{
     membership::Record,
 };
 
-/// Longest frame before the peer has shown who it is, bytes.
+/// The maximum frame size in bytes before the peer has authenticated.
 const MAX_STRANGER_FRAME: usize = 16 * 1024;
 
 const NONCE_BYTES: usize = 32;
@@ -30,32 +32,32 @@ const NONCE_BYTES: usize = 32;
 pub(crate) struct Session {
     pub(crate) reader: FrameReader,
     pub(crate) writer: FrameWriter,
-    /// Who is at the other end.
+    /// The peer's record.
     pub(crate) peer: Record,
-    /// What it said about the cluster; empty on the accepting side.
+    /// The peer's member list. Empty on the accepting side.
     pub(crate) nodes: Nodes,
     /// What the stream is for.
     pub(crate) intent: Intent,
-    /// Who sends on it, if it is to last.
+    /// Which sides send on the stream, if it is persistent.
     pub(crate) mode: Mode,
 }
 
-/// A peer that has passed version, name and key.
+/// A peer that has passed the version, name and key checks.
 #[derive(Debug, Clone)]
 pub(crate) struct PeerHello {
     pub(crate) peer: Record,
     pub(crate) intent: Intent,
-    /// The hash of whom it holds for alive; 0 if it did not say.
+    /// The hash of the peer's live members, or 0 if it sent none.
     pub(crate) members_hash: u64,
     pub(crate) mode: Mode,
 }
 
-/// A hello that fits.
+/// A valid hello.
 struct Greeting {
     hello: PeerHello,
-    /// Ways of compression that the opener knows.
+    /// The compression methods that the opener supports.
     compression: u32,
-    /// The version of the protocol that both speak.
+    /// The negotiated protocol version.
     protocol: u32,
 }
 
@@ -64,7 +66,7 @@ struct Greeting {
 pub(crate) struct Refused {
     pub(crate) reason: Reason,
     pub(crate) detail: String,
-    /// Name and advertised address as claimed, if the hello came that far.
+    /// The claimed name and advertised address, if the hello could be read.
     pub(crate) claimed: Option<(String, SocketAddr)>,
 }
 
@@ -154,7 +156,7 @@ fn check_challenge(payload: &[u8], local: &Local, keyed: bool) -> Result<Challen
     Ok(challenge)
 }
 
-/// From here on both sides speak as agreed.
+/// Applies the negotiated MACs and compression to all further frames.
 fn establish(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
@@ -179,7 +181,8 @@ fn check_accept(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<N
     wire::list(accept.body.into()).ok_or_else(|| nonsense("the list of nodes"))
 }
 
-/// Answers a stream that a peer opened. `admit` has the last word, after version, name and key.
+/// Performs the accepting side of the handshake. `admit` makes the final decision, after the version, name
+/// and key checks.
 pub(crate) async fn accept<A, F>(pipe: Pipe, local: &Local, admit: A) -> Result<Session, Refused>
 where
     A: FnOnce(PeerHello) -> F,
@@ -199,7 +202,7 @@ where
             Ok(Session { reader, writer, peer, nodes: Nodes::default(), intent, mode })
         }
         Err(reject) => {
-            // The peer may be gone already; the refusal is counted and logged on this side either way.
+            // The peer may already be gone. The rejection is counted and logged on this side regardless.
             let sent = writer.send(Kind::Reject, reject.encode_to_vec()).await;
             tracing::debug!(reason = reject.reason, sent = sent.is_ok(), "cluster stream refused");
             Err(Refused { reason: Reason::from_wire(reject.reason), detail: reject.detail, claimed })
@@ -278,20 +281,22 @@ fn check_hello(
     }
 }
 
-/// What becomes of a stream. Only one of a pair may open its duplex stream, so there are never two.
+/// Determines a stream's intent and mode. Only one node of a pair may open the duplex stream, so there are
+/// never two.
 fn purpose(local: &Local, opener: &Record, intent: Intent, dialled: &str) -> (Intent, Mode) {
     let me = local.identity();
     if !local.duplex || dialled.is_empty() {
         (intent, Mode::Simplex)
     } else if intent == Intent::Link && dialled.parse() != Ok(me.addr) {
-        // Somebody else was meant, whose address leads here now: the opener only learns who is here.
+        // The opener dialled another node whose address now leads here, so it only learns this node's
+        // identity.
         (Intent::Join, Mode::CallBack)
     } else {
         (intent, if opener.identity.dials(&me) { Mode::Duplex } else { Mode::CallBack })
     }
 }
 
-/// The key that the opener has, if there are keys.
+/// Verifies the opener's proof and returns the key that it used, if the cluster has keys.
 fn check_proof(payload: &[u8], key: Option<&Key>, transcript: &Tag) -> Result<Option<Key>, Reject> {
     let proof = Proof::decode(payload).map_err(|_| Reason::Protocol.reject("the proof can't be read"))?;
     let Some(key) = key else { return Ok(None) };
@@ -304,7 +309,7 @@ fn seals(key: Option<&Key>, transcript: &Tag) -> (Option<Seal>, Option<Seal>) {
     key.map(|key| key.seals(transcript)).unzip()
 }
 
-/// The frame that has to come now, on the opening side; a refusal comes in its place.
+/// Reads the expected frame on the opening side. A rejection may arrive instead.
 async fn expect(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, DialError> {
     match reader.next().await?.ok_or(FrameError::Closed)? {
         Frame { kind: Kind::Reject, payload } => {
@@ -315,7 +320,7 @@ async fn expect(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, DialError
     }
 }
 
-/// The frame that has to come now, on the accepting side.
+/// Reads the expected frame on the accepting side.
 async fn receive(reader: &mut FrameReader, kind: Kind) -> Result<Bytes, Reject> {
     match reader.next().await {
         Ok(Some(frame)) if frame.kind == kind => Ok(frame.payload),

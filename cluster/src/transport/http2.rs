@@ -1,6 +1,6 @@
-//! Streams as HTTP/2 requests: one POST per stream on a connection of its own, its body carrying what the
-//! opener says and the response's body what the other side answers. Over TLS or in plain text (h2c with prior
-//! knowledge) on the collector's one listener.
+//! Streams over HTTP/2. Each stream is one POST on its own connection: the request body carries the opener's
+//! frames, and the response body the accepter's. It uses the collector's single listener, over TLS or in
+//! plain text (h2c with prior knowledge).
 
 use std::{
     convert::Infallible,
@@ -33,20 +33,20 @@ use super::{
     tls::{self, Verdict},
 };
 
-/// Where peers open their streams.
+/// The path on which peers open streams.
 pub const PATH: &str = "/api/v1/cluster/stream";
 
-/// Tells this protocol from whatever else may answer.
+/// Distinguishes this protocol from other servers.
 const CONTENT_TYPE: &str = "application/vnd.collector.cluster";
 
-/// Window of a stream and its connection, bytes: what may be on its way at once. At 100 ms between regions
-/// this still moves 10 MiB/s.
+/// The flow control window of a stream and its connection, in bytes. It allows 10 MiB/s at a 100 ms round
+/// trip between regions.
 const WINDOW: u32 = 1024 * 1024;
 
-/// Body type of the answers.
+/// The body type of responses.
 pub type StreamBody = BoxBody<Bytes, Infallible>;
 
-/// How a request reached the listener, which says so in the request's extensions. Nothing said counts as
+/// How a request reached the listener, which sets this in the request's extensions. The default is
 /// [`Self::Plain`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Channel {
@@ -58,8 +58,7 @@ pub enum Channel {
     Verified,
 }
 
-/// Whether requests on `path` belong to the cluster: its own streams, and what Alloy's nodes send to each
-/// other.
+/// Returns whether requests on `path` belong to the cluster: its own streams and Alloy's cluster transport.
 pub fn takes(path: &str) -> bool {
     path == PATH || path.starts_with(ALLOY)
 }
@@ -85,7 +84,7 @@ impl Connector for Http2 {
     }
 }
 
-/// Opens the stream on a connection; with TLS there is a verdict to look at if that fails.
+/// Opens the stream on a connection. With TLS, `verdict` explains a failure.
 async fn open<S>(addr: SocketAddr, stream: S, verdict: Option<Verdict>) -> Result<Pipe, ConnectError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -145,7 +144,7 @@ fn tcp_error(error: io::Error) -> ConnectError {
     }
 }
 
-/// Ends the connection with its only stream.
+/// Closes the connection when its only stream is dropped.
 struct Connection(AbortHandle);
 
 impl Drop for Connection {
@@ -168,7 +167,7 @@ impl Stream for Incoming2 {
     }
 }
 
-/// A body that sends what is put into a channel, as the peer makes room.
+/// A body that streams the contents of a channel, subject to the peer's flow control.
 struct ChannelBody(mpsc::Receiver<Bytes>);
 
 fn channel() -> (mpsc::Sender<Bytes>, ChannelBody) {
@@ -188,9 +187,9 @@ impl Body for ChannelBody {
     }
 }
 
-/// Answers a request whose path the cluster [`takes`]: a stream if it is one, else why not. The sender's
-/// address and its [`Channel`] are taken from the request's extensions if the listener put them there; the
-/// [`SocketAddr`] is only used in logs.
+/// Serves a request whose path matches [`takes`], with a stream or an error response. The sender's address
+/// and its [`Channel`] are read from the request's extensions if present. The [`SocketAddr`] is only used in
+/// logs.
 pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<StreamBody> {
     let remote = request.extensions().get::<SocketAddr>().copied();
     if request.uri().path() != PATH {

@@ -1,4 +1,4 @@
-//! Streams that peers open to this node: admitted or refused, then served.
+//! Admits or rejects the streams that peers open to this node, and serves them.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -18,19 +18,19 @@ use super::{
     wire::{Intent, Mode, Nodes, Reject},
 };
 
-/// Handshakes under way at once: strangers must not hold more than this many half-open streams.
+/// The maximum number of concurrent handshakes. This limits the half-open streams of unauthenticated clients.
 const MAX_HANDSHAKES: usize = 256;
 
-/// How long a stream that was only opened to ask is kept for the answer to arrive.
+/// How long a one-off stream is kept open for the response to arrive.
 const LINGER: Duration = Duration::from_secs(2);
 
-/// Takes streams; clones share everything.
+/// Accepts streams. Clones share all state.
 #[derive(Clone)]
 pub(crate) struct Inbound {
     transport: Arc<Transport>,
     handshakes: Arc<Semaphore>,
     limit: StreamLimit,
-    /// Whether streams are taken only over TLS with a verified certificate.
+    /// Whether streams require TLS with a verified certificate.
     pub(crate) needs_tls: bool,
 }
 
@@ -40,19 +40,19 @@ impl Inbound {
         Self { transport, handshakes, limit: StreamLimit::default(), needs_tls }
     }
 
-    /// Counts and logs a peer that was refused before it could open a stream.
+    /// Counts and logs a peer that was rejected before it could open a stream.
     pub(crate) fn refuse(&self, remote: Option<SocketAddr>, reason: Reason, detail: impl Into<String>) {
         let refused = Refused { reason, detail: detail.into(), claimed: None };
         self.transport.refusals.refused(&self.transport.local, remote, &refused);
     }
 
-    /// Whether the node still takes streams and another handshake may begin.
+    /// Returns whether the node still accepts streams and has capacity for another handshake.
     pub(crate) fn has_room(&self) -> bool {
         !*self.transport.closing.borrow() && self.handshakes.available_permits() > 0
     }
 
-    /// Shakes hands, and serves the stream in a task of its own, which is smaller. `remote` is where it comes
-    /// from, if that is known.
+    /// Performs the handshake, then serves the stream in a separate, smaller task. `remote` is the peer's
+    /// address, if known.
     pub(crate) async fn serve(self, pipe: Pipe, remote: Option<SocketAddr>) {
         let Ok(permit) = self.handshakes.try_acquire() else { return };
         let admitted = handshake::accept(pipe, &self.transport.local, |hello| self.admit(hello)).await;
@@ -64,7 +64,7 @@ impl Inbound {
         match (session.intent, session.mode) {
             (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.duplex(session))),
             (Intent::Link, Mode::Simplex) => drop(tokio::spawn(self.simplex(session))),
-            // The opener closes once it has read the answer.
+            // The opener closes the stream once it has read the response.
             _ => drop(timeout(LINGER, session.writer.closed()).await),
         }
     }
@@ -75,7 +75,7 @@ impl Inbound {
         answer.await.map_err(|_| Reason::Unavailable.reject("the peer is shutting down"))?
     }
 
-    /// The node sends on it too, and keeps one of each peer.
+    /// Serves a duplex stream. The node also sends on it, and keeps one per peer.
     async fn duplex(self, session: Session) {
         let transport = &*self.transport;
         let id = transport.pool.next_accepted();
@@ -94,7 +94,7 @@ impl Inbound {
         transport.tell(PeerEvent::Closed { addr, stream: id, error }).await;
     }
 
-    /// Only answers go back on it.
+    /// Serves a simplex stream, on which this node only sends responses.
     async fn simplex(self, session: Session) {
         let transport = &*self.transport;
         let peer = session.peer.identity.clone();

@@ -1,4 +1,4 @@
-//! What streams know of their own node, and what they note for it.
+//! The node state that streams read, and the heartbeats that they record for the node.
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -14,7 +14,7 @@ use crate::{
     metrics::Metrics,
 };
 
-/// This node, for everything that opens or accepts a stream.
+/// The local node's state for opening and accepting streams.
 pub(crate) struct Local {
     pub(crate) protocols: Protocols,
     pub(crate) cluster: Arc<str>,
@@ -29,7 +29,7 @@ pub(crate) struct Local {
 }
 
 impl Local {
-    /// A node of this release without a key.
+    /// Creates the state for a node of this release without a key.
     pub(crate) fn new(cluster: &str, record: Record, clock: Clock, metrics: Arc<Metrics>) -> Self {
         Self {
             protocols: Protocols::SPOKEN,
@@ -75,7 +75,7 @@ impl Heartbeats {
         }
     }
 
-    /// Takes what was noted since the last call.
+    /// Removes and returns the heartbeats recorded since the last call.
     pub(crate) fn take(&self) -> HashMap<Identity, Instant> {
         std::mem::take(&mut *self.last.lock())
     }

@@ -1,6 +1,6 @@
-//! An in-memory network with faults, for tests of whatever lives on top of the cluster: links can be cut,
-//! nodes crashed or stalled, bytes delayed. It carries the same bytes as HTTP/2 does, so handshakes, frames
-//! and MACs are the real ones. Runs under tokio's paused time.
+//! An in-memory network with fault injection, for tests of the cluster and its users. Links can be cut, nodes
+//! crashed or stalled, and bytes delayed. It carries the same bytes as HTTP/2, so handshakes, frames and MACs
+//! are the real ones. It works with tokio's paused time.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,10 +20,10 @@ use tokio::{
 
 use super::{ConnectError, Connector, PIPE_CHUNKS, Pipe};
 
-/// Streams that may wait to be accepted.
+/// The capacity of a listener's accept queue.
 const BACKLOG: usize = 64;
 
-/// A network; clones are the same one.
+/// An in-memory network. Clones share it.
 #[derive(Clone)]
 pub struct Network {
     state: Arc<Mutex<State>>,
@@ -37,7 +37,7 @@ struct State {
     stalled: BTreeSet<SocketAddr>,
     delay: Duration,
     pumps: Vec<(SocketAddr, SocketAddr, AbortHandle)>,
-    /// With so many pumps it is worth looking for those that have ended.
+    /// The number of pumps at which finished ones are next removed.
     next_sweep: usize,
 }
 
@@ -53,7 +53,7 @@ impl Network {
         Self::default()
     }
 
-    /// The way into the network for the node at `addr`.
+    /// Returns the connector for the node at `addr`.
     pub(crate) fn connector(&self, addr: SocketAddr) -> Arc<dyn Connector> {
         Arc::new(Endpoint { network: self.clone(), addr })
     }
@@ -65,12 +65,12 @@ impl Network {
         receiver
     }
 
-    /// Swallows everything between two nodes, in both directions, without breaking their streams.
+    /// Holds back all traffic between two nodes in both directions, without breaking their streams.
     pub fn cut(&self, one: SocketAddr, other: SocketAddr) {
         self.change(|state| state.cut.extend([(one, other), (other, one)]));
     }
 
-    /// Lets bytes pass again; those that were sent meanwhile arrive now.
+    /// Restores the link and delivers the bytes that were sent in the meantime.
     pub fn heal(&self, one: SocketAddr, other: SocketAddr) {
         self.change(|state| {
             state.cut.remove(&(one, other));
@@ -78,8 +78,7 @@ impl Network {
         });
     }
 
-    /// The node's process is gone: its streams break and its address refuses connections until it listens
-    /// again.
+    /// Crashes a node: its streams break, and its address refuses connections until it listens again.
     pub fn crash(&self, addr: SocketAddr) {
         self.change(|state| {
             state.listeners.remove(&addr);
@@ -88,14 +87,14 @@ impl Network {
         });
     }
 
-    /// The node's process stands still: it says nothing, and what is sent to it waits.
+    /// Stalls a node: all traffic from and to it is held back.
     pub fn stall(&self, addr: SocketAddr) {
         self.change(|state| {
             state.stalled.insert(addr);
         });
     }
 
-    /// It goes on.
+    /// Resumes a stalled node.
     pub fn resume(&self, addr: SocketAddr) {
         self.change(|state| {
             state.stalled.remove(&addr);
@@ -107,7 +106,7 @@ impl Network {
         self.change(|state| state.reset(|from, to| (from, to) == (one, other) || (from, to) == (other, one)));
     }
 
-    /// Holds every chunk back for so long.
+    /// Delays every chunk by `delay`.
     pub fn delay(&self, delay: Duration) {
         self.change(|state| state.delay = delay);
     }
@@ -124,7 +123,7 @@ impl Network {
         (!held).then_some(state.delay)
     }
 
-    /// Waits until bytes pass from one node to another, and as long as they take.
+    /// Waits until the link from one node to another is up, and then for its delay.
     async fn passage(&self, from: SocketAddr, to: SocketAddr) {
         let mut changed = self.changed.subscribe();
         loop {
@@ -147,7 +146,7 @@ impl Network {
             loop {
                 let chunk = tokio::select! {
                     chunk = sent.recv() => chunk,
-                    // A closed reader is news for the writer, as a reset would be.
+                    // Propagate a closed reader to the writer, like a TCP reset.
                     () = delivered.closed() => return,
                 };
                 network.passage(from, to).await;
@@ -163,8 +162,8 @@ impl Network {
 }
 
 impl State {
-    /// Remembers a pump, and now and then forgets those that have ended: looking through all for each new one
-    /// would take a cluster of 150 longer than all else.
+    /// Registers a pump and occasionally removes finished ones. Scanning on every call would dominate the run
+    /// time with 150 nodes.
     fn add(&mut self, pump: (SocketAddr, SocketAddr, AbortHandle)) {
         if self.pumps.len() >= self.next_sweep {
             self.pumps.retain(|(_, _, pump)| !pump.is_finished());

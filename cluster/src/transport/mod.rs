@@ -1,6 +1,6 @@
-//! Streams between peers: a long-lived one for each pair, carrying gossip, ownership messages, news of nodes
-//! and requests. Here is how a stream is opened, framed, authenticated and queued for; who is dialled and
-//! when, and what the messages mean, is the node's business.
+//! Streams between peers. Each pair has a persistent stream that carries gossip, ownership messages, node
+//! records and requests. This module opens, frames, authenticates and queues for streams. The node decides
+//! whom to dial and when, and interprets the messages.
 
 mod alloy;
 pub(crate) mod clock_skew;

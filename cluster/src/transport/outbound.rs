@@ -1,5 +1,5 @@
-//! Streams that this node opens: connect, shake hands, serve. Whether and when to try again is the node's
-//! decision; it learns the outcome as events.
+//! The streams that this node opens. The node receives each outcome as an event and decides whether and when
+//! to retry.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -24,7 +24,7 @@ pub(crate) struct Outbound {
 }
 
 impl Outbound {
-    /// Connects and shakes hands.
+    /// Connects and performs the handshake.
     pub(crate) async fn connect(&self, addr: SocketAddr, intent: Intent) -> Result<Session, DialError> {
         let pipe = timeout(CONNECT_TIMEOUT, self.connector.connect(addr))
             .await
@@ -32,7 +32,7 @@ impl Outbound {
         handshake::open(pipe, &self.transport.local, addr, intent).await
     }
 
-    /// Begins an attempt at a lasting stream, which the pool can close at any time.
+    /// Starts opening a persistent stream, which the pool can close at any time.
     pub(crate) fn dial(&self, addr: SocketAddr, stream: StreamId) {
         let outbox = Outbox::new(self.transport.local.metrics.clone());
         let Orders { routed, closed } = self.transport.pool.insert(stream, outbox.clone());
@@ -48,7 +48,7 @@ impl Outbound {
         });
     }
 
-    /// Ends without an error if the node has no use for the stream.
+    /// Opens and serves a stream. Returns `Ok` if the node does not need it.
     async fn serve(
         &self,
         addr: SocketAddr,
@@ -56,7 +56,7 @@ impl Outbound {
         outbox: Outbox,
         routed: oneshot::Receiver<()>,
     ) -> Result<(), DialError> {
-        // Boxed: the handshake's state need not last as long as the stream.
+        // Boxed, so that the handshake's state is freed before the stream ends.
         let Session { reader, writer, peer, nodes, mode, .. } =
             Box::pin(self.connect(addr, Intent::Link)).await?;
         let stream = Stream::new(&self.transport, id, peer.identity.clone(), outbox);

@@ -1,7 +1,8 @@
-//! The bounded queue of one stream: news first, then gossip, then bulk in pieces, so that a long handover
-//! never holds up a sign of life. Gossip is dropped when it piles up, since a later round says the same. An
-//! ownership message is never dropped silently: if there is no room the whole queue is given up and its
-//! stream with it, and both sides synchronise anew.
+//! The bounded send queue of one stream.
+//!
+//! Control messages are sent first, then gossip, then fragments of bulk messages, so that a large handover
+//! never delays a heartbeat. Excess gossip is dropped, since later rounds repeat it. An ownership message is
+//! never dropped silently: if the queue is full, the stream is closed and both sides resynchronise.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -12,26 +13,27 @@ use tokio::sync::Notify;
 use super::frame::{FrameError, FrameWriter, Kind};
 use crate::metrics::Metrics;
 
-/// Rounds of gossip that may wait. At three peers per round and 500 ms this is seconds old already.
+/// The maximum number of queued gossip messages. At three peers per 500 ms round, the oldest is seconds old.
 const MAX_GOSSIP: usize = 16;
 
-/// Messages that may wait in a lane. There is room for news of each node of the largest cluster: more means
-/// that the peer takes nothing.
+/// The maximum number of messages in a lane. It allows one record per node of the largest cluster; more means
+/// that the peer is not reading.
 const MAX_MESSAGES: usize = crate::membership::table::MAX_NODES;
 
-/// Bytes that may wait in a lane. News need the bound too: a short probe is answered with a whole list.
+/// The maximum number of bytes in a lane. The control lane needs this too, because the response to a short
+/// probe can be a whole member list.
 const MAX_BYTES: usize = 128 * 1024 * 1024;
 
-/// What happened to a message that was to be queued.
+/// The result of queueing a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pushed {
-    /// It waits for its turn.
+    /// The message was queued.
     Queued,
-    /// It was queued at the price of an older round of gossip.
+    /// The message was queued, and an older gossip message was dropped.
     DroppedOldest,
-    /// There was no room: the stream is being given up.
+    /// The queue is full, so the stream is being closed.
     Overflow,
-    /// The stream is gone already.
+    /// The stream has already ended.
     Closed,
 }
 
@@ -49,12 +51,13 @@ struct Shared {
 
 #[derive(Default)]
 struct Queues {
-    /// News, probes and pings.
+    /// Node records, probes and pings.
     control: Lane,
     gossip: VecDeque<Bytes>,
-    /// What this node begins, and its responses. They take turns, so that no long answer holds up a handover.
+    /// One lane for messages that this node initiates and one for its responses. They alternate, so that a
+    /// long response does not delay a handover.
     bulk: [Lane; 2],
-    /// Whose turn it is.
+    /// The bulk lane to serve next.
     next_lane: usize,
     end: Option<End>,
 }
@@ -69,12 +72,12 @@ fn lane(kind: Kind) -> usize {
     usize::from(kind == Kind::Response)
 }
 
-/// Why nothing more is sent.
+/// The reason that sending ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum End {
-    /// A message found no room.
+    /// The queue overflowed.
     Overflow,
-    /// What is queued is still sent, then the stream ends.
+    /// The stream ends after the queue is flushed.
     Finish,
     /// The stream ends at once.
     Closed,
@@ -105,7 +108,7 @@ impl Outbox {
         pushed
     }
 
-    /// Ends the stream: at once, or after what is queued.
+    /// Ends the stream, immediately or after flushing the queue.
     pub(crate) fn end(&self, end: End) {
         let mut queues = self.shared.queues.lock();
         if queues.end.is_none() || end == End::Closed {
@@ -114,7 +117,7 @@ impl Outbox {
         self.shared.wake.notify_one();
     }
 
-    /// Writes what is queued until the stream ends. Nothing to say is no reason to end.
+    /// Writes queued messages until the stream ends, waiting while the queue is empty.
     pub(crate) async fn write_to(&self, writer: &mut FrameWriter) -> Result<End, FrameError> {
         loop {
             let next = self.shared.queues.lock().pop();

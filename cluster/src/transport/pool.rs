@@ -1,5 +1,5 @@
-//! The streams that this node may send on, by number, name and address. The node decides which one leads to
-//! whom; gossip and requests use them from their own tasks.
+//! The streams on which this node may send, indexed by ID, name and address. The node routes them to peers;
+//! gossip and requests use them from their own tasks.
 
 use std::{collections::HashMap, net::SocketAddr};
 
@@ -16,13 +16,13 @@ use super::{
 };
 use crate::{membership::Identity, ownership::Name};
 
-/// Tells streams apart. The node numbers those that it dials, from 1 on.
+/// Identifies a stream. The node numbers the streams that it dials from 1.
 pub(crate) type StreamId = u64;
 
-/// Those that peers open are numbered from here on.
+/// The base of the IDs of streams that peers open.
 const FIRST_ACCEPTED: StreamId = 1 << 63;
 
-/// All of them.
+/// The pool of streams.
 #[derive(Default)]
 pub(crate) struct Pool {
     streams: Mutex<Streams>,
@@ -44,16 +44,16 @@ struct Entry {
     _open: oneshot::Sender<()>,
 }
 
-/// How a stream's task hears what the node has decided.
+/// The signals from the node to a stream's task.
 pub(crate) struct Orders {
-    /// The stream is in use from now on.
+    /// Completes when the stream is routed.
     pub(super) routed: oneshot::Receiver<()>,
-    /// It is to end.
+    /// Completes when the stream must close.
     pub(super) closed: oneshot::Receiver<()>,
 }
 
 impl Pool {
-    /// A number for a stream that a peer has opened.
+    /// Returns an ID for a stream that a peer has opened.
     pub(super) fn next_accepted(&self) -> StreamId {
         let mut streams = self.streams.lock();
         streams.accepted += 1;
@@ -68,7 +68,7 @@ impl Pool {
         Orders { routed, closed }
     }
 
-    /// What is for `peer` goes over this stream from now on.
+    /// Routes messages for `peer` over this stream.
     pub(crate) fn route(&self, id: StreamId, peer: Identity) {
         let streams = &mut *self.streams.lock();
         let Some(entry) = streams.by_id.get_mut(&id) else { return };
@@ -76,7 +76,7 @@ impl Pool {
         streams.by_addr.insert(peer.addr, entry.outbox.clone());
         entry.peer = Some(peer);
         if let Some(routed) = entry.routed.take() {
-            // A stream that has ended meanwhile says so itself.
+            // A stream that has already ended reports that itself.
             let _ended = routed.send(());
         }
     }
@@ -86,20 +86,20 @@ impl Pool {
         let mut streams = self.streams.lock();
         let Some(peer) = streams.by_id.remove(&id).and_then(|entry| entry.peer) else { return };
         streams.by_addr.remove(&peer.addr);
-        // A later process of the name may have its stream already.
+        // A later process with the same name may already have its own stream.
         if streams.by_name.get(&peer.name).is_some_and(|(routed, _)| *routed == id) {
             streams.by_name.remove(&peer.name);
         }
         self.pending.fail(id, &peer.name);
     }
 
-    /// Ends all of them.
+    /// Closes all streams.
     pub(crate) fn close_all(&self) {
         let ids: Vec<_> = self.streams.lock().by_id.keys().copied().collect();
         ids.into_iter().for_each(|id| self.close(id));
     }
 
-    /// Sends to a node, if there is a stream to it: whether it was queued.
+    /// Sends a message to a node if there is a stream to it. Returns whether it was queued.
     pub(crate) fn send(&self, name: &str, kind: Kind, payload: Bytes) -> bool {
         let streams = self.streams.lock();
         streams.by_name.get(name).is_some_and(|(_, outbox)| outbox.push(kind, payload) == Pushed::Queued)
@@ -112,7 +112,7 @@ impl Pool {
         }
     }
 
-    /// Where those of the peers with a stream are that `wanted` lets through.
+    /// Returns the addresses of the connected peers that satisfy `wanted`.
     pub(crate) fn addresses(&self, wanted: impl Fn(&Identity) -> bool) -> Vec<SocketAddr> {
         let streams = self.streams.lock();
         let peers = streams.by_id.values().filter_map(|entry| entry.peer.as_ref());
@@ -136,7 +136,7 @@ impl Pool {
         }
     }
 
-    /// The answer to one has come over a stream.
+    /// Delivers a response that arrived on a stream.
     pub(super) fn answered(&self, id: StreamId, response: wire::Response) {
         self.pending.answer(id, response);
     }

@@ -1,10 +1,11 @@
-//! Which versions of the protocol between peers a program speaks, and which one a stream uses. A release that
-//! reads a message differently gets a new version and speaks the one before as well, so that a cluster can be
-//! upgraded node by node; one release later the old one may go.
+//! Negotiation of the peer protocol version.
+//!
+//! A release that interprets a message differently adds a version and keeps supporting the previous one, so
+//! that a cluster can be upgraded node by node. The following release may drop the old version.
 
 use std::fmt;
 
-/// Versions from the oldest to the newest that a node speaks.
+/// The range of protocol versions that a node supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Protocols {
     oldest: u32,
@@ -12,16 +13,16 @@ pub struct Protocols {
 }
 
 impl Protocols {
-    /// What this program speaks.
+    /// The versions that this program supports.
     pub const SPOKEN: Self = Self { oldest: 1, newest: 1 };
 
-    /// All versions between two, these included. The greater one is the newest.
+    /// Creates the inclusive range between two versions, given in either order.
     #[must_use]
     pub const fn new(one: u32, other: u32) -> Self {
         if one < other { Self { oldest: one, newest: other } } else { Self { oldest: other, newest: one } }
     }
 
-    /// What a message of the handshake says; a release that knew one version alone did not say the oldest.
+    /// Converts the fields of a handshake message. Releases with a single version omit `oldest`.
     pub(crate) const fn from_wire(oldest: u32, newest: u32) -> Self {
         Self::new(if oldest == 0 { newest } else { oldest }, newest)
     }
@@ -34,13 +35,13 @@ impl Protocols {
         self.newest
     }
 
-    /// The newest version that both speak.
+    /// Returns the newest version that both ranges contain.
     pub(crate) fn common(self, other: Self) -> Option<u32> {
         let newest = self.newest.min(other.newest);
         (newest >= self.oldest.max(other.oldest)).then_some(newest)
     }
 
-    /// Whether this is one of them.
+    /// Returns whether the range contains `version`.
     pub(crate) const fn contains(self, version: u32) -> bool {
         self.oldest <= version && version <= self.newest
     }

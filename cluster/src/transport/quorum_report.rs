@@ -1,5 +1,5 @@
-//! The bytes of what nodes tell each other under the policy `majority`: reports, and ownership messages
-//! with a number in front. What they mean is `quorum`.
+//! The encoding of messages for the `majority` policy: reports, and ownership messages with a number prefix.
+//! `quorum` interprets them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::Message;
@@ -9,7 +9,7 @@ use crate::{
     quorum::{self, Ballot, Lineage, Name, Nodes, State},
 };
 
-/// Most names in one list: all that a node remembers.
+/// The maximum number of names in a list: as many as a node remembers.
 const MAX_NAMES: usize = crate::membership::table::MAX_NODES;
 
 /// A report on the wire.
@@ -31,7 +31,7 @@ pub(crate) struct QuorumReport {
     known: u64,
 }
 
-/// A name with a number: a generation, or a round by somebody.
+/// A name with a number, such as a node and its generation or a proposer and its round.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct Named {
     #[prost(string, tag = "1")]
@@ -61,7 +61,7 @@ struct Electorate {
 }
 
 impl QuorumReport {
-    /// The bytes of a report.
+    /// Encodes a report.
     pub(crate) fn write(report: &quorum::QuorumReport) -> Bytes {
         let lost = report.lost.iter().map(|(name, number)| named(name, *number)).collect();
         let state = report.state.as_ref().map(electorate);
@@ -69,7 +69,7 @@ impl QuorumReport {
         Self { to, number, heard, version, state, lost, known }.encode_to_vec().into()
     }
 
-    /// The report, if the bytes make sense.
+    /// Decodes a report. Returns `None` if the bytes are invalid.
     pub(crate) fn read(payload: &[u8]) -> Option<quorum::QuorumReport> {
         let Self { to, number, heard, version, state, lost, known } = Self::decode(payload).ok()?;
         let state = match state {
@@ -147,7 +147,7 @@ fn pairs(list: Vec<Named>) -> Option<Vec<(Name, u64)>> {
     list.into_iter().map(Named::read).collect()
 }
 
-/// An ownership message behind the receiver's number that its sender has heard last.
+/// Prefixes an ownership message with the last report number that the sender received from the receiver.
 pub(crate) fn date(number: u64, message: &[u8]) -> Bytes {
     let mut bytes = BytesMut::with_capacity(size_of::<u64>() + message.len());
     bytes.put_u64(number);
@@ -155,7 +155,7 @@ pub(crate) fn date(number: u64, message: &[u8]) -> Bytes {
     bytes.freeze()
 }
 
-/// Both parts again.
+/// Splits a dated message into its number and the ownership message.
 pub(crate) fn dated(mut payload: Bytes) -> Option<(u64, Bytes)> {
     (payload.len() >= size_of::<u64>()).then(|| (payload.get_u64(), payload))
 }

@@ -1,5 +1,5 @@
-//! What peers did that is not taken from them: counted each time, logged once per address and reason with
-//! what to do about it. What is remembered for that is bounded, whoever comes from wherever.
+//! Reports rejected streams and dropped messages. Each is counted, and logged with a remedy once per address
+//! and reason. The state for this is bounded regardless of the number of clients.
 
 use std::{borrow::Cow, collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -9,23 +9,23 @@ use tokio::time::Instant;
 use super::{Local, Reason, frame::Kind, handshake::Refused};
 use crate::membership::Identity;
 
-/// How long the same offence of the same peer stays quiet in the log.
+/// How long a repeated violation by the same peer is not logged again as a warning.
 const QUIET: Duration = Duration::from_secs(3600);
 
-/// Offences that are remembered.
+/// The maximum number of remembered violations.
 const MAX_REMEMBERED: usize = 1024;
 
-/// Whose it was, and what.
+/// The peer's address and the reason.
 type Offence = (String, Cow<'static, str>);
 
-/// Counts offences and logs each once; clones share the memory.
+/// Counts violations and logs each once. Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Refusals {
     logged: Arc<Mutex<HashMap<Offence, Instant>>>,
 }
 
 impl Refusals {
-    /// A stream was refused, or ended for what came over it.
+    /// Reports a stream that was rejected, or closed because of a protocol violation.
     pub(crate) fn refused(&self, local: &Local, remote: Option<SocketAddr>, refused: &Refused) {
         local.metrics.rejected(refused.reason).inc();
         let (name, claimed_addr) = match &refused.claimed {
@@ -41,7 +41,7 @@ impl Refusals {
         tracing::warn!(%address, node = name, reason, cause = %refused.detail, remedy = refused.reason.remedy(), "refused a peer");
     }
 
-    /// A node sent a message that is dropped.
+    /// Reports a peer's message that was dropped.
     pub(crate) fn unread(&self, local: &Local, peer: &Identity, kind: Kind, cause: &dyn std::fmt::Display) {
         local.metrics.unread(kind).inc();
         let address = shown(Some(peer.addr));
@@ -58,14 +58,14 @@ impl Refusals {
         let mut logged = self.logged.lock();
         logged.retain(|_, instant| now.duration_since(*instant) < QUIET);
         if logged.len() >= MAX_REMEMBERED {
-            // Strangers with ever new addresses: the counter tells of them, the log has told of enough.
+            // With this many distinct clients, stop logging. The counter still records them.
             return false;
         }
         logged.insert((address, reason), now).is_none()
     }
 }
 
-/// The host alone: each connection has a port of its own.
+/// Formats only the IP address, because each connection has its own port.
 fn shown(address: Option<SocketAddr>) -> String {
     address.map_or_else(|| "unknown".to_owned(), |address| address.ip().to_string())
 }

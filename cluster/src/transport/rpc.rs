@@ -1,6 +1,5 @@
-//! Questions between nodes: the asker's side waits for answers ([`Pending`]), the other side finds who can
-//! give them ([`Handlers`]). What is asked and answered is the callers' business; here are the bounds of time
-//! and size.
+//! Requests between nodes. The requester waits for responses in [`Pending`], and the receiver dispatches to
+//! [`Handlers`]. The callers define the content; this module enforces timeouts and size limits.
 
 use std::{
     collections::HashMap,
@@ -23,13 +22,13 @@ use super::{
     wire::{Response, clean},
 };
 
-/// Longest wait for an answer, also on the side that gives it.
+/// The timeout for a response, on both the requesting and the handling side.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Questions of this node that may wait for an answer.
+/// The maximum number of this node's outstanding requests.
 const MAX_PENDING: usize = 4096;
 
-/// Why a question got no answer.
+/// The reason that a request failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// No live node has this name.
@@ -38,16 +37,16 @@ pub enum RequestError {
     /// There is no stream to the peer at the moment.
     #[error("there is no stream to the cluster node \"{0}\" at the moment")]
     NotConnected(String),
-    /// The question or its answer is longer than [`MAX_BODY_BYTES`].
+    /// The request or its response exceeds [`MAX_BODY_BYTES`].
     #[error("{0} bytes exceed the limit of {MAX_BODY_BYTES} for a message between cluster nodes")]
     TooLarge(usize),
-    /// No answer within [`REQUEST_TIMEOUT`].
+    /// No response arrived within [`REQUEST_TIMEOUT`].
     #[error("the cluster node did not answer within {} s", REQUEST_TIMEOUT.as_secs())]
     TimedOut,
-    /// Too many questions wait for answers.
+    /// Too many requests are outstanding.
     #[error("{MAX_PENDING} questions to cluster nodes wait for answers already")]
     Busy,
-    /// The peer answered that it could not.
+    /// The peer returned an error.
     #[error("the cluster node answered: {0}")]
     Failed(String),
     /// The node has shut down.
@@ -57,17 +56,17 @@ pub enum RequestError {
 
 type Answer = Result<Bytes, RequestError>;
 
-/// The stream that a question went over, and who waits for its answer.
+/// The stream on which a request was sent, and the channel for its response.
 type Asked = (u64, oneshot::Sender<Answer>);
 
-/// Questions that wait for answers; clones share them.
+/// The outstanding requests. Clones share them.
 #[derive(Clone, Default)]
 pub(crate) struct Pending {
     next_id: Arc<AtomicU64>,
     waiting: Arc<Mutex<HashMap<u64, Asked>>>,
 }
 
-/// A question that was registered. Dropping it gives the wait up.
+/// A registered request. Dropping it cancels the wait.
 pub(crate) struct Waiting {
     pub(crate) id: u64,
     answer: oneshot::Receiver<Answer>,
@@ -75,7 +74,7 @@ pub(crate) struct Waiting {
 }
 
 impl Pending {
-    /// Registers a question that goes over the stream `session`.
+    /// Registers a request that is sent over the stream `session`.
     pub(crate) fn register(&self, session: u64) -> Result<Waiting, RequestError> {
         let mut waiting = self.waiting.lock();
         if waiting.len() >= MAX_PENDING {
@@ -87,8 +86,8 @@ impl Pending {
         Ok(Waiting { id, answer, pending: self.clone() })
     }
 
-    /// Takes an answer that came over `session`; one that nobody waits for, or that another peer gives, is
-    /// ignored.
+    /// Delivers a response that arrived over `session`. Unexpected responses and those from another stream
+    /// are ignored.
     pub(crate) fn answer(&self, session: u64, response: Response) {
         let mut waiting = self.waiting.lock();
         if waiting.get(&response.id).is_none_or(|(expected, _)| *expected != session) {
@@ -99,11 +98,11 @@ impl Pending {
             true => Ok(response.body),
             false => Err(RequestError::Failed(clean(&response.error))),
         };
-        // Whoever asked may have given up.
+        // The requester may have stopped waiting.
         drop(sender.send(answer));
     }
 
-    /// The stream is gone: its questions get no answers.
+    /// Fails the requests of a closed stream.
     pub(crate) fn fail(&self, session: u64, peer: &str) {
         let failed: Vec<_> = self.waiting.lock().extract_if(|_, (over, _)| *over == session).collect();
         for (_, (_, sender)) in failed {
@@ -113,7 +112,7 @@ impl Pending {
 }
 
 impl Waiting {
-    /// Waits for the answer.
+    /// Waits for the response.
     pub(crate) async fn answer(mut self) -> Answer {
         match timeout(REQUEST_TIMEOUT, &mut self.answer).await {
             Ok(Ok(answer)) => answer,
@@ -132,14 +131,14 @@ impl Drop for Waiting {
 type Handling = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
 type Handler = Arc<dyn Fn(Bytes) -> Handling + Send + Sync>;
 
-/// Who answers which kind of question; clones share the table.
+/// The handlers by request kind. Clones share the table.
 #[derive(Clone, Default)]
 pub(crate) struct Handlers {
     table: Arc<ArcSwap<HashMap<String, Handler>>>,
 }
 
 impl Handlers {
-    /// From now on `handler` answers questions of `kind`, in place of an earlier one.
+    /// Sets or replaces the handler for requests of `kind`.
     pub(crate) fn set<H, F>(&self, kind: &str, handler: H)
     where
         H: Fn(Bytes) -> F + Send + Sync + 'static,
@@ -153,7 +152,7 @@ impl Handlers {
         });
     }
 
-    /// Answers a question.
+    /// Handles a request.
     pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, String> {
         let handler = self.table.load().get(kind).cloned();
         let handler =

@@ -1,6 +1,6 @@
-//! A stream after its handshake, whoever opened it: read, written and kept alive until it breaks. Gossip goes
-//! straight to the gossip loop, the rest to the node as events. A stream that waits, floods or talks nonsense
-//! holds up nobody but its own peer.
+//! An established stream, opened by either side. It is read, written and kept alive until it breaks. Gossip
+//! goes directly to the gossip loop, and most other messages go to the node as events. A stream that stalls,
+//! floods or sends invalid data affects only its own peer.
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
@@ -27,10 +27,10 @@ use super::{
 };
 use crate::{membership::Identity, ownership::Envelope};
 
-/// Requests of one peer that are worked on at once.
+/// The maximum number of concurrent requests from one peer.
 const MAX_REQUESTS_PER_PEER: usize = 16;
 
-/// How long the queue of a stream that is ended on purpose may take to drain.
+/// The timeout for flushing the queue of a stream that is closed gracefully.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long the peer may then take to close its side.
@@ -41,11 +41,11 @@ pub(crate) struct Transport {
     pub(crate) local: Local,
     pub(crate) pool: Arc<Pool>,
     pub(crate) handlers: Handlers,
-    /// Bounded: a node that falls behind slows its peers' streams down.
+    /// Bounded, so that a node that falls behind applies backpressure to its peers' streams.
     pub(super) events: mpsc::Sender<Event>,
     gossip: mpsc::Sender<Round>,
     pub(super) refusals: Refusals,
-    /// Set once the node says goodbye: what is queued is sent, then streams end.
+    /// Set once the node leaves. Streams then flush their queues and close.
     pub(super) closing: watch::Receiver<bool>,
 }
 
@@ -67,7 +67,7 @@ impl Transport {
         }
     }
 
-    /// Tells the node; whether it is still there.
+    /// Sends an event to the node. Returns whether the node is still running.
     pub(super) async fn tell(&self, event: PeerEvent) -> bool {
         self.events.send(Event::Peer(event)).await.is_ok()
     }
@@ -102,7 +102,7 @@ impl<'a> Stream<'a> {
         Self { transport, id, peer, outbox, requests, pinged: Notify::new() }
     }
 
-    /// Serves the stream to its end; why that came.
+    /// Serves the stream until it ends, and returns the reason.
     pub(super) async fn run(
         &self,
         mut reader: FrameReader,
@@ -132,7 +132,7 @@ impl<'a> Stream<'a> {
 
     async fn write(&self, mut writer: FrameWriter) -> DialError {
         match self.outbox.write_to(&mut writer).await {
-            // Last words are on their way, this node's or the peer's: reading goes on until the stream ends.
+            // Final messages from either side may be in flight, so reading continues until the stream ends.
             Ok(End::Finish) | Err(FrameError::Closed) => {
                 drop(writer);
                 sleep(LINGER).await;
@@ -144,8 +144,8 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// A ping and its answer show both ends that the other is there, and the sender how the clocks differ. So
-    /// the ends of a duplex stream take turns.
+    /// Sends pings. A ping and its response are a heartbeat for both ends but measure clock skew only for the
+    /// sender, so the ends of a duplex stream alternate.
     async fn ping(&self, side: Side, mode: Mode) -> Infallible {
         if side == Side::Accepter && mode != Mode::Duplex {
             return std::future::pending().await;
@@ -161,7 +161,7 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// When the node says goodbye: lets the queue drain, bounded. Ends at once if the node is gone.
+    /// Flushes the queue, with a timeout, when the node leaves. Completes immediately if the node is gone.
     async fn finish(&self) {
         let says_goodbye = self.transport.closing.clone().wait_for(|closing| *closing).await.is_ok();
         if says_goodbye {
@@ -194,7 +194,7 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// Deals with a frame, or makes an event for the node of it.
+    /// Handles a frame, or converts it to an event for the node.
     fn take(&self, Frame { kind, payload }: Frame) -> Result<Option<Event>, FrameError> {
         let Transport { local, pool, .. } = self.transport;
         let nonsense = FrameError::Nonsense(kind);
@@ -249,7 +249,8 @@ impl<'a> Stream<'a> {
         }
     }
 
-    /// A message that can't be read may be of a later release, so the stream goes on.
+    /// Decodes an ownership message. An unreadable one may come from a later release, so the stream stays
+    /// open.
     fn ownership(&self, dated: Option<u64>, message: &[u8]) -> Option<Event> {
         let Transport { local, refusals, .. } = self.transport;
         let envelope = Envelope::decode(message)
@@ -257,7 +258,7 @@ impl<'a> Stream<'a> {
         Some(Event::Ownership { from: self.peer.clone(), dated, envelope: envelope.ok()? })
     }
 
-    /// Works on a request beside the stream, so that a slow handler delays nothing else.
+    /// Handles a request in a separate task, so that a slow handler does not delay the stream.
     fn respond(&self, request: Request) {
         let id = request.id;
         let outbox = self.outbox.clone();

@@ -1,6 +1,6 @@
-//! Simplex streams that peers have open to this node, few of each: a process needs one, and a second while it
-//! has not noticed that the first broke. A further one ends the oldest, so that no peer can hold more memory
-//! than that of two.
+//! Limits the simplex streams that each peer has open to this node. A process needs one, and a second while a
+//! broken one is undetected. A further stream evicts the oldest, so that no peer holds the memory of more
+//! than two.
 
 use std::{
     collections::HashMap,
@@ -27,7 +27,7 @@ pub(crate) struct StreamLimit {
     peers: Arc<Mutex<HashMap<Identity, Ends>>>,
 }
 
-/// One of them. Dropping it makes room.
+/// The permit for one stream. Dropping it frees the capacity.
 pub(crate) struct Place {
     number: u64,
     peer: Identity,
@@ -36,7 +36,7 @@ pub(crate) struct Place {
 }
 
 impl StreamLimit {
-    /// A place for a stream of a peer; its oldest one loses its own if there are too many.
+    /// Acquires a permit for a peer's stream, evicting the peer's oldest stream at the limit.
     pub(crate) fn enter(&self, peer: &Identity) -> Place {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let (end, crowded_out) = oneshot::channel();
@@ -51,7 +51,7 @@ impl StreamLimit {
 }
 
 impl Place {
-    /// Ends when the place is lost to a later stream.
+    /// Completes when a later stream evicts this one.
     pub(crate) async fn lost(&mut self) {
         // The sender is only ever dropped.
         drop((&mut self.crowded_out).await);

@@ -1,6 +1,6 @@
-//! TLS on the way to peers: the handshake of a connection that this node opens, and what its failures mean.
-//! Both sides show a certificate; each is checked at every connection, so nothing is resumed. Reading files,
-//! and accepting, are the caller's part.
+//! TLS for outgoing peer connections: the handshake and the interpretation of its failures. Both sides
+//! present a certificate, which is verified on every connection, so sessions are not resumed. The caller
+//! reads the files and accepts incoming connections.
 
 use std::{
     fmt, io,
@@ -20,15 +20,14 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use super::failure::{ConnectError, SAME_EVERYWHERE};
 
-/// What connections to peers are opened with, as of now: certificates may have been renewed since the last
-/// one.
+/// Provides the current TLS settings for peer connections. Certificates may be renewed between calls.
 pub trait PeerTls: fmt::Debug + Send + Sync + 'static {
-    /// Shows this node's certificate and offers HTTP/2. Should resume no sessions, since those are not
-    /// checked again.
+    /// Returns a client configuration that presents this node's certificate and offers HTTP/2. It should
+    /// disable session resumption, which skips verification.
     fn config(&self) -> Arc<ClientConfig>;
 
-    /// The name that peers' certificates must bear (`--cluster.tls-server-name`); `None` for the address that
-    /// is dialled.
+    /// Returns the name that peers' certificates must contain (`--cluster.tls-server-name`), or `None` to use
+    /// the dialled address.
     fn server_name(&self) -> Option<ServerName<'static>>;
 }
 
@@ -39,17 +38,17 @@ const BOTH_PURPOSES: &str = "let the certificate's extended key usage allow both
 const LOOK_THERE: &str = "check this node's --cluster.tls-cert-path against the peer's --cluster.tls-ca-path, its dates and its extended key usage \
                           (serverAuth and clientAuth); the peer's log names the cause";
 
-/// A TLS stream that remembers why reading from it failed: a peer tells that it does not accept this node's
-/// certificate only after the handshake, and HTTP/2 loses that word.
+/// A TLS stream that records its read error. A peer rejects this node's certificate only after the handshake,
+/// and HTTP/2 discards that alert.
 pub(super) struct Encrypted {
     stream: TlsStream<TcpStream>,
     verdict: Verdict,
 }
 
-/// What the peer said of the connection in TLS, if it said anything.
+/// The first TLS error on the connection, if any.
 pub(super) type Verdict = Arc<OnceLock<TlsError>>;
 
-/// Shakes hands over `socket`.
+/// Performs the TLS handshake over `socket`.
 pub(super) async fn encrypt(
     tls: &dyn PeerTls,
     addr: SocketAddr,
@@ -70,7 +69,7 @@ pub(super) async fn encrypt(
     Ok((Encrypted { stream, verdict: verdict.clone() }, verdict))
 }
 
-/// What it means that a connection broke right after its handshake.
+/// Explains a connection that broke right after its handshake.
 pub(super) fn broken(verdict: &Verdict) -> ConnectError {
     match verdict.get() {
         Some(error) => explained(error),
@@ -78,7 +77,7 @@ pub(super) fn broken(verdict: &Verdict) -> ConnectError {
     }
 }
 
-/// The peer answered that it takes streams over TLS only, or only with a certificate.
+/// Returns the error for a peer that requires TLS or a client certificate.
 pub(super) fn required(is_tls: bool) -> ConnectError {
     let cause = if is_tls {
         "the peer has not seen a certificate of this node"
@@ -102,7 +101,7 @@ fn explained(error: &TlsError) -> ConnectError {
     }
 }
 
-/// What rustls answers to a client's certificate that its verifier refuses
+/// Returns whether rustls sends this alert when it rejects a client certificate
 /// (`AlertDescription::from(&CertificateError)`).
 fn is_about_certificate(alert: AlertDescription) -> bool {
     matches!(
@@ -127,7 +126,7 @@ fn invalid(problem: &CertificateError) -> ConnectError {
         | CertificateError::NotValidYet
         | CertificateError::NotValidYetContext { .. } => RENEW,
         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => BOTH_PURPOSES,
-        // An authority that was made anew under its old name is another one too.
+        // A CA that was recreated under the same name causes a bad signature.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             return failure(
                 "the peer's certificate is of another authority than --cluster.tls-ca-path",
@@ -136,7 +135,7 @@ fn invalid(problem: &CertificateError) -> ConnectError {
         }
         _ => SAME_EVERYWHERE,
     };
-    // Dates, not how long ago they were: the same problem is said in the same words.
+    // Use absolute dates, so that the same problem always produces the same message.
     let cause = match problem {
         CertificateError::ExpiredContext { not_after, .. } => {
             format!("the peer's certificate expired at {}", date(*not_after))
@@ -174,7 +173,7 @@ impl AsyncRead for Encrypted {
         if let Poll::Ready(Err(error)) = &read
             && let Some(error) = inner(error)
         {
-            // The first word is the one that counts.
+            // Keep only the first error.
             drop(self.verdict.set(error.clone()));
         }
         read

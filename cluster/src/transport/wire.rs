@@ -1,5 +1,5 @@
-//! What the small frames say, as protobuf messages, so that a later version can add fields that this one
-//! ignores. Ownership messages and gossip have formats of their own and pass through here as bytes.
+//! The protobuf messages of the control frames. Later versions can add fields that this one ignores.
+//! Ownership and gossip messages have their own formats and are passed through as bytes.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -14,7 +14,7 @@ use crate::ownership::KeysDigest;
 use crate::placement::Version;
 use crate::quorum::PartitionPolicy;
 
-/// Longest free text taken from a peer (versions, hashes, details of a refusal), bytes.
+/// The length limit for free text from a peer (versions, hashes, rejection details).
 const MAX_TEXT_BYTES: usize = 512;
 
 /// A process of the cluster as it describes itself.
@@ -50,7 +50,7 @@ pub(crate) struct Node {
     pub(crate) zone: String,
     #[prost(message, optional, tag = "14")]
     pub(crate) targets_digest: Option<Digest>,
-    /// [`crate::PartitionPolicy`]; a release without policies does not say it.
+    /// [`crate::PartitionPolicy`]. Releases without policies omit it.
     #[prost(uint32, tag = "15")]
     pub(crate) policy: u32,
 }
@@ -64,7 +64,7 @@ pub(crate) struct Digest {
     pub(crate) sum: u64,
 }
 
-/// Which process of which name.
+/// The identity of a process.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Process {
     #[prost(string, tag = "1")]
@@ -78,9 +78,8 @@ pub(crate) struct Process {
 /// Opens a stream.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Hello {
-    /// The newest version of the protocol that the opener speaks, see [`super::protocol`]. Peers without a
-    /// common version are refused: a handover between two readings of the same message would lose or double
-    /// targets.
+    /// The newest protocol version that the opener supports; see [`super::protocol`]. Peers without a common
+    /// version are rejected, because different interpretations of a handover would lose or duplicate targets.
     #[prost(uint32, tag = "1")]
     pub(crate) protocol: u32,
     #[prost(string, tag = "2")]
@@ -93,16 +92,17 @@ pub(crate) struct Hello {
     pub(crate) keyed: bool,
     #[prost(uint32, tag = "6")]
     pub(crate) intent: u32,
-    /// Hash of whom the opener holds for alive, see `Summary`; 0 if it can't tell.
+    /// The hash of the opener's live members (see `Summary`), or 0 if unavailable.
     #[prost(fixed64, tag = "7")]
     pub(crate) members_hash: u64,
-    /// Ways of compression that the opener knows, as bits: [`COMPRESSION`]. Earlier releases know none.
+    /// The compression methods that the opener supports, as bits: [`COMPRESSION`]. Earlier releases support
+    /// none.
     #[prost(uint32, tag = "8")]
     pub(crate) compression: u32,
-    /// The oldest version that the opener speaks; 0 if it is the newest as well.
+    /// The oldest version that the opener supports, or 0 if it equals the newest.
     #[prost(uint32, tag = "9")]
     pub(crate) oldest_protocol: u32,
-    /// The address that was dialled. Who says it offers [`Mode::Duplex`]; earlier releases don't.
+    /// The dialled address. Setting it offers [`Mode::Duplex`]. Earlier releases omit it.
     #[prost(string, tag = "10")]
     pub(crate) dialled: String,
 }
@@ -110,48 +110,49 @@ pub(crate) struct Hello {
 /// Compression against the message before, see [`super::compression`].
 pub(crate) const COMPRESSION: u32 = 1;
 
-/// Answers a hello whose version and cluster name fit.
+/// The response to a hello with an acceptable version and cluster name.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Challenge {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) nonce: Vec<u8>,
     #[prost(bool, tag = "2")]
     pub(crate) keyed: bool,
-    /// Those of the opener's ways of compression that both sides will use.
+    /// The negotiated subset of the opener's compression methods.
     #[prost(uint32, tag = "3")]
     pub(crate) compression: u32,
     /// The version that the stream uses; 0 is the first.
     #[prost(uint32, tag = "4")]
     pub(crate) protocol: u32,
-    /// The key is the text of its file; releases that don't say so took its bytes, see [`crate::Key`].
+    /// Whether the key is the decoded text of its file. Releases that omit this use the raw bytes; see
+    /// [`crate::Key`].
     #[prost(bool, tag = "5")]
     pub(crate) textual_key: bool,
-    /// What becomes of the stream; earlier releases say nothing, which is [`Mode::Simplex`].
+    /// The stream's mode. Earlier releases omit it, which means [`Mode::Simplex`].
     #[prost(enumeration = "Mode", tag = "6")]
     pub(crate) mode: i32,
 }
 
-/// Who sends on a lasting stream.
+/// Which sides send on a persistent stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(crate) enum Mode {
-    /// The opener; the other side answers, and opens a stream of its own.
+    /// Only the opener sends. The other side responds, and opens its own stream.
     Simplex = 0,
-    /// Both sides, and both know [`Probe`].
+    /// Both sides send, and both support [`Probe`].
     Duplex = 1,
-    /// Nobody: it ends after the handshake, as the duplex stream is the other side's to open.
+    /// The stream ends after the handshake, because the other side must open the duplex stream.
     CallBack = 2,
 }
 
-/// Answers a challenge; empty without a key.
+/// The response to a challenge. Empty without a key.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Proof {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) tag: Vec<u8>,
 }
 
-/// Ends a handshake: who answers, and whom it knows. `body` is an encoded [`Nodes`], apart so that the proof
-/// covers its bytes.
+/// Completes a handshake with the accepter's record and member list. `body` is an encoded [`Nodes`], kept as
+/// bytes so that the proof can cover them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Accept {
     #[prost(bytes = "vec", tag = "1")]
@@ -167,12 +168,12 @@ pub(crate) struct Reject {
     pub(crate) reason: u32,
     #[prost(string, tag = "2")]
     pub(crate) detail: String,
-    /// With [`super::Reason::Generation`]: the generation that is known, to be exceeded.
+    /// For [`super::Reason::Generation`], the known generation that the opener must exceed.
     #[prost(uint64, tag = "3")]
     pub(crate) generation: u64,
 }
 
-/// What the sender knows: its own record, perhaps others' (those that it holds for alive), and whom it can no
+/// The sender's own record, optionally the records of its live members, and the processes that it can no
 /// longer reach.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Nodes {
@@ -186,29 +187,29 @@ pub(crate) struct Nodes {
     /// The sender's Lamport time.
     #[prost(uint64, tag = "4")]
     pub(crate) lamport: u64,
-    /// `others` are all that the sender knows: the receiver tells it who is missing.
+    /// Whether `others` is the sender's full list, so that the receiver should send any missing members.
     #[prost(bool, tag = "5")]
     pub(crate) complete: bool,
 }
 
-/// A question about members that the sender does not hear, or the answer.
+/// A request about members that are silent for the sender, or the response to one.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Probe {
-    /// When it was asked, in milliseconds of the asker's monotonic clock; the answer repeats it.
+    /// The time of the request in milliseconds of the requester's monotonic clock, echoed in the response.
     #[prost(uint64, tag = "1")]
     pub(crate) asked_ms: u64,
-    /// The question.
+    /// The request: the silent members.
     #[prost(message, repeated, tag = "2")]
     pub(crate) silent: Vec<Process>,
-    /// The answer.
+    /// The response: the requested members that the sender has heard from.
     #[prost(message, repeated, tag = "3")]
     pub(crate) heard: Vec<Heard>,
-    /// Hash of whom the sender holds for alive, if it wants the list of a receiver that has another one.
+    /// The hash of the sender's live members. A receiver with a different hash responds with its list.
     #[prost(fixed64, optional, tag = "4")]
     pub(crate) members_hash: Option<u64>,
 }
 
-/// A member that the sender has heard itself.
+/// A member that the sender has heard from directly.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Heard {
     #[prost(message, optional, tag = "1")]
@@ -217,7 +218,7 @@ pub(crate) struct Heard {
     pub(crate) ago_ms: u64,
 }
 
-/// A question to one peer.
+/// A request to one peer.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Request {
     #[prost(uint64, tag = "1")]
@@ -228,29 +229,29 @@ pub(crate) struct Request {
     pub(crate) body: Bytes,
 }
 
-/// Its answer.
+/// The response to a request.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Response {
     #[prost(uint64, tag = "1")]
     pub(crate) id: u64,
-    /// Empty if it worked.
+    /// Empty on success.
     #[prost(string, tag = "2")]
     pub(crate) error: String,
     #[prost(bytes = "bytes", tag = "3")]
     pub(crate) body: Bytes,
 }
 
-/// Longest encoded [`Nodes`], bytes: [`MAX_NODES`] records with all texts as long as they may be.
+/// The maximum size of an encoded [`Nodes`] in bytes: [`MAX_NODES`] records with maximum-length texts.
 pub(crate) const MAX_NODES_BYTES: usize = MAX_NODES * 2048;
 
-/// Reads what a peer knows of the nodes. Counted first: an empty record takes two bytes on the wire and a
-/// hundred times as much in memory.
+/// Decodes a message with a list of nodes. Fields are counted first, because an empty record takes two bytes
+/// on the wire and a hundred times as much in memory.
 pub(crate) fn list<M: Message + Default>(payload: Bytes) -> Option<M> {
     let fits = payload.len() <= MAX_NODES_BYTES && fields(&payload)? <= 2 * MAX_NODES;
     fits.then(|| M::decode(payload).ok())?
 }
 
-/// How many fields a message has, without those of its parts.
+/// Counts the top-level fields of a message.
 fn fields(mut message: &[u8]) -> Option<usize> {
     let mut count = 0;
     while !message.is_empty() {
@@ -264,11 +265,11 @@ fn fields(mut message: &[u8]) -> Option<usize> {
 /// Why a stream is opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Intent {
-    /// To say who I am, learn who is there, and close again.
+    /// Exchange identities and the member list, then close.
     Join,
-    /// To stay and send.
+    /// Keep the stream open for messages.
     Link,
-    /// To see which process answers at this address; changes nothing on the other side.
+    /// Identify the process at this address, without side effects on it.
     Check,
 }
 
@@ -286,12 +287,12 @@ impl Intent {
     }
 }
 
-/// Text of a peer, cut at a bound, without control characters: it ends in logs and pages.
+/// Truncates a peer's text and removes control characters, because it ends up in logs and web pages.
 pub(crate) fn clean(text: &str) -> String {
     cleaned(text, MAX_TEXT_BYTES / 4)
 }
 
-/// The same for a sentence: why a peer refuses this node, and what it would do about it.
+/// Like `clean`, with a higher limit for the detail of a rejection.
 pub(crate) fn clean_detail(text: &str) -> String {
     cleaned(text, MAX_TEXT_BYTES)
 }
@@ -301,7 +302,7 @@ fn cleaned(text: &str, characters: usize) -> String {
 }
 
 impl Process {
-    /// The process meant, if the fields make sense.
+    /// Converts to an identity. Returns `None` if a field is invalid.
     pub(crate) fn identity(&self) -> Option<Identity> {
         identity(&self.name, self.generation, &self.addr)
     }
@@ -318,7 +319,7 @@ impl From<&Identity> for Process {
 }
 
 impl Node {
-    /// The record meant, if the fields make sense.
+    /// Converts to a record. Returns `None` if a field is invalid.
     pub(crate) fn record(&self) -> Option<Record> {
         Some(Record {
             identity: identity(&self.name, self.generation, &self.addr)?,

@@ -1,4 +1,4 @@
-//! Tests of the table of nodes: what the code beside it promises, case by case.
+//! Tests of the member table.
 
 use std::net::SocketAddr;
 
@@ -11,7 +11,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// This node is "me"; `names` are met.
+    /// Creates the table of the node "me" with direct streams to `names`.
     fn with(names: &[&str]) -> Self {
         let now = Instant::now();
         let mut fixture = Self { table: Members::new(identity("me", 1), now), now };

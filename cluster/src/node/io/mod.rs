@@ -1,5 +1,5 @@
-//! Carries out what the parts ask for. Whatever waits runs in a task of its own and comes back as an input,
-//! so that no peer holds up another.
+//! Executes the actions of the parts. Each operation that waits runs in its own task and returns its result
+//! as an input, so that no peer blocks another.
 
 mod placement;
 mod requests;
@@ -25,10 +25,10 @@ use crate::{
     transport::{ConnectError, DialError, Local, frame::Kind, outbound::Outbound, wire::Intent},
 };
 
-/// Longest check of a newcomer; its handshake waits 5 s.
+/// The timeout for checking a new node, whose handshake waits 5 s.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The node's way to the outside. Dropping it ends all of the node's tasks and streams.
+/// The node's I/O. Dropping it ends all of the node's tasks and streams.
 pub(super) struct Io {
     outbound: Outbound,
     resolver: Resolver,
@@ -67,7 +67,7 @@ impl Io {
         }
     }
 
-    /// Starts the task that gossips whenever that is asked for.
+    /// Starts the task that runs gossip while it is enabled.
     pub(super) fn start_gossip(&mut self, setup: gossip::Setup) {
         let commands = self.commands.clone();
         let report = move |seen| {
@@ -126,7 +126,7 @@ impl Io {
         }
     }
 
-    /// Asks the node at an address who it is and whom it knows.
+    /// Requests the identity and member list of the node at an address.
     fn ask_nodes(
         &mut self,
         addr: SocketAddr,

@@ -1,5 +1,5 @@
-//! The jobs of placement, and the questions that nodes ask each other for them. Weighing and planning run off
-//! the control runtime's thread: with 100,000 keys they take a while.
+//! Placement jobs and the peer requests that they use. Weighing and planning run off the control runtime's
+//! thread, because they are slow with 100,000 keys.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use futures_util::StreamExt;
@@ -16,29 +16,29 @@ use crate::{
     transport::rpc::{Handlers, RequestError},
 };
 
-/// Nodes that are asked at a time.
+/// The maximum number of concurrent report requests.
 const ASKED_AT_ONCE: usize = 16;
 
-/// Questions to nodes.
+/// The request kinds.
 const TABLE: &str = "placement.table";
 const REPORT: &str = "placement.report";
 
-/// What a report is to list: the heaviest keys, or all.
+/// Request bodies that select the heaviest keys or all keys.
 const HEAVIEST_ONLY: &[u8] = b"heaviest";
 const ALL: &[u8] = b"all";
 
-/// Why there is no forecast.
+/// The reason that a forecast failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ForecastError {
     /// A node to be removed is not in the cluster, or one to be added is in it already.
     #[error("{0}")]
     Nodes(String),
-    /// A node did not say what it holds.
+    /// A node did not return its report.
     #[error("{node} did not tell what it holds: {error}")]
     Silent {
-        /// Who.
+        /// The node's name.
         node: String,
-        /// Why.
+        /// The request error.
         error: RequestError,
     },
     /// The node has shut down.
@@ -64,7 +64,7 @@ pub(super) async fn run(requests: Requests, job: Job) -> Done {
     }
 }
 
-/// Answers other nodes' questions from now on.
+/// Registers the handlers for placement requests.
 pub(super) fn serve(handlers: &Handlers, commands: &Commands) {
     const STOPPED: &str = "this node has shut down";
     let node = commands.clone();
@@ -88,7 +88,7 @@ async fn weigh(snapshot: Snapshot, limit: usize) -> Option<Report> {
     spawn_blocking(move || snapshot.report(limit)).await.ok()
 }
 
-/// Says where keys would be if `add` came and `remove` went.
+/// Predicts key placement after adding `add` and removing `remove`.
 pub(in crate::node) async fn predict(
     requests: &Requests,
     commands: &Commands,
@@ -135,7 +135,7 @@ async fn fetch(requests: &Requests, peer: &str) -> Option<Table> {
     }
 }
 
-/// Asks nodes for their reports; the answers are in the nodes' order.
+/// Requests the reports of `nodes` and returns the responses in the same order.
 async fn ask_all(
     requests: &Requests,
     nodes: &[Name],
@@ -151,7 +151,7 @@ async fn ask(requests: Requests, node: Name, what: &'static [u8]) -> Result<Repo
     Report::decode(&answer).ok_or_else(|| RequestError::Failed("a report that makes no sense".to_owned()))
 }
 
-/// A table with its epoch.
+/// Encodes a table with its epoch.
 fn packed(table: &Table) -> Bytes {
     let mut bytes = BytesMut::with_capacity(size_of::<u64>() + table.encoded().len());
     bytes.put_u64(table.version().epoch);

@@ -1,5 +1,5 @@
-//! Asking other nodes, from any task: finds the stream to a node, or this node's own handlers, and waits for
-//! the answer.
+//! Sends requests to nodes from any task, over a peer's stream or to this node's own handlers, and waits for
+//! the response.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::{
     transport::{frame::MAX_BODY_BYTES, rpc::RequestError, stream::Transport},
 };
 
-/// Asks nodes by name.
+/// Sends requests to nodes by name.
 #[derive(Clone)]
 pub(in crate::node) struct Requests {
     pub(super) me: Name,

@@ -1,27 +1,26 @@
-//! How a starting node finds its cluster, as a state machine without IO: what came of looking at the join
-//! addresses goes in, the phase comes out.
+//! A sans-IO state machine that derives a starting node's phase from the results of resolving and dialling
+//! its join addresses.
 //!
-//! The rule. A node with join addresses starts a cluster of its own only when it has looked for another one,
-//! and within about a minute:
+//! A node with join addresses starts its own cluster only after it has searched for an existing one, and
+//! normally within about a minute:
 //!
-//! 1. It has *joined* as soon as it knows a live node that has. Without join addresses it has joined at
-//!    once.
-//! 2. Each join address is *accounted for* if a peer was reached there, if it is this node itself, if it
-//!    refuses connections or if its name has no records. A timeout, name servers that don't answer, something
-//!    else that answers, or a peer that refuses this node account for nothing: somebody may be there.
-//! 3. A node *bootstraps* once all its join addresses are accounted for. If each led to a peer (or itself)
-//!    and at least one to a peer, that is at once; else they must have stayed accounted for during
-//!    [`BOOTSTRAP_GRACE`], looked at again meanwhile. In this time the pods of a new StatefulSet, whose names
-//!    may not resolve yet, find one another.
-//! 4. Such a node has joined once no live node that it knows is still searching, since that one may yet
-//!    find a cluster, or after a minute. So nodes that start together form one cluster together. All of them
-//!    that are in touch decide alike; a node that was overlooked meets a joined node when it looks again, and
-//!    joins it.
-//! 5. After [`SILENT_GRACE`] a node goes on without the addresses that stay unaccounted for, alone too, with
-//!    a warning: a dead machine, or a program that is no collector, must not keep it from working. It goes on
-//!    looking for them, so that two halves become one cluster. Two nodes wait without end: one that is alone
-//!    and that a collector refuses for its key, certificate, name or version, as there is a cluster that it
-//!    should be in; and under the policy `majority` one that is in touch with fewer than are missing.
+//! 1. A node has *joined* as soon as it knows a live node that has joined. Without join addresses it joins
+//!    immediately.
+//! 2. A join address is *accounted for* if it leads to a peer or to this node, refuses connections, or has no
+//!    DNS records. After a timeout, a DNS failure, a response from another program or a rejection by a peer,
+//!    it is not accounted for, because a cluster may be there.
+//! 3. A node *bootstraps* once all its join addresses are accounted for. This happens immediately if each led
+//!    to a peer or to the node itself, and at least one to a peer. Otherwise they must remain accounted for
+//!    during [`BOOTSTRAP_GRACE`], while they are retried. This lets the pods of a new StatefulSet, whose
+//!    names may not resolve yet, find one another.
+//! 4. A bootstrapping node has joined once no known live node is still searching, since such a node may yet
+//!    find a cluster, or after a minute. Nodes that start together therefore form one cluster. All nodes in
+//!    contact reach the same decision, and a node that was missed finds a joined node on a later attempt.
+//! 5. After [`SILENT_GRACE`] a node logs a warning and proceeds without the unaccounted addresses, even
+//!    alone, so that a dead machine or an unrelated program cannot block it. It keeps retrying them, so that
+//!    two halves merge. A node waits indefinitely in two cases: it is alone and a collector rejects its key,
+//!    certificate, name or version, which shows that its cluster exists; or, under the `majority` policy, the
+//!    nodes in contact do not outnumber the missing ones.
 //! 6. Where DNS is cached, a node does not bootstrap until its join addresses list the node itself, for at
 //!    most [`STALE_GRACE`]. Of two responses that each list their recipient, the later one lists both nodes,
 //!    so the nodes meet. The limit is for a Service that lists only ready pods.
@@ -47,44 +46,44 @@ pub(super) const SILENT_GRACE: Duration = Duration::from_secs(60);
 /// in the default configuration of Kubernetes; the rest is a margin.
 pub(super) const STALE_GRACE: Duration = Duration::from_secs(40);
 
-/// How long it waits until each of many silent addresses was dialled once: one of them may be the cluster.
+/// How long a node waits while some of many silent addresses have not been dialled yet. One of them may lead
+/// to the cluster.
 const UNTRIED_GRACE: Duration = Duration::from_secs(300);
 
-/// First and longest pause between two looks while not in a cluster.
+/// The initial and maximum backoff between rounds while not in a cluster.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(2));
 
-/// What came of dialling an address.
+/// The result of dialling an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// A peer let this node in.
+    /// A peer admitted this node.
     Reached,
-    /// It is this node.
+    /// The address is this node's own.
     Own,
-    /// Nothing listens there.
+    /// The connection was refused.
     Refused,
-    /// Somebody may be there: no answer, or one that tells nothing.
+    /// There was no response or an inconclusive one, so a peer may be there.
     Silent,
-    /// Another program answers, and it is known which: no collector is there now, though one may take its
-    /// place.
+    /// A known other program responded. No collector is there now, but one may replace it.
     Foreign,
-    /// A collector refused this node for what it is: its key, certificate, name or version.
+    /// A collector rejected this node's key, certificate, name or version.
     Rejected,
 }
 
-/// What came of resolving a join address.
+/// The result of resolving a join address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Resolved {
-    /// Not looked at yet.
+    /// Not resolved yet.
     Unknown,
-    /// The name servers know no such name.
+    /// The name has no records.
     Absent,
-    /// They gave no answer.
+    /// The lookup failed.
     Failed,
-    /// It stands for these.
+    /// The resolved addresses.
     Addrs(Vec<SocketAddr>),
 }
 
-/// What else is known when the phase is decided.
+/// Counts of the other nodes, used to decide the phase.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Others {
     /// Live nodes that have joined.
@@ -99,16 +98,16 @@ pub(super) struct Others {
 pub(super) struct Bootstrap {
     addresses: Vec<(Source, Resolved)>,
     outcomes: BTreeMap<SocketAddr, (Outcome, Instant)>,
-    /// Whether all addresses are accounted for; `None` when that is to be looked at anew.
+    /// Whether all addresses are accounted for, or `None` if this must be recomputed.
     accounted: Option<bool>,
     max_peers: usize,
-    /// A minority must not go on without silent addresses.
+    /// Whether a minority must keep waiting for silent addresses.
     cautious: bool,
     /// This node's address, if a DNS response without it is stale.
     expected: Option<SocketAddr>,
     /// When the search began.
     started: Instant,
-    /// Since when there is nothing but silence to wait for.
+    /// Since when the node has been waiting only for silent addresses.
     silent_since: Instant,
     accounted_since: Option<Instant>,
     rounds: u32,
@@ -130,8 +129,8 @@ impl Bootstrap {
         }
     }
 
-    /// The same, but only with more than half of all in touch it goes on without addresses that give no
-    /// answer.
+    /// Sets whether the node proceeds without silent addresses only when more than half of all nodes are in
+    /// contact.
     pub(super) fn cautious(mut self, cautious: bool) -> Self {
         self.cautious = cautious;
         self
@@ -171,7 +170,7 @@ impl Bootstrap {
         (self.is_stale(now) && !has_failure).then(|| names.collect::<Vec<_>>().join(", "))
     }
 
-    /// The search begins anew: this node lost its name or starts under another generation.
+    /// Restarts the search, for example after this node lost its name.
     pub(super) fn restart(&mut self, now: Instant) {
         self.outcomes.clear();
         self.accounted = None;
@@ -183,7 +182,7 @@ impl Bootstrap {
         self.addresses.iter().map(|(address, _)| address)
     }
 
-    /// The address at `index` was resolved.
+    /// Records the result of resolving the address at `index`.
     pub(super) fn resolved(&mut self, index: usize, resolved: Resolved) {
         let Some((_, slot)) = self.addresses.get_mut(index).filter(|(_, slot)| *slot != resolved) else {
             return;
@@ -196,7 +195,7 @@ impl Bootstrap {
         }
     }
 
-    /// Whether the address at `index` stands for something else than before.
+    /// Returns whether `addrs` differs from the previous result for the address at `index`.
     pub(super) fn is_news(&self, index: usize, addrs: &[SocketAddr]) -> bool {
         !self
             .addresses
@@ -218,8 +217,8 @@ impl Bootstrap {
             .any(|(_, resolved)| matches!(resolved, Resolved::Addrs(addrs) if addrs.contains(&addr)))
     }
 
-    /// Whom to dial in this round: those that were not dialled for longest first, in random order, without
-    /// `known` ones.
+    /// Returns the addresses to dial in this round, excluding `known` ones. The least recently dialled come
+    /// first, with ties in random order.
     pub(super) fn round(&mut self, known: impl Fn(SocketAddr) -> bool) -> Vec<SocketAddr> {
         self.rounds = self.rounds.saturating_add(1);
         let mut addrs: Vec<_> = self.targets().into_iter().filter(|addr| !known(*addr)).collect();
@@ -229,7 +228,7 @@ impl Bootstrap {
         addrs
     }
 
-    /// What came of dialling.
+    /// Records the result of dialling an address.
     pub(super) fn dialled(&mut self, addr: SocketAddr, outcome: Outcome, now: Instant) {
         if self.is_target(addr) {
             self.outcomes.insert(addr, (outcome, now));
@@ -237,14 +236,14 @@ impl Bootstrap {
         }
     }
 
-    /// A peer that this node had learnt of was reached: in a large cluster nearly all of them are, long
-    /// before their turn comes.
+    /// Records that a peer from the member list was reached. In a large cluster this covers nearly all join
+    /// addresses long before they are dialled.
     pub(super) fn reached(&mut self, addr: SocketAddr, now: Instant) {
         self.dialled(addr, Outcome::Reached, now);
     }
 
-    /// The same for peers that had a stream before they were looked for: they found this node first, or its
-    /// search has begun anew.
+    /// Marks join addresses that already have a stream as reached. Those peers found this node first, or the
+    /// search was restarted.
     pub(super) fn linked(&mut self, reaches: impl Fn(SocketAddr) -> bool, now: Instant) {
         let missed = |addr: &SocketAddr| !matches!(self.outcomes.get(addr), Some((Outcome::Reached, _)));
         let linked: Vec<SocketAddr> =
@@ -252,26 +251,25 @@ impl Bootstrap {
         linked.into_iter().for_each(|addr| self.reached(addr, now));
     }
 
-    /// The pause after this round while not in a cluster.
+    /// Returns the backoff after this round while not in a cluster.
     pub(super) fn pause(&self) -> Duration {
         PAUSES.0.saturating_mul(1 << self.rounds.saturating_sub(1).min(8)).min(PAUSES.1)
     }
 
-    /// Join addresses, or the discovery, that account for nothing, as text.
+    /// Returns the join addresses and peer sources that are not accounted for, as text.
     pub(super) fn unaccounted(&self) -> Vec<String> {
         self.unanswered(|outcome| matches!(outcome, Outcome::Silent | Outcome::Foreign | Outcome::Rejected))
     }
 
-    /// Whether there may be peers that this node has not found: where nobody answers, or behind a name
-    /// without records. Those of a new headless service come late, and each of its pods may have begun alone
-    /// then.
+    /// Returns whether undiscovered peers may exist, at a silent address or behind a name without records.
+    /// The records of a new headless Service appear late, so each of its pods may have started alone.
     pub(super) fn may_lack_peers(&self) -> bool {
         self.addresses.iter().any(|(_, resolved)| *resolved == Resolved::Absent)
             || !self.unaccounted().is_empty()
             || self.is_unlisted()
     }
 
-    /// Those of whom this is so because of such an outcome, or because there is none.
+    /// Returns the unresolved sources, and the addresses whose outcome is missing or satisfies `counts`.
     fn unanswered(&self, counts: impl Fn(Outcome) -> bool) -> Vec<String> {
         let missing = |addr: &SocketAddr| self.outcomes.get(addr).is_none_or(|(outcome, _)| counts(*outcome));
         let mut texts = Vec::new();
@@ -287,7 +285,7 @@ impl Bootstrap {
         texts
     }
 
-    /// The phase by the rule above.
+    /// Returns the phase according to the rules in the module documentation.
     pub(super) fn phase(&mut self, others: Others, now: Instant) -> Phase {
         if self.addresses.is_empty() || others.joined > 0 {
             return Phase::Joined;
@@ -322,7 +320,7 @@ impl Bootstrap {
         self.targets().iter().all(|addr| self.outcomes.contains_key(addr))
     }
 
-    /// Whether the addresses that are unaccounted for were waited for long enough.
+    /// Returns whether the node has waited long enough for the unaccounted addresses.
     fn may_go_on_without(&mut self, others: Others, now: Instant) -> bool {
         if others.alive == 0 && self.outcomes.values().any(|(outcome, _)| *outcome == Outcome::Rejected) {
             self.silent_since = now;

@@ -1,14 +1,14 @@
-//! What peers and join addresses failed with, so that each reason is told once for as long as it lasts,
-//! however often it is met and whatever in its words changes: a time, a port, a number.
+//! Deduplicates the failures of peers and join addresses. Each reason is logged once while it persists, even
+//! if details of its message such as a time or port change.
 
 use std::collections::HashMap;
 
 use crate::transport::Step;
 
-/// Peers and join addresses that are remembered.
+/// The maximum number of remembered peers and join addresses.
 const MAX_PEERS: usize = 1024;
 
-/// Reasons that are remembered of each: more than one that is on and off again has.
+/// The maximum number of reasons per peer. More than a flapping peer produces.
 const MAX_REASONS: usize = 8;
 
 /// Failures by peer or join address.
@@ -19,19 +19,19 @@ pub(super) struct Failures(HashMap<String, Vec<Failure>>);
 struct Failure {
     step: Step,
     cause: String,
-    /// With the step, this is the reason: what helps is the same.
+    /// Together with the step, the remedy identifies the reason.
     remedy: String,
 }
 
 impl Failures {
-    /// Notes a failure; whether its reason is a new one for this peer.
+    /// Records a failure. Returns whether its reason is new for this peer.
     pub(super) fn note(&mut self, peer: &str, step: Step, cause: &str, remedy: &str) -> bool {
         if !self.0.contains_key(peer) && self.0.len() >= MAX_PEERS {
             self.0.clear();
         }
         let reasons = self.0.entry(peer.to_owned()).or_default();
         let known = reasons.iter().position(|known| known.step == step && known.remedy == remedy);
-        // The latest comes last.
+        // Keep the latest failure last.
         let is_news = known.map(|index| reasons.remove(index)).is_none();
         if reasons.len() >= MAX_REASONS {
             reasons.remove(0);
@@ -40,18 +40,18 @@ impl Failures {
         is_news
     }
 
-    /// What a peer or join address failed with last.
+    /// Returns the cause of the last failure of a peer or join address.
     pub(super) fn cause(&self, peer: &str) -> Option<&str> {
         self.0.get(peer)?.last().map(|failure| &*failure.cause)
     }
 
-    /// It works.
+    /// Clears the failures of a peer after a success.
     pub(super) fn forget(&mut self, peer: &str) {
         self.0.remove(peer);
     }
 
-    /// It is known again whom a join address stands for. It may name the peer itself, whose own failures stay
-    /// known.
+    /// Clears the lookup failures of a join address that resolves again. The address may also be the peer's
+    /// key, so other failures are kept.
     pub(super) fn forget_lookups(&mut self, address: &str) {
         if let Some(reasons) = self.0.get_mut(address) {
             reasons.retain(|failure| !matches!(failure.step, Step::Dns | Step::Discovery));

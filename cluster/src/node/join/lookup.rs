@@ -1,5 +1,5 @@
-//! Rounds of looking for the cluster: all join addresses are resolved, then some of what they stand for is
-//! dialled, then there is a pause.
+//! Rounds of the search for the cluster. Each round resolves all join addresses, dials some of the results
+//! and is followed by a backoff.
 
 use std::{collections::HashSet, net::SocketAddr, time::Duration};
 
@@ -8,14 +8,14 @@ use tokio::time::Instant;
 use super::bootstrap::Bootstrap;
 use crate::node::{context::Context, effect::Action};
 
-/// Longest pause between two looks for a cluster that this node may have overlooked: until both meet, targets
-/// are scraped twice.
+/// The maximum interval between searches for a cluster that this node may have missed. Until the two clusters
+/// merge, targets are scraped twice.
 const OVERLOOKED_PAUSE: Duration = Duration::from_secs(10);
 
 /// Whether there is an open stream to an address.
 pub(super) type Reaches<'a> = &'a dyn Fn(SocketAddr) -> bool;
 
-/// How far a round is, with the answers that it waits for.
+/// The stage of a round, with the number of outstanding results.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Round {
     Over,
@@ -27,7 +27,7 @@ enum Round {
 pub(super) struct Lookup {
     round: Round,
     next: Instant,
-    /// This node has started a cluster though somebody may be at join addresses that gave no answer.
+    /// Whether this node started a cluster although peers may exist at join addresses that did not respond.
     overlooked: bool,
 }
 
@@ -36,7 +36,7 @@ impl Lookup {
         Self { round: Round::Over, next: cx.now, overlooked: false }
     }
 
-    /// Begins a round if one is due; whether it did.
+    /// Starts a round if one is due. Returns whether it did.
     pub(super) fn begin_round(&mut self, cx: &mut Context, bootstrap: &Bootstrap) -> bool {
         let never_again = cx.has_joined() && cx.config.rejoin_interval.is_zero() && !self.overlooked;
         if self.round != Round::Over || cx.now < self.next || never_again {
@@ -51,14 +51,14 @@ impl Lookup {
         true
     }
 
-    /// One answer less to wait for.
+    /// Records that an outstanding result has arrived.
     pub(super) fn answered(&mut self) {
         if let Round::Resolving(open) | Round::Dialling(open) = &mut self.round {
             *open -= 1;
         }
     }
 
-    /// Goes on as far as the answers allow; whether the round has ended.
+    /// Advances the round as far as the results allow. Returns whether it has ended.
     pub(super) fn advance(
         &mut self,
         cx: &mut Context,
@@ -98,7 +98,7 @@ impl Lookup {
     }
 }
 
-/// Whom this round is for. A node that has lost its name also asks the nodes that it knows.
+/// Returns the addresses to dial in this round. A node that has lost its name also dials the known members.
 fn to_dial(cx: &Context, bootstrap: &mut Bootstrap, reaches: Reaches<'_>) -> Vec<SocketAddr> {
     bootstrap.linked(reaches, cx.now);
     let members: HashSet<_> = cx.members.alive().map(|record| record.identity.addr).collect();

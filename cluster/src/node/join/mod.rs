@@ -1,6 +1,8 @@
-//! How a node gets into its cluster: `lookup` asks the join addresses, `bootstrap` decides the phase by what
-//! they answer, `name_conflict` whether the node keeps its name, `resync` whether its view can be trusted,
-//! `readiness` its state, and `progress` tells of it all. Here they are tied together.
+//! Coordinates joining a cluster.
+//!
+//! `lookup` resolves and dials the join addresses, `bootstrap` derives the phase from the results,
+//! `name_conflict` decides whether the node keeps its name, `resync` whether its view can be trusted,
+//! `readiness` its state, and `progress` reports all of this.
 
 mod bootstrap;
 mod failures;
@@ -67,7 +69,8 @@ impl Join {
 
     pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, reaches: Reaches<'_>) {
         self.decide_phase(cx);
-        // Before its configuration runs a node dials no join address, so one that never runs is never seen.
+        // A node dials no join address before its configuration runs, so peers never see a node that fails to
+        // load.
         let configured = self.readiness.wants_to_participate();
         if configured && !leaving && self.lookup.begin_round(cx, &self.bootstrap) {
             self.continue_round(cx, reaches);
@@ -115,7 +118,7 @@ impl Join {
         self.follow(cx, consequence);
     }
 
-    /// A later process of this node's name is in the cluster.
+    /// Handles a newer process with this node's name in the cluster.
     pub(super) fn superseded(&mut self, cx: &mut Context, by: &Identity) {
         let consequence =
             name_conflict::lose_name(cx, &format!("the process at {} has a higher generation", by.addr));
@@ -126,7 +129,7 @@ impl Join {
         self.resync.require(cx);
     }
 
-    /// Earlier trouble must not hide this one.
+    /// Clears earlier problems, so that they do not hide the loss of quorum.
     pub(super) fn quorum_lost(&mut self, cx: &mut Context) {
         self.progress.set_trouble(cx, None);
     }
@@ -181,8 +184,8 @@ impl Join {
                 self.admitted_by(cx, addr, &peer, &nodes);
                 Outcome::Reached
             }
-            // Too slow for the round, and there for all that: while a large cluster starts, CPU may be short
-            // everywhere.
+            // The dial failed but a stream to the peer exists. All nodes may be short of CPU while a large
+            // cluster starts.
             Err(_) if reaches(addr) => Outcome::Reached,
             Err(error) => {
                 self.dial_failed(cx, addr, &error);
@@ -230,7 +233,7 @@ impl Join {
             searching: count(Phase::Searching),
             alive: cx.members.summary().count - 1,
         };
-        // Nodes let this node in as soon as the other process of its name is gone.
+        // Keep waiting: peers admit this node as soon as the other process with its name is gone.
         if cx.record.has_name_conflict() && others.alive > 0 {
             return;
         }

@@ -1,4 +1,5 @@
-//! Whether this node may keep its name and its generation, by what peers say. Both are in the own record.
+//! Decides from peers' responses whether this node may keep its name and generation. Both are stored in its
+//! record.
 
 use crate::{
     membership::Identity,
@@ -6,30 +7,30 @@ use crate::{
     transport::{DialError, Reason},
 };
 
-/// Why the node has to look for its cluster again.
+/// The reason that the node must search for its cluster again.
 pub(super) enum Consequence {
     NameLost { cause: String },
     NewGeneration,
 }
 
-/// A refusal may mean that this node has to change.
+/// Handles a rejection that may require this node to change its generation or give up its name.
 pub(super) fn rejected(cx: &mut Context, error: &DialError) -> Option<Consequence> {
     let DialError::Rejected { reason, detail, generation } = error else { return None };
     let own = cx.me().identity.generation;
     match reason {
         Reason::Generation if *generation >= own => Some(start_anew(cx, generation.checked_add(1)?)),
-        // The failure itself is told already.
+        // The failure itself has already been reported.
         Reason::Conflict if !cx.has_joined() => {
             cx.record.set_name_conflict(true);
             None
         }
-        // Of two that have worked the later one keeps the name; the other hears it here or through gossip.
+        // Of two joined processes the newer keeps the name. The older one learns this here or through gossip.
         Reason::Conflict if *generation > own => lose_name(cx, detail),
         _ => None,
     }
 }
 
-/// Another process of this node's name has a higher generation: whatever this node holds, it has lost.
+/// Gives up this node's name and all its keys to a process with a higher generation.
 pub(super) fn lose_name(cx: &mut Context, cause: &str) -> Option<Consequence> {
     if cx.record.set_name_conflict(true) {
         return None;
@@ -44,21 +45,22 @@ pub(super) fn lose_name(cx: &mut Context, cause: &str) -> Option<Consequence> {
     Some(Consequence::NameLost { cause: cause.to_owned() })
 }
 
-/// A peer has let this node in under its name.
+/// Clears the name conflict after a peer admitted this node.
 pub(super) fn admitted(cx: &mut Context, by: &Identity) {
     if cx.record.set_name_conflict(false) {
         tracing::info!(node = %by.name, "this node has its name for itself again");
     }
 }
 
-/// The node goes on without those who refused it.
+/// Clears the name conflict when the node proceeds without the peers that rejected it.
 pub(super) fn forget(cx: &mut Context) {
     if cx.record.set_name_conflict(false) {
         tracing::info!("nobody is left who knows of another process with this node's name");
     }
 }
 
-/// Takes a generation above one that peers remember; nothing may have been held under the old one.
+/// Switches to a generation above the one that peers remember. Keys held under the old generation are
+/// released.
 fn start_anew(cx: &mut Context, generation: u64) -> Consequence {
     tracing::info!(generation, "peers remember a later process of this node's name: starting above it");
     cx.change_record(|record| record.identity.generation = generation);

@@ -1,5 +1,5 @@
-//! Tells how joining goes: each step once, in the order in which it is understood, and what keeps the node
-//! from its cluster for as long as it does.
+//! Reports the progress of joining: each step once and in logical order, and any blocking problem for as long
+//! as it lasts.
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
@@ -13,21 +13,21 @@ use crate::{
     transport::Step,
 };
 
-/// How long the ring is not told for want of a node that was reached.
+/// How long the ring event waits for a preceding `Reached` event.
 const REACHED_GRACE: Duration = Duration::from_secs(2);
 
-/// Join addresses that a line of the log names.
+/// The maximum number of join addresses in a log line.
 const MAX_NAMED: usize = 10;
 
-/// What was told so far.
+/// Tracks what has been reported.
 #[derive(Default)]
 pub(super) struct Progress {
     failures: Failures,
-    /// Nodes of which it was told that they were reached, until this node is part of a cluster.
+    /// The nodes reported as reached, until this node is part of a cluster.
     told_reached: BTreeSet<Name>,
-    /// The join addresses that were last told to be waited for.
+    /// The join addresses in the last `Waiting` event.
     waited_for: Option<Vec<String>>,
-    /// The cluster was not told yet: whether it is a new one, and since when this node is part of it.
+    /// The pending ring event: whether the cluster is new, and when this node joined it.
     ring_to_tell: Option<(bool, Instant)>,
     admitted: bool,
     has_trouble: bool,
@@ -64,7 +64,7 @@ impl Progress {
             );
             self.tell(cx, failed(cause));
         } else if !self.has_trouble && !cx.has_joined() {
-            // It was told before, and is still so.
+            // The failure was already logged and persists.
             self.set_trouble(cx, failed(cause).trouble());
         }
     }
@@ -73,8 +73,8 @@ impl Progress {
         self.failures.forget_lookups(address);
     }
 
-    /// Tells once of each peer that was reached on the way into the cluster, whoever of the two was first to
-    /// dial. Nodes that come later are in the log.
+    /// Reports each peer reached while joining once, regardless of which side dialled. Later peers are only
+    /// logged.
     pub(super) fn reached(&mut self, cx: &mut Context, addr: SocketAddr, name: &Name) {
         self.failures.forget(&addr.to_string());
         let on_the_way = self.ring_to_tell.is_some() || !cx.has_joined();
@@ -129,7 +129,7 @@ impl Progress {
         self.ring_to_tell = Some((new_cluster, cx.now));
     }
 
-    /// Join addresses with what was seen there.
+    /// Formats join addresses with their last failures.
     fn causes(&self, addresses: &[String]) -> String {
         let with_cause = |address: &String| match self.failures.cause(address) {
             Some(cause) => format!("{address} ({cause})"),
@@ -140,8 +140,8 @@ impl Progress {
         named.join(", ") + &if more > 0 { format!(" and {more} more") } else { String::new() }
     }
 
-    /// Tells of the cluster, as soon as it can be told how many nodes have this node's configuration. A node
-    /// that has found this node first is reached a moment later, and that is told before.
+    /// Emits the ring event once the nodes with this node's configuration can be counted. A peer that found
+    /// this node first is reached a moment later, and that event is emitted first.
     pub(super) fn tell_ring(&mut self, cx: &mut Context, configured: bool) {
         let Some((new_cluster, since)) = self.ring_to_tell else { return };
         let nodes = cx.members.summary().count;
@@ -155,7 +155,7 @@ impl Progress {
         }
     }
 
-    /// Comes after the ring.
+    /// Emits the `Admitting` event, which follows the ring event.
     pub(super) fn tell_admitted(&mut self, cx: &mut Context) {
         let works = cx.me().state == State::Participant && cx.me().ready;
         if works && self.ring_to_tell.is_none() && !self.admitted {

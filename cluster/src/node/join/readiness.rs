@@ -1,5 +1,5 @@
-//! Whether this node is a viewer, a participant or terminating, and whether a new cluster is large enough to
-//! begin work.
+//! Determines whether this node is a viewer, a participant or terminating, and whether a new cluster is large
+//! enough to start work.
 
 use tokio::time::Instant;
 
@@ -8,7 +8,7 @@ use crate::{
     node::{context::Context, join_event::JoinEvent},
 };
 
-/// What the state rests on, beside the record.
+/// The inputs to the node's state that are not in its record.
 pub(super) struct Readiness {
     started: Instant,
     wants_to_participate: bool,
@@ -22,7 +22,7 @@ impl Readiness {
         Self { started: cx.now, wants_to_participate: false, is_discovering: false, warned_of_size: false }
     }
 
-    /// The configuration runs; whether that is news.
+    /// Records that the configuration is running. Returns `true` on the first call.
     pub(super) fn participate(&mut self, cx: &Context) -> bool {
         let first = !std::mem::replace(&mut self.wants_to_participate, true);
         if first {
@@ -52,7 +52,7 @@ impl Readiness {
             && (!knows_members || cx.members.alive().any(works))
     }
 
-    /// Brings the record up to date; what there is to tell.
+    /// Updates the record and returns an event to report, if any.
     pub(super) fn poll(&mut self, cx: &mut Context, leaving: bool, knows_members: bool) -> Option<JoinEvent> {
         let joined = cx.has_joined() && !cx.record.has_name_conflict();
         let state = match (leaving, joined && self.wants_to_participate && !self.defers(cx, knows_members)) {
@@ -66,7 +66,8 @@ impl Readiness {
         if joined && !cx.me().ready { self.wait_for_size(cx) } else { None }
     }
 
-    /// A node that is ready belongs to a cluster that works, and so does this node then.
+    /// Marks this node as ready once the cluster is large enough, a peer is already ready, or the wait times
+    /// out.
     fn wait_for_size(&mut self, cx: &mut Context) -> Option<JoinEvent> {
         let wanted = cx.config.wait_for_size;
         let participants =

@@ -1,5 +1,5 @@
-//! Asks a member for its list before anything is claimed: after this node was late or without a majority, and
-//! if no member has introduced it.
+//! Fetches a member's node list before any key is claimed. This is required after a stall or a loss of
+//! quorum, and if no member has sent its list yet.
 
 use rand::seq::IteratorRandom;
 use tokio::time::Instant;
@@ -13,16 +13,16 @@ use crate::{
 enum Exchange {
     #[default]
     Done,
-    /// To be begun at this time.
+    /// The exchange is due at this time.
     Needed(Instant),
     Running,
 }
 
-/// Whether the node's view may be acted on.
+/// Tracks whether the node's view is safe to act on.
 #[derive(Default)]
 pub(super) struct Resync {
     exchange: Exchange,
-    /// A node of a cluster has told this node whom it knows.
+    /// Whether a joined node has sent its member list.
     introduced: bool,
     version: u64,
 }
@@ -46,7 +46,7 @@ impl Resync {
         self.introduced = introduced;
     }
 
-    /// A node that was found before it found anybody knows its finder, and not yet all others.
+    /// A node that was found by a peer knows only that peer, so it must fetch the member list.
     pub(super) fn joined(&mut self, cx: &Context, new_cluster: bool) {
         if !new_cluster && !self.introduced {
             self.require(cx);
@@ -57,7 +57,7 @@ impl Resync {
         let Exchange::Needed(at) = self.exchange else { return };
         let members = cx.members.alive().filter(|record| record.phase == Phase::Joined);
         match members.choose(&mut rand::rng()).map(|member| member.identity.addr) {
-            // Nobody is there who could know better.
+            // There is no peer to synchronise with.
             None => self.finish(),
             Some(addr) if cx.now >= at => {
                 self.exchange = Exchange::Running;
@@ -67,7 +67,7 @@ impl Resync {
         }
     }
 
-    /// Whether this ends the exchange. After another fence meanwhile it does not.
+    /// Handles a response. Returns whether it completes the exchange, which it does not after another fence.
     pub(super) fn answered(&mut self, cx: &mut Context, result: Introduction) -> bool {
         if let Ok((_, nodes)) = &result {
             cx.learn(nodes);

@@ -1,4 +1,4 @@
-//! Joining, step by step: the test answers in place of the network.
+//! Step-by-step tests of joining, with the test in place of the network.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ impl Fixture {
         Self { join: Join::new(&cx), cx, told: Vec::new() }
     }
 
-    /// What it asks of the network after this time.
+    /// Advances time and returns the network actions.
     fn after(&mut self, ms: u64) -> Vec<Action> {
         self.cx.pass(ms);
         self.join.poll(&mut self.cx, false, &|_| false);
@@ -42,7 +42,7 @@ impl Fixture {
         self.after(0)
     }
 
-    /// Plays the round that is due.
+    /// Runs the due round.
     fn round(&mut self, result: Introduction) {
         assert!(matches!(self.give(JoinInput::Participate)[..], [Action::Resolve { .. }]));
         let dialled = self.give(JoinInput::Resolved { index: 0, result: Ok(vec![seed()]) });

@@ -1,5 +1,5 @@
-//! The log of what has moved. Keys come and go by the thousand at once: they are counted by where they came
-//! from or went to, and told once in a while, with the slots that nobody has scraped in between.
+//! The log of key moves. Thousands of keys can move at once, so moves are aggregated by source or destination
+//! and logged periodically, with the number of missed slots.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,56 +9,56 @@ use parking_lot::Mutex;
 
 use crate::ownership::{Name, Start, StartReason, StopReason};
 
-/// Most lines at a time; what else has moved is told as a number.
+/// The maximum number of log lines at a time. Further moves are logged as a total.
 const MAX_LINES: usize = 32;
-/// What is remembered.
+/// The number of entries that the move log retains.
 const REMEMBERED: usize = 100;
 
-/// Which way keys went.
+/// The direction of a move.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Way {
     /// Handed over by a node.
     From(Name),
-    /// Nobody had them; the node that was to have them and has left, if that is known.
+    /// Claimed while unowned, with the departed proposed owner if known.
     Free(Option<Name>),
-    /// A node did not take them.
+    /// Returned after a node declined the handover.
     Back(Name),
     /// Handed over to a node.
     To(Name),
 }
 
-/// How many went that way.
+/// The totals of the moves in one direction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Keys.
+    /// The number of keys.
     pub keys: u64,
-    /// Slots that nobody has, over all keys of which the last slot before is known.
+    /// Missed slots, summed over the keys whose previous slot is known.
     pub gap_slots: u64,
-    /// Of the key that has most of them.
+    /// The largest number of missed slots of one key.
     pub longest_gap: u64,
-    /// Keys whose last slot before nobody knows, as their owner died.
+    /// The number of keys whose previous slot is unknown because their owner died.
     pub gap_unknown: u64,
 }
 
 /// Keys that came to this node at about the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moved {
-    /// When it was told.
+    /// When the move was logged.
     pub at: SystemTime,
-    /// What the keys belong to: a component.
+    /// The component that the keys belong to.
     pub domain: Name,
-    /// Which way they went.
+    /// The direction of the move.
     pub way: Way,
-    /// How many.
+    /// The totals.
     pub tally: Tally,
 }
 
-/// What has moved lately, the newest first. Clones are the same.
+/// Recent moves, newest first. Clones share the log.
 #[derive(Debug, Default, Clone)]
 pub struct MoveLog(Arc<Mutex<VecDeque<Moved>>>);
 
 impl MoveLog {
-    /// All of it.
+    /// Returns all entries.
     #[must_use]
     pub fn list(&self) -> Vec<Moved> {
         self.0.lock().iter().cloned().collect()
@@ -67,7 +67,8 @@ impl MoveLog {
     fn add(&self, moves: &BTreeMap<(Name, Way), Tally>) {
         let at = SystemTime::now();
         let mut log = self.0.lock();
-        // What a node gives away is told by the one that gets it, and what nobody had is new.
+        // The receiving node records outgoing keys, and keys without a previous owner are new rather than
+        // moved.
         let is_told = |way: &Way| matches!(way, Way::From(_) | Way::Free(Some(_)));
         for ((domain, way), tally) in moves.iter().filter(|((_, way), _)| is_told(way)) {
             log.push_front(Moved { at, domain: domain.clone(), way: way.clone(), tally: *tally });
@@ -76,7 +77,7 @@ impl MoveLog {
     }
 }
 
-/// Moves that have not been told yet, by domain and way.
+/// Moves that have not been logged yet, by domain and direction.
 #[derive(Debug, Default)]
 pub(super) struct Moves {
     untold: BTreeMap<(Name, Way), Tally>,
@@ -84,7 +85,7 @@ pub(super) struct Moves {
 }
 
 impl Moves {
-    /// A key is scraped here from now on.
+    /// Records that a key started on this node.
     pub(super) fn arrived(&mut self, start: &Start) {
         let way = match &start.reason {
             StartReason::Handover { from } => Way::From(from.clone()),
@@ -99,20 +100,20 @@ impl Moves {
         tally.gap_unknown += u64::from(start.gap.is_none());
     }
 
-    /// A key is no longer scraped here.
+    /// Records that a key stopped on this node.
     pub(super) fn left(&mut self, domain: &Name, reason: &StopReason) {
         if let StopReason::Handover { to } = reason {
             self.untold.entry((domain.clone(), Way::To(to.clone()))).or_default().keys += 1;
         }
     }
 
-    /// Tells what has moved since the last time.
+    /// Logs the moves since the last call.
     pub(super) fn tell(&mut self) {
         let moves = std::mem::take(&mut self.untold);
         self.log.add(&moves);
         for ((component, way), tally) in moves.iter().take(MAX_LINES) {
             let targets = tally.keys;
-            // What is as it should be is not said.
+            // Omit fields that are zero.
             let some = |number: u64| (number > 0).then_some(number);
             let (missed_scrapes, most_missed) = (some(tally.gap_slots), some(tally.longest_gap));
             match way {

@@ -1,5 +1,5 @@
-//! The leases of one component's keys, and those of keys that it no longer knows, which begin no slot until
-//! another node has taken them or they have ended.
+//! The leases of one component's keys. Leases of keys that it no longer discovers are closed, but retained
+//! until another node takes the keys over or they end.
 
 use std::collections::HashMap;
 
@@ -14,7 +14,7 @@ pub(super) struct LeaseSet {
 }
 
 impl LeaseSet {
-    /// The component knows these keys and no others: the leases of others are shut.
+    /// Replaces the discovered keys and closes the leases of all others.
     pub(super) fn know(&mut self, keys: &[KeySpec]) {
         // Reversed, because the first of several specs with the same key counts.
         self.known = keys.iter().rev().map(|spec| (spec.key, spec.interval_ms)).collect();
@@ -30,8 +30,8 @@ impl LeaseSet {
         self.known.get(&key).copied().unwrap_or(0)
     }
 
-    /// Takes a key's lease in place of an earlier one. The lease of a key that has come back and is not known
-    /// any more is shut.
+    /// Replaces a key's lease. The lease is closed immediately if the key was returned but is no longer
+    /// discovered.
     pub(super) fn open(&mut self, key: u64, lease: Lease) {
         self.close(key);
         if self.known.contains_key(&key) {
@@ -42,12 +42,12 @@ impl LeaseSet {
         }
     }
 
-    /// From here on no slot of the key begins; the last one that did.
+    /// Closes a key's lease and returns the last slot that started.
     pub(super) fn close(&mut self, key: u64) -> Option<u64> {
         self.open.remove(&key).or_else(|| self.left.remove(&key))?.close()
     }
 
-    /// No slot begins any more. The keys, in order.
+    /// Closes all leases and returns their keys in order.
     pub(super) fn close_all(&mut self) -> Vec<u64> {
         let mut keys: Vec<u64> = self.open.keys().chain(self.left.keys()).copied().collect();
         keys.sort_unstable();

@@ -1,5 +1,5 @@
-//! Carries out what the ownership machine decides: opens and closes leases, tells components, collects what
-//! they hand over. The machine's messages and its view of the cluster come from and go to the driver.
+//! Executes the decisions of the ownership machine: opens and closes leases, notifies components and collects
+//! their handover state. The driver delivers the machine's messages and views.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -32,7 +32,7 @@ struct Domain {
     leases: LeaseSet,
 }
 
-/// A key that was stopped for a peer and whose component has not answered yet.
+/// A key that was stopped for a handover and whose component has not responded yet.
 struct Releasing {
     number: u64,
     last_slot: Option<u64>,
@@ -53,19 +53,19 @@ impl Releasing {
     }
 }
 
-/// The machine and what hangs on it.
+/// The ownership machine with its leases and pending handovers.
 pub(in crate::node) struct KeyLeases {
     machine: Ownership,
     node_lease: NodeLease,
     answers_required: bool,
-    /// Until when the majority lets this node begin slots.
+    /// The time until which the quorum permits slots to start.
     lease_ms: u64,
     node: ToNode,
     domains: HashMap<Name, Domain>,
     releasing: HashMap<(Name, u64), Releasing>,
     answers: HashMap<Name, Vec<Stopped>>,
     next_release: u64,
-    /// Totals of machines that were given up.
+    /// The counters of replaced machines.
     past: Counters,
     moves: Moves,
 }
@@ -87,7 +87,7 @@ impl KeyLeases {
         }
     }
 
-    /// What has moved lately.
+    /// Returns the log of recent moves.
     pub(in crate::node) fn move_log(&self) -> MoveLog {
         self.moves.log.clone()
     }
@@ -101,7 +101,7 @@ impl KeyLeases {
         &self.machine
     }
 
-    /// What placement rests on now.
+    /// Returns a snapshot of the placement inputs.
     pub(super) fn snapshot(&self, cx: &Context) -> Snapshot {
         Snapshot {
             table: self.machine.table().clone(),
@@ -112,12 +112,12 @@ impl KeyLeases {
         }
     }
 
-    /// Tells what has moved since the last time.
+    /// Logs the moves since the last call.
     pub(in crate::node) fn log_handovers(&mut self) {
         self.moves.tell();
     }
 
-    /// A newer table has come.
+    /// Applies a newer placement table.
     pub(super) fn adopt(&mut self, cx: &mut Context, table: Arc<Table>) {
         self.input(cx, |machine, now| machine.set_table(now, table));
     }
@@ -130,7 +130,7 @@ impl KeyLeases {
 
     pub(super) fn request(&mut self, cx: &mut Context, request: Request) {
         match request {
-            // A component that had the domain before is sent away.
+            // Evict the domain's previous component.
             Request::Register { domain, number, port } => {
                 self.remove(cx, &domain);
                 self.domains.insert(domain, Domain { number, port, keys: None, leases: LeaseSet::default() });
@@ -158,7 +158,7 @@ impl KeyLeases {
         self.input(cx, |machine, now| machine.remove_domain(now, name));
     }
 
-    /// A component has set its keys.
+    /// Applies the keys that a component has set.
     fn keys_changed(&mut self, cx: &mut Context, name: &Name, number: u64) {
         let Some(domain) = self.domains.get_mut(name).filter(|domain| domain.number == number) else {
             return;
@@ -171,7 +171,7 @@ impl KeyLeases {
         self.input(cx, |machine, now| machine.set_keys(now, name, &keys));
     }
 
-    /// A component has said what it hands over; the machine is told by [`Self::flush`].
+    /// Records a component's handover state. [`Self::flush`] passes it to the machine.
     fn stopped(&mut self, domain: Name, key: u64, number: u64, state: Option<Bytes>) {
         let id = (domain, key);
         if self.releasing.get(&id).is_some_and(|releasing| releasing.number == number) {
@@ -186,14 +186,14 @@ impl KeyLeases {
         }
     }
 
-    /// Tells the machine what components have answered.
+    /// Passes the components' handover responses to the machine.
     pub(super) fn flush(&mut self, cx: &mut Context) {
         for (domain, stopped) in std::mem::take(&mut self.answers) {
             self.input(cx, |machine, now| machine.stopped(now, &domain, stopped));
         }
     }
 
-    /// The cluster has changed.
+    /// Applies a new membership view.
     pub(in crate::node) fn set_view(&mut self, cx: &mut Context, view: View) {
         let timer = cx.metrics.update_duration.start_timer();
         self.input(cx, |machine, now| machine.set_view(now, view));
@@ -201,12 +201,12 @@ impl KeyLeases {
         self.report_metrics(&cx.metrics);
     }
 
-    /// A peer sent a message.
+    /// Handles a peer's message.
     pub(in crate::node) fn receive(&mut self, cx: &mut Context, from: &str, envelope: Envelope) {
         self.input(cx, |machine, now| machine.receive(now, from, envelope));
     }
 
-    /// No slot begins from this reading of the monotonic clock on.
+    /// Sets the monotonic time from which the quorum permits no more slots.
     pub(in crate::node) fn set_node_lease(&mut self, until_ms: u64) {
         self.lease_ms = until_ms;
         self.extend_node_lease();
@@ -216,24 +216,24 @@ impl KeyLeases {
         self.node_lease.move_to(self.machine.scrape_until_ms().min(self.lease_ms));
     }
 
-    /// This node is out of touch with the majority: nothing is held any more.
+    /// Releases all keys after this node lost quorum.
     pub(in crate::node) fn isolate(&mut self, cx: &mut Context) {
         tracing::warn!(held = self.held(), "no majority of the cluster hears this node: it stops scraping");
         self.input(cx, Ownership::isolate);
     }
 
-    /// Whether claims wait for every node's answer.
+    /// Sets whether claims wait for every node's response.
     pub(in crate::node) fn require_answers(&mut self, required: bool) {
         self.answers_required = required;
         self.machine.require_answers(required);
     }
 
-    /// The stream to a peer is open again.
+    /// Resends outstanding messages after the stream to a peer was reopened.
     pub(in crate::node) fn connected(&mut self, cx: &mut Context, name: &str) {
         self.input(cx, |machine, now| machine.peer_connected(now, name));
     }
 
-    /// Time passes.
+    /// Advances time and expires overdue handovers.
     pub(super) fn tick(&mut self, cx: &mut Context) {
         let now_ms = cx.clock.mono_ms;
         let late: Vec<_> = self
@@ -250,7 +250,7 @@ impl KeyLeases {
         self.flush(cx);
     }
 
-    /// Begins anew under the present generation, holding nothing.
+    /// Replaces the machine with one for the current generation that holds no keys.
     pub(in crate::node) fn restart(&mut self, cx: &mut Context) {
         self.fence_all();
         self.past = sum(&self.past, self.machine.counters());
@@ -273,7 +273,7 @@ impl KeyLeases {
         for action in input(&mut self.machine, cx.clock) {
             self.carry_out(cx, action);
         }
-        // Last: a node that was late has shut its leases before slots may begin again.
+        // Extend last, so that a stalled node has closed its leases before slots may start again.
         self.extend_node_lease();
     }
 
@@ -317,13 +317,13 @@ impl KeyLeases {
         let mut last_slot = None;
         let mut port = None;
         if let Some(domain) = self.domains.get_mut(&name) {
-            // Under the lease's lock: from here on no slot begins, and this is the last that did.
+            // Closing takes the lease's lock, so the returned slot is the last one to start.
             last_slot = domain.leases.close(key);
             port = Some(domain.port.clone());
         }
         let handover =
             matches!(reason, StopReason::Handover { .. }).then(|| self.handover(cx, name, key, last_slot));
-        // Without a component the handover is dropped here, which answers it.
+        // Without a component the handover is dropped here, which completes it.
         if let Some(port) = port {
             port.inbox.stop(StopEvent { key, reason: reason.into(), handover });
         }
@@ -353,7 +353,7 @@ impl KeyLeases {
 
 impl Drop for KeyLeases {
     fn drop(&mut self) {
-        // Without a machine nobody knows what may still be scraped here.
+        // Without a machine, no key is known to be safe to scrape.
         self.node_lease.move_to(0);
         for domain in self.domains.values() {
             domain.port.inbox.close();

@@ -1,5 +1,5 @@
-//! The keys of this node: `placement` decides where they should be, `leases` which are held here (by the
-//! rules of `sharding::ownership`), and `target_sets` notices nodes that know others.
+//! The keys of this node. `placement` decides where they should be, `leases` which are held here (using
+//! `sharding::ownership`), and `target_sets` detects nodes that have discovered different keys.
 
 mod handover_log;
 mod lease_set;
@@ -25,7 +25,7 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// `clock` and `node` go to components with their leases and handovers.
+    /// Creates the parts. `clock` and `node` are passed to components with their leases and handovers.
     pub(super) fn new(cx: &Context, clock: Clock, node: ToNode) -> Self {
         Self {
             leases: KeyLeases::new(cx, clock, node),
@@ -34,13 +34,13 @@ impl Keys {
         }
     }
 
-    /// For the events that concern no other part.
+    /// Returns the leases, for events that concern no other part.
     pub(super) fn leases(&mut self) -> &mut KeyLeases {
         &mut self.leases
     }
 
     pub(super) fn receive(&mut self, cx: &mut Context, input: KeysInput) {
-        // Whoever has asked something may have gone.
+        // The requester may have dropped its receiver.
         match input {
             KeysInput::Claims(request) => self.leases.request(cx, request),
             KeysInput::Placement(done) => {

@@ -1,10 +1,11 @@
-//! Who has what a leaving node handed over: for whoever has more to give to the next owner of a key.
+//! The next owners of the keys that a leaving node handed over, for components that have more data to pass
+//! on.
 
 use std::collections::HashMap;
 
 use crate::ownership::{Move, Name, Owner};
 
-/// Where a key went that this node let go.
+/// The destination of a key that this node released.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NextOwner {
     /// The node that took it.
@@ -13,8 +14,8 @@ pub struct NextOwner {
     pub proposed: Option<Name>,
 }
 
-/// The next owners of the keys that this node let go. Of a key that is in several domains, the one that left
-/// last.
+/// Returns the next owners of the keys that this node released. For a key in several domains, the latest move
+/// is used.
 pub(in crate::node) fn of(owners: Vec<Owner>) -> HashMap<u64, NextOwner> {
     let left = |owner: Owner| match owner.last_move {
         Some(Move { arrived: false, at_ms, peer }) => {

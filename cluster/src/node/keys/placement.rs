@@ -1,7 +1,9 @@
-//! The table of placement between nodes: the first participant by name writes it, from what all say that they
-//! hold; everybody tells in its record which one it goes by, and fetches a newer one from whoever has it.
-//! Without the author the last table stands, and the next participant by name writes the next. What the table
-//! says is the business of `sharding::placement`; keys move by it as after a join.
+//! Distributes the placement table.
+//!
+//! The first participant by name is the author and plans the table from the reports of all nodes. Each node
+//! publishes its table version in its record and fetches a newer table from any node that has it. If the
+//! author leaves, the last table stays in force and the next participant by name takes over.
+//! `sharding::placement` defines the content. Keys move as they do after a join.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,43 +22,42 @@ use crate::{
     transport::rpc::RequestError,
 };
 
-/// Pause between two looks at the nodes.
+/// The interval between checks of the members.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Nodes must have been the same for so long before keys are weighed: after a start or a crash changes come
-/// in bursts.
+/// How long membership must be stable before planning, because changes come in bursts after a start or crash.
 const STABLE: Duration = Duration::from_secs(3);
 
-/// Pause between two looks at the loads. They change with what targets expose, which is slow.
+/// The interval between plans. Loads follow the series that targets expose, so they change slowly.
 const PERIOD: Duration = Duration::from_secs(30);
 
-/// Pause until the next try, if nodes did not answer or go by another table or another set of nodes.
+/// The retry delay if nodes did not respond, or use another table or set of nodes.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// Pause after a table that moved as much as one can, when there may be more to do.
+/// The delay after a table that reached the move limit, when more moves may be needed.
 const NEXT_PART: Duration = Duration::from_secs(10);
 
-/// While most keys have not been measured nothing is planned, but for no longer than this, twice the usual
-/// interval: then most targets are down, and count like the others.
+/// How long planning is deferred while most keys are unmeasured: twice the usual scrape interval. After that,
+/// most targets are assumed to be down and are given a typical weight.
 const MEASURING: Duration = Duration::from_secs(120);
 
-/// A table that would move nothing is written this long after the last one: what has become heavy meanwhile
-/// gets a place of its own.
+/// The interval after which a table is written even if it moves no key, so that keys that have become heavy
+/// get an entry.
 const RENEWAL: Duration = Duration::from_secs(300);
 
-/// Pause between two weighings of what this node holds.
+/// The interval at which this node's keys are weighed.
 const WEIGHING: Duration = Duration::from_secs(10);
 
 /// Keeps this node's table up to date, and has the next one written while this node is the author.
 pub(super) struct PlacementCoordinator {
     next_look: Instant,
     fetching: bool,
-    /// Reports or a plan are waited for.
+    /// Whether reports or a plan are outstanding.
     writing: bool,
     /// The participants, and since when they are the same.
     participants: Vec<Name>,
     since: Instant,
-    /// The participants for whom was last planned.
+    /// The participants at the time of the last plan.
     planned_for: Vec<Name>,
     next_plan: Instant,
     last_written: Option<Instant>,
@@ -105,7 +106,7 @@ impl PlacementCoordinator {
         }
     }
 
-    /// Returns the table to go by from now on, if there is a newer one.
+    /// Handles a job result. Returns a newer table to apply, if any.
     pub(super) fn receive(&mut self, cx: &mut Context, done: Done, leases: &KeyLeases) -> Option<Arc<Table>> {
         let machine = leases.machine();
         match done {
@@ -137,7 +138,7 @@ impl PlacementCoordinator {
         None
     }
 
-    /// Notes who takes part; whether this node is the author.
+    /// Tracks the participants. Returns whether this node is the author.
     fn watch(&mut self, cx: &Context) -> bool {
         let names = || participants(cx).map(|record| &record.identity.name);
         if !names().eq(&self.participants) {
@@ -149,13 +150,13 @@ impl PlacementCoordinator {
         let discovered =
             participants(cx).filter_map(|record| Some((record.identity.name.clone(), record.targets?.count)));
         if self.memory.set_discovered(discovered) {
-            // What the ring gives it at once is asked for first.
+            // Let the node first claim the keys that the ring assigns to it.
             self.next_plan = cx.now + STABLE;
         }
         true
     }
 
-    /// The reports, if one can plan with them; else when to ask again.
+    /// Returns the reports if they are usable for planning, otherwise the retry delay.
     fn usable(
         &mut self,
         cx: &Context,
@@ -169,7 +170,7 @@ impl PlacementCoordinator {
         let report = |(node, answer): (Name, Result<Report, _>)| match answer {
             Ok(report) if (report.version, report.nodes) == present => Ok(report),
             Ok(_) => Err(RETRY),
-            // An earlier release does not answer: while the cluster is upgraded, the table stands.
+            // Earlier releases do not support the request, so the table is unchanged during an upgrade.
             Err(error) => {
                 tracing::debug!(%node, %error, "no table of placement is written: a node did not tell what it holds");
                 Err(if matches!(error, RequestError::Failed(_)) { PERIOD } else { RETRY })
@@ -188,7 +189,7 @@ impl PlacementCoordinator {
         self.next_plan = cx.now + pause;
     }
 
-    /// Makes a plan the table, if that is worth it.
+    /// Adopts a planned table if it moves keys or is due for renewal.
     fn write(&mut self, cx: &mut Context, plan: Plan, present: &Table) -> Option<Arc<Table>> {
         let others = self.planned_for != self.participants;
         self.planned_for.clone_from(&self.participants);
@@ -208,7 +209,7 @@ impl PlacementCoordinator {
     }
 }
 
-/// Tells that this node goes by another table, if it is newer.
+/// Publishes the version of a table and returns the table, if it is newer.
 fn adopt(cx: &mut Context, table: Table) -> Option<Arc<Table>> {
     let version = table.version();
     if version <= cx.me().placement {
@@ -226,7 +227,7 @@ fn adopt(cx: &mut Context, table: Table) -> Option<Arc<Table>> {
     Some(Arc::new(table))
 }
 
-/// Tells the load, unless it has hardly changed: each change goes to all nodes.
+/// Publishes the load if it changed by more than 5%, because each change is broadcast.
 fn tell_load(cx: &mut Context, load: u64) {
     cx.metrics.load.set(load as i64);
     let told = cx.me().load;
@@ -235,8 +236,8 @@ fn tell_load(cx: &mut Context, load: u64) {
     }
 }
 
-/// One of those that go by the newest table, unless this node does. Any of them, so that neither all ask the
-/// same one nor this node always one that it can't reach.
+/// Returns a random peer with the newest table, unless this node has it. The random choice spreads the
+/// requests and avoids always retrying an unreachable peer.
 fn ahead(cx: &Context) -> Option<Name> {
     let newer = cx.members.alive().filter(|record| record.placement > cx.me().placement);
     newer

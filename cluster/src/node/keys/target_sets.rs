@@ -1,6 +1,6 @@
-//! Notices nodes that have discovered other keys than this node though their configuration is the same: a
-//! discovery that fails or lags there or here, or keys that are made of something that differs from node to
-//! node. It changes nothing about who holds what.
+//! Detects peers that have the same configuration but have discovered different keys. The cause is a failing
+//! or lagging discovery on either node, or keys that depend on node-specific values. This does not affect
+//! ownership.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,25 +15,23 @@ use crate::{
     ownership::{KeysDigest, Name},
 };
 
-/// How long discovered keys may differ until it is said. Most discoveries ask once a minute by default, each
-/// node at its own time, so that a new target is seen up to a minute later by one node than by another; twice
-/// that, so that it takes more than one slow answer.
+/// How long discovered keys may differ before a warning. Most discoveries poll once a minute by default, so
+/// nodes may see a new target up to a minute apart. Twice that tolerates one slow response.
 const DIFFERS_AFTER: Duration = Duration::from_secs(120);
 
-/// Pause between two tellings of own keys that change: far below [`DIFFERS_AFTER`], and at 150 nodes whose
-/// targets change all the time less than 5 KB/s for each.
+/// The minimum interval between publications of this node's digest. Far below [`DIFFERS_AFTER`], and costs
+/// less than 5 KB/s per node in a cluster of 150 with constantly changing targets.
 const KEYS_PAUSE: Duration = Duration::from_secs(10);
 
-/// Digests that are remembered of one node: with [`KEYS_PAUSE`] between them, those of [`DIFFERS_AFTER`] and
-/// some more.
+/// The number of digests kept per node. At one per [`KEYS_PAUSE`], this covers more than [`DIFFERS_AFTER`].
 const MAX_DIGESTS: usize = 16;
 
-/// What is to be said.
+/// A change to log.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Finding {
     /// A node's keys have differed for too long.
     Differs { name: Name, ours: u64, theirs: u64 },
-    /// They do not any more.
+    /// A node's keys match again.
     Agrees { name: Name },
 }
 
@@ -41,7 +39,7 @@ pub(super) enum Finding {
 #[derive(Debug, Default)]
 pub(super) struct TargetSets {
     own: History,
-    /// When changed keys were last told.
+    /// When a changed digest was last published.
     published: Option<Instant>,
     peers: BTreeMap<Name, Compared>,
 }
@@ -50,7 +48,7 @@ pub(super) struct TargetSets {
 struct Compared {
     generation: u64,
     history: History,
-    /// When both had the same keys last, if not at the same time: one may be ahead of the other.
+    /// When both nodes last had the same keys, not necessarily simultaneously, since one may lag.
     agreed: Instant,
     differs: bool,
 }
@@ -77,7 +75,7 @@ impl History {
 }
 
 impl TargetSets {
-    /// Tells nodes which keys this node has discovered.
+    /// Publishes the digest of this node's discovered keys.
     pub(super) fn publish(&mut self, cx: &mut Context, keys: KeysDigest) {
         if cx.me().targets != Some(keys) && self.published.is_none_or(|at| cx.now - at >= KEYS_PAUSE) {
             self.published = Some(cx.now);
@@ -85,7 +83,7 @@ impl TargetSets {
         }
     }
 
-    /// Says which nodes' keys have begun or ceased to differ for too long.
+    /// Logs the peers whose keys have differed for too long or match again.
     pub(super) fn compare(&mut self, cx: &Context) {
         let findings = self.look(cx.me(), cx.members.alive(), cx.now);
         cx.metrics.target_set_mismatch.set(self.count() as i64);
@@ -111,13 +109,13 @@ impl TargetSets {
         self.peers.get(name).is_some_and(|peer| peer.differs)
     }
 
-    /// How many nodes' keys have.
+    /// Returns the number of peers whose keys have differed for too long.
     fn count(&self) -> usize {
         self.peers.values().filter(|peer| peer.differs).count()
     }
 
-    /// Compares what nodes say of their keys with this node's. Only participants of the same configuration
-    /// are compared.
+    /// Compares the peers' digests with this node's. Only participants with the same configuration are
+    /// compared.
     fn look<'a>(
         &mut self,
         me: &Record,
@@ -186,8 +184,8 @@ mod tests {
         }
     }
 
-    /// Looks each second; `ours` and `theirs` say how many keys there are in a second. The seconds with
-    /// findings.
+    /// Compares once per second and returns the findings with their times. `ours` and `theirs` give the keys
+    /// for each second.
     fn findings(
         seconds: u64,
         ours: impl Fn(u64) -> u64,

@@ -1,6 +1,8 @@
-//! Who is let in. A process that is known is; a newcomer is checked first: that it can be reached where it
-//! says, since others will dial it, and that no other live process has its name. The check dials both
-//! addresses while the newcomer's handshake waits; a refusal says what was found.
+//! Admission of peers.
+//!
+//! A known process is admitted immediately. A new one must be reachable at its advertised address, since
+//! other nodes will dial it, and no other live process may have its name. The check dials both addresses
+//! while the handshake waits. A rejection includes what the check found.
 
 use std::collections::HashMap;
 
@@ -23,7 +25,7 @@ struct Newcomer {
     namesake: Option<Identity>,
 }
 
-/// Newcomers that are being checked; no more than handshakes may be under way.
+/// The new peers that are being checked. Bounded by the limit on concurrent handshakes.
 #[derive(Default)]
 pub(super) struct Admission {
     waiting: HashMap<u64, Newcomer>,
@@ -42,15 +44,15 @@ impl Admission {
         let me = &cx.me().identity;
         let peer = &hello.peer.identity;
         let answer = match cx.members.presence(peer) {
-            // Only who answers is of interest.
+            // The dialler only needs this node's identity.
             _ if hello.intent == Intent::Check || peer == me => Ok(cx.record.news()),
             _ if peer.name == me.name => {
-                // Who is not in the cluster yet takes the name from nobody, however late it was started.
+                // A node that has not joined yet never takes over a name, even with a higher generation.
                 let generation = if cx.has_joined() { me.generation } else { 0 };
                 Err(Reject { generation, ..conflict(cx, me, "live process") })
             }
             Some(Presence::Alive | Presence::Lost) => Ok(admit(cx, hello, quorum)),
-            // What it says now must be newer than its goodbye.
+            // A process that has left must return with a higher generation.
             Some(Presence::Left) => Err(too_old(peer, "this process has said goodbye")),
             None if has_room => return self.check(cx, hello, verdict),
             None if cx.members.is_full() => {
@@ -58,7 +60,7 @@ impl Admission {
             }
             None => Err(Reason::Full.reject("gossip has no room for another node of this name's length")),
         };
-        // A handshake that has given up needs no verdict.
+        // The handshake may have timed out and dropped its receiver.
         drop(verdict.send(answer));
     }
 
@@ -91,7 +93,8 @@ impl Admission {
     }
 }
 
-/// An older process keeps its name while it answers, and without an answer until its loss is certain.
+/// Checks that an older process with the same name is gone. It keeps the name while it responds or, if it is
+/// silent, until its loss is certain.
 fn is_gone(
     cx: &Context,
     old: &Identity,
@@ -107,12 +110,13 @@ fn is_gone(
     }
 }
 
-/// Whether the newcomer itself answers at the address that it advertises.
+/// Checks that the new peer itself responds at its advertised address.
 fn is_reachable(peer: &Identity, found: Result<Identity, DialError>) -> Result<(), Reject> {
     let unreachable = format!("this peer can't reach the advertised address {}", peer.addr);
     Err(match found {
         Ok(found) if found == *peer => return Ok(()),
-        // It has started anew meanwhile, or answers under the generation that it is about to leave.
+        // The peer has restarted in the meantime, or responded under the generation that it is about to
+        // replace.
         Ok(found) if found.name == peer.name && found.addr == peer.addr => {
             Reason::Unavailable.reject("the process has changed meanwhile; try again")
         }
@@ -127,7 +131,7 @@ fn is_reachable(peer: &Identity, found: Result<Identity, DialError>) -> Result<(
     })
 }
 
-/// The table takes another process of a name only with a higher generation.
+/// Checks the generation. The table replaces a process only with one of a higher generation.
 fn is_latest(cx: &Context, peer: &Identity) -> Result<(), Reject> {
     let known = cx.members.get(&peer.name).map(|(known, _)| &known.identity);
     let later = known.filter(|known| *known != peer && known.generation >= peer.generation);
@@ -144,7 +148,7 @@ fn too_old(known: &Identity, detail: &str) -> Reject {
     Reject { generation: known.generation, ..Reason::Generation.reject(detail) }
 }
 
-/// Makes the peer a member, of which all others hear at once; what the peer is told.
+/// Adds the peer as a member and broadcasts this. Returns the member list for the peer.
 fn admit(cx: &mut Context, hello: PeerHello, quorum: &QuorumGuard) -> Nodes {
     let PeerHello { peer, intent, members_hash, .. } = hello;
     if cx.members.presence(&peer.identity) != Some(Presence::Alive) {
@@ -153,7 +157,7 @@ fn admit(cx: &mut Context, hello: PeerHello, quorum: &QuorumGuard) -> Nodes {
     }
     let name = peer.identity.name.clone();
     cx.members.met(peer, cx.now);
-    // A cluster that starts opens N² streams: no list goes to who knows the same processes.
+    // A starting cluster opens N² streams, so omit the list if the peer has the same members.
     if intent == Intent::Link && members_hash == cx.members.summary().hash {
         return cx.record.news();
     }
@@ -174,7 +178,7 @@ mod tests {
 
     type Found = Result<Identity, DialError>;
 
-    /// How many members a peer is told of, or why it is refused, if a check finds these.
+    /// Returns the number of members sent to a peer, or the rejection reason, given the results of the check.
     fn verdict(
         cx: &mut Context,
         peer: &Identity,

@@ -1,6 +1,7 @@
-//! Nodes whose clocks are off: shown as a metric and in the list of peers, and told once each in the log.
-//! What is measured is `transport::clock_skew`; that no series goes back in time in spite of it is the
-//! ownership machine's and the scrape engine's part.
+//! Reports peers with skewed clocks: as a metric, in the peer list and once each in the log.
+//!
+//! `transport::clock_skew` measures the skew. The ownership machine and the scrape engine keep series in
+//! order despite it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +12,11 @@ use crate::{
     transport::clock_skew::{Skew, Skews},
 };
 
-/// Below this a clock that was told to be off counts as right again, in milliseconds: half, so that one on
-/// the border is not told over and over.
+/// The skew in milliseconds below which a clock counts as recovered. Half the warning threshold, for
+/// hysteresis.
 const RECOVERED_MS: u64 = REPORTED_OFFSET_MS / 2;
 
-/// The clocks of the live nodes, and whom was warned of.
+/// The clock skew of each live peer, and the peers for which a warning was logged.
 #[derive(Default)]
 pub(super) struct ClockSkew {
     skews: BTreeMap<Name, Skew>,

@@ -1,7 +1,8 @@
-//! Who is dialled, and when: a stream with each live node, opened a few at a time and again whenever it
-//! breaks, and a try every two seconds for nodes that were lost. Of each pair the younger process opens the
-//! stream. The older one dials too while there is none, to see whether anybody is there and to be called
-//! back.
+//! Decides which peers are dialled, and when.
+//!
+//! The node keeps a stream to each live peer, opens a few at a time and reopens broken ones. Lost peers are
+//! retried every two seconds. The younger process of each pair opens the stream. While there is none, the
+//! older one also dials, to check that the peer is there and to request a call back.
 
 use std::{
     cmp::Reverse,
@@ -27,21 +28,22 @@ use crate::{
     },
 };
 
-/// Pause between tries for a node that was lost.
+/// The retry interval for a lost node.
 const LOST_PAUSE: Duration = Duration::from_secs(2);
 
-/// Longest pause between tries for a live node; the first try follows at once.
+/// The maximum backoff for a live node. The first retry is immediate.
 const LIVE_PAUSE: Duration = Duration::from_secs(1);
 
-/// The pause after the second failure in a row, doubled from there on.
+/// The backoff after the second consecutive failure. It doubles with each further one.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 
-/// Streams to live nodes that may be in the opening at once. A cluster that starts opens N² of them, and
-/// short of CPU all would time out together, again and again: so a node begins with few, adds one for each
-/// that opens and halves for each that times out.
+/// The range of the limit on concurrent dials to live nodes. A starting cluster opens N² streams, which would
+/// repeatedly time out together under CPU pressure. The limit therefore starts low, grows by one with each
+/// success and halves with each timeout.
 const OPENING: RangeInclusive<usize> = 4..=32;
 
-/// How long the older of a pair waits to be dialled: the younger may have all others to dial too.
+/// Returns how long the older node of a pair waits to be dialled. The younger one may have to dial all other
+/// nodes too.
 fn grace(cx: &Context) -> Duration {
     Duration::from_millis((250 + 5 * cx.members.summary().count as u64).min(3_000))
 }
@@ -61,14 +63,14 @@ enum State {
     },
 }
 
-/// A member's address.
+/// The connection state for a member's address.
 struct Slot {
-    /// Whom the stream is for, or was found to be with.
+    /// The expected peer, or the peer that the handshake identified.
     identity: Identity,
     state: State,
     lost: bool,
     failures: u32,
-    /// The last handshake showed an earlier release.
+    /// Whether the last handshake identified an earlier release.
     simplex: bool,
 }
 
@@ -88,7 +90,7 @@ impl Slot {
         matches!(self.state, State::Open { .. })
     }
 
-    /// Counts a failure; the pause until the next try.
+    /// Counts a failure and returns the backoff.
     fn fail(&mut self) -> Duration {
         self.failures = self.failures.saturating_add(1);
         match self.failures {
@@ -99,27 +101,27 @@ impl Slot {
     }
 }
 
-/// Slots that wait, by time and then at random, so that not all nodes dial the same one first. An entry whose
-/// slot has gone on meanwhile is passed over.
+/// Waiting slots, ordered by time and then randomly, so that nodes do not all dial the same peer first.
+/// Entries whose slot has changed state are skipped.
 type Queue = BinaryHeap<Reverse<(Instant, u32, SocketAddr)>>;
 
-/// All slots. Only members that come or go take a look at each of them.
+/// All slots. Only membership changes iterate over all of them.
 #[derive(Default)]
 pub(super) struct Connections {
     slots: HashMap<SocketAddr, Slot>,
-    /// Of live members, and of lost ones.
+    /// The queues for live and for lost members.
     queues: [Queue; 2],
-    /// The version of the members that the slots are for.
+    /// The roster version that the slots reflect.
     roster: Option<u64>,
     last_stream: StreamId,
     open: usize,
     opening: usize,
-    /// How many more than the fewest may be in the opening.
+    /// The number of concurrent dials allowed above the minimum.
     credit: usize,
 }
 
 impl Connections {
-    /// Opens what is missing and due, and ends what is not wanted.
+    /// Opens missing streams that are due and closes unwanted ones.
     pub(super) fn poll(&mut self, cx: &mut Context) {
         if cx.me().left {
             return;
@@ -129,11 +131,11 @@ impl Connections {
             self.follow_members(cx);
         }
         while self.opening < OPENING.start() + self.credit && self.dial_next(cx, false) {}
-        // Lost nodes may be many and take long to give no answer: they wait for nobody, and nobody for them.
+        // Dials to lost nodes may be numerous and slow to time out, so they bypass the limit.
         while self.dial_next(cx, true) {}
     }
 
-    /// Somebody has answered a dial; whether there is a stream with it now.
+    /// Handles a completed dial. Returns whether the stream is now in use.
     pub(super) fn dialled(
         &mut self,
         cx: &mut Context,
@@ -151,7 +153,7 @@ impl Connections {
         let found = &peer.identity;
         let is_twin = cx.is_twin(peer);
         if is_twin || slot.identity.name != found.name {
-            // Whoever was meant is gone: another node answers at its address.
+            // The expected peer is gone, because another node responds at its address.
             cx.members.unlinked(&slot.identity, true, cx.now);
         }
         if !is_twin {
@@ -171,7 +173,7 @@ impl Connections {
         false
     }
 
-    /// A peer has opened a stream; whether this node sends on it too.
+    /// Handles a stream that a peer opened. Returns whether this node also sends on it.
     pub(super) fn accepted(&mut self, cx: &mut Context, peer: &Record, duplex: Option<StreamId>) -> bool {
         let found = &peer.identity;
         cx.members.met(peer.clone(), cx.now);
@@ -181,7 +183,7 @@ impl Connections {
         }
         let slot = self.slots.entry(found.addr).or_insert_with(|| Slot::new(found.clone(), cx.now));
         let Some(stream) = duplex else {
-            // It waits for this node's stream, whichever of both is older.
+            // A simplex peer waits for this node's stream, regardless of which is older.
             if slot.stream().is_none() {
                 self.set(found.addr, State::Waiting(cx.now));
             }
@@ -190,7 +192,7 @@ impl Connections {
         if slot.identity.name != found.name {
             cx.members.unlinked(&slot.identity, true, cx.now);
         }
-        // A dial that is under way is left to end: broken off, it would count as an offence at the peer.
+        // Let a dial in progress finish. The peer would count an aborted one as a protocol violation.
         if let State::Open { stream: replaced, .. } = slot.state {
             cx.act(Action::Close(replaced));
         }
@@ -198,8 +200,8 @@ impl Connections {
         true
     }
 
-    /// A peer says that it has no stream. If this node has had one since before the peer can have dialled,
-    /// only this end of it is left.
+    /// Handles a peer's report that it has no stream. A local stream that predates the peer's dial is
+    /// half-open and is replaced.
     pub(super) fn call_back(&mut self, cx: &mut Context, peer: &Identity) {
         let slot = self.slots.get(&peer.addr).filter(|slot| slot.identity == *peer);
         if let Some(&Slot { state: State::Open { stream, since }, .. }) = slot
@@ -210,7 +212,7 @@ impl Connections {
         }
     }
 
-    /// A stream has ended or did not come about.
+    /// Handles a stream that ended or failed to open.
     pub(super) fn closed(&mut self, cx: &mut Context, addr: SocketAddr, stream: StreamId, error: DialError) {
         cx.act(Action::Close(stream));
         let Some(slot) = self.slots.get_mut(&addr).filter(|slot| slot.stream() == Some(stream)) else {
@@ -228,14 +230,14 @@ impl Connections {
         let next = cx.now + slot.fail();
         self.set(addr, State::Waiting(next));
         if cx.members.presence(&peer) == Some(Presence::Left) {
-            // Its slot was kept for its last words.
+            // The slot was kept only to receive the peer's final messages.
             self.roster = None;
         } else if !report_refusal(cx, &peer, &error) && !was_open {
             cx.signal(Signal::DialFailed { addr, error });
         }
     }
 
-    /// All are dialled anew.
+    /// Closes all streams, so that all peers are dialled again.
     pub(super) fn close_all(&mut self, cx: &mut Context) {
         self.slots.values().filter_map(Slot::stream).for_each(|stream| cx.act(Action::Close(stream)));
         *self = Self { last_stream: self.last_stream, ..Self::default() };
@@ -261,7 +263,8 @@ impl Connections {
         self.slots.values().any(|slot| slot.simplex && !slot.lost)
     }
 
-    /// Of those that claim one address the first is dialled: who answers there will show.
+    /// Updates the slots from the members. If several members claim one address, the first is dialled and the
+    /// handshake identifies the actual process.
     fn follow_members(&mut self, cx: &mut Context) {
         let mut wanted = HashMap::with_capacity(self.slots.len());
         let alive = cx.members.alive().map(|record| (record, false));
@@ -273,7 +276,7 @@ impl Connections {
             wanted.is_some_and(|(identity, _)| *identity == slot.identity)
                 || match cx.members.presence(&slot.identity) {
                     Some(Presence::Alive) => slot.is_open(),
-                    // A goodbye overtakes longer messages; its sender ends the stream after them.
+                    // A farewell overtakes longer messages, so wait until its sender closes the stream.
                     Some(Presence::Left) => slot.is_open() && !slot.simplex && wanted.is_none(),
                     Some(Presence::Lost) | None => false,
                 }
@@ -299,12 +302,12 @@ impl Connections {
         }
         slot.failures = 0;
         if let State::Waiting(at) = slot.state {
-            // For one that is alive again there is no reason to wait.
+            // Dial a revived peer immediately.
             self.set(addr, State::Waiting(if lost { at } else { cx.now }));
         }
     }
 
-    /// Takes the next of a queue, if one is due.
+    /// Dials the next entry of a queue if it is due.
     fn dial_next(&mut self, cx: &mut Context, lost: bool) -> bool {
         let queue = &mut self.queues[usize::from(lost)];
         let Some(&Reverse((at, _, addr))) = queue.peek().filter(|Reverse((at, ..))| *at <= cx.now) else {
@@ -323,14 +326,14 @@ impl Connections {
         let Some(slot) = self.slots.get_mut(&peer.addr) else { return };
         slot.identity = peer.clone();
         slot.simplex = mode == Mode::Simplex;
-        // One is remembered, so that streams that break as soon as they are open are not dialled in a loop.
+        // Keep one failure, so that streams that break right after opening are not redialled in a tight loop.
         slot.failures = slot.failures.min(1);
         self.set(peer.addr, State::Open { stream, since: cx.now });
         cx.members.linked(peer);
         cx.act(Action::Route { stream, peer: peer.clone() });
     }
 
-    /// The only place where a slot's state changes: counts and queues follow.
+    /// Changes a slot's state and updates the counts and queues. All state changes must use this.
     fn set(&mut self, addr: SocketAddr, state: State) {
         let Some(slot) = self.slots.get_mut(&addr) else { return };
         match std::mem::replace(&mut slot.state, state) {
@@ -348,10 +351,10 @@ impl Connections {
     }
 }
 
-/// Whether the error shows that a process is gone; then the others hear of it.
+/// Returns whether the error shows that a process is gone, and notifies the other nodes if so.
 fn report_refusal(cx: &mut Context, peer: &Identity, error: &DialError) -> bool {
-    // With witnesses, what the network says of a host counts like a refusal; without it may be this node's
-    // own network. Under `majority` only what proves that the process is gone counts.
+    // With witnesses, an unreachable host counts like a refused connection. Without them, this node's own
+    // network may be at fault. Under `majority`, only proof that the process is gone counts.
     let has_witness = cx.members.summary().count > 2 && cx.config.partition_policy == PartitionPolicy::Both;
     let refused = error.nobody_there() || (error.unreachable() && has_witness);
     tracing::debug!(?peer, %error, refused, "the stream to a peer is down");

@@ -1,7 +1,8 @@
-//! What this node learns of members through others, so that a cut between two is not taken for a death.
-//! Gossip does that in small clusters. Its digest names every member in every message, so in large ones it
-//! rests: what is left is to ask others about whoever is silent, as in SWIM, and now and then one for its
-//! list.
+//! Indirect failure detection, so that a failed link between two nodes is not mistaken for a crash.
+//!
+//! Small clusters use gossip. Its digest names every member in every message, so large clusters disable it.
+//! They probe silent members through other nodes, as in SWIM, and periodically compare member lists with one
+//! peer.
 
 use std::time::Duration;
 
@@ -21,28 +22,30 @@ use crate::{
     },
 };
 
-/// Silence from which others are asked, each second: five times before it counts as a loss.
+/// The silence after which probes are sent every second. That allows five probes before the node is declared
+/// lost.
 const PROBE_AFTER: Duration = MAX_HEARTBEAT_INTERVAL.saturating_add(Duration::from_millis(500));
 
-/// Nodes that are asked each time; `IndirectChecks` of memberlist, which Alloy uses, is 3 too.
+/// The number of witnesses per probe. `IndirectChecks` in memberlist, which Alloy uses, is also 3.
 const WITNESSES: usize = 3;
 
-/// From this silence on many more are asked: across a cut between groups of nodes only few may hear both.
+/// The silence after which many more witnesses are used. In a partial partition, only a few nodes may reach
+/// both groups.
 const URGENT: Duration = Duration::from_secs(6);
 const URGENT_WITNESSES: usize = 32;
 
-/// Pause between two comparisons of lists. Only news that a broken stream has lost wait for it.
+/// The interval between member list comparisons. Only updates lost on a broken stream depend on them.
 const COMPARE_PAUSE: Duration = Duration::from_secs(10);
 
-/// Which of both is in use.
+/// Selects between gossip and indirect probes, and runs the probes.
 pub(super) struct Hearsay {
     gossips: bool,
-    /// A member is of an earlier release, which knows no probes.
+    /// Whether a member runs an earlier release that does not support probes.
     needs_gossip: bool,
-    /// What the processes that gossip knows take in its digest.
+    /// The digest size of the processes known to gossip.
     digest_bytes: usize,
     next_comparison: Instant,
-    /// Who has last heard somebody that this node did not. It is asked again, as cuts last.
+    /// The last witness that heard from a silent peer. It is reused, because link failures tend to persist.
     bridge: Option<Name>,
 }
 
@@ -59,7 +62,7 @@ impl Hearsay {
         }
     }
 
-    /// Whether there is room for a peer's name: in the table, and in gossip's digest if somebody needs
+    /// Returns whether the table has capacity for a peer's name, and gossip's digest too if a node needs
     /// gossip.
     pub(super) fn has_room(&self, cx: &Context, hello: &PeerHello) -> bool {
         let name = &hello.peer.identity.name;
@@ -68,7 +71,8 @@ impl Hearsay {
             || (!cx.members.is_full() && (!needs_gossip || self.digest_takes(cx, name)))
     }
 
-    /// The digest has all processes that gossip remembers, and those that it will hear of.
+    /// Returns whether the digest has capacity for `name`, counting both the processes that gossip knows and
+    /// those that it will learn.
     fn digest_takes(&self, cx: &Context, name: &str) -> bool {
         gossip::has_room(self.digest_bytes.max(gossip::digest_bytes(cx.members.remembered_names())), name)
     }
@@ -76,7 +80,7 @@ impl Hearsay {
     pub(super) fn gossiped(&mut self, cx: &mut Context, seen: Vec<Seen>) {
         self.digest_bytes = gossip::digest_bytes(seen.iter().map(|seen| &*seen.identity.name));
         for seen in seen {
-            // Gossip repeats what dead processes once said: only live ones are taken from it.
+            // Gossip repeats the records of dead processes, so accept only live ones.
             if let Some(record) = seen.record.filter(|_| seen.live) {
                 cx.hear_of(record);
             }
@@ -108,10 +112,10 @@ impl Hearsay {
         }
     }
 
-    /// Answers what a probe asks, and takes what it answers.
+    /// Responds to a probe's requests and applies its responses.
     pub(super) fn receive(&mut self, cx: &mut Context, from: &Identity, probe: &Probe) {
         answer(cx, from, probe);
-        // Counted from the question, so that an answer that was held up makes nobody look fresher.
+        // Count from the request, so that a delayed response does not make a peer look more recently heard.
         let asked_ago_ms = cx.clock.mono_ms.saturating_sub(probe.asked_ms);
         for Heard { node, ago_ms } in &probe.heard {
             let at = cx.now.checked_sub(Duration::from_millis(ago_ms.saturating_add(asked_ago_ms)));
@@ -125,7 +129,8 @@ impl Hearsay {
         }
     }
 
-    /// It begins again a tenth below where it ends, so that a rolling restart does not switch to and fro.
+    /// Enables or disables gossip by cluster size. It resumes 10% below the limit, so that a rolling restart
+    /// does not toggle it.
     fn switch_gossip(&mut self, cx: &mut Context) {
         let nodes = cx.members.summary().count;
         let most = cx.config.max_gossip_nodes;
@@ -148,7 +153,7 @@ impl Hearsay {
     }
 }
 
-/// Some of those that this node hears well.
+/// Returns up to `count` random peers that this node has recently heard from directly.
 fn witnesses(cx: &Context, connections: &Connections, count: usize) -> Vec<Name> {
     let is_heard =
         |peer: &&Identity| cx.members.heard_directly(peer).is_some_and(|(_, at)| cx.now - at < PROBE_AFTER);
@@ -157,7 +162,7 @@ fn witnesses(cx: &Context, connections: &Connections, count: usize) -> Vec<Name>
 }
 
 fn answer(cx: &mut Context, from: &Identity, probe: &Probe) {
-    // Only what was heard directly, or two nodes could keep a dead one alive between them.
+    // Report only direct observations. Otherwise two nodes could keep a dead node alive between them.
     let heard = probe.silent.iter().filter_map(|process| cx.members.heard_directly(&process.identity()?));
     let heard: Vec<_> = heard
         .map(|(record, at)| Heard { node: Some(record.into()), ago_ms: (cx.now - at).as_millis() as u64 })

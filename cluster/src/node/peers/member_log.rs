@@ -1,5 +1,5 @@
-//! What the log is told of nodes that come and go: a large cluster may start all at once, but a peer that
-//! invents changes without end must not fill the disk with them. Counters count everything.
+//! Rate-limited logging of membership changes. A large cluster may start all at once, but a peer that invents
+//! changes must not fill the disk. The metrics count every change.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use tokio::time::Instant;
 
 use crate::{membership::table::Change, node::context::Context};
 
-/// Lines at once: some for each node of the largest cluster.
+/// The burst size in lines: a few for each node of the largest cluster.
 const BURST: u32 = 2_000;
 
-/// Pause after which another line may be written once the burst is used up.
+/// The interval at which one more line is allowed after the burst is used up.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What may still be written.
+/// The token bucket for log lines.
 #[derive(Debug)]
 pub(super) struct MemberLog {
     left: u32,
@@ -67,7 +67,8 @@ impl MemberLog {
         }
     }
 
-    /// Whether a line may be written, and how many were kept from the log since the last one.
+    /// Takes a token. Returns the number of lines suppressed since the last one, or `None` if this line must
+    /// be suppressed.
     fn spend(&mut self, now: Instant) -> Option<u64> {
         let earned =
             u32::try_from(now.duration_since(self.filled).as_secs() / PAUSE.as_secs()).unwrap_or(BURST);

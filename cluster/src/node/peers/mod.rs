@@ -1,6 +1,6 @@
-//! The other nodes: `admission` lets them in, `connections` keeps a stream with each, `hearsay` learns of
-//! them through others, `member_log` and `clock_skew` tell of them. All feed the table of members, which
-//! decides who is alive.
+//! Management of peers. `admission` admits them, `connections` maintains a stream to each, `hearsay` observes
+//! them indirectly, and `member_log` and `clock_skew` report on them. The member table combines their
+//! observations to decide which peers are alive.
 
 mod admission;
 mod clock_skew;
@@ -96,14 +96,14 @@ impl Peers {
         self.connections.poll(cx);
     }
 
-    /// `own`: how this node's wall clock stands.
+    /// Runs the periodic checks. `own` is the reading of this node's clock.
     pub(super) fn each_second(&mut self, cx: &mut Context, skews: &Skews, own: Reading) {
         self.hearsay.each_second(cx, &self.connections);
         self.clocks.watch_peers(cx, skews);
         ClockSkew::watch_own(cx, own);
     }
 
-    /// This node has another generation than its streams have shown.
+    /// Reopens all streams after this node's generation changed.
     pub(super) fn reconnect(&mut self, cx: &mut Context) {
         self.connections.close_all(cx);
     }
@@ -121,8 +121,8 @@ impl Peers {
     }
 }
 
-/// The first words on a stream: the own record, which may have changed since the handshake, and the members
-/// that the peer's list lacks.
+/// Sends the first message on a stream: this node's record, which may have changed since the handshake, and
+/// the members missing from the peer's list.
 fn greet(cx: &mut Context, peer: Identity, theirs: &Nodes) {
     let mut news = cx.record.news();
     if theirs.complete {
@@ -140,7 +140,7 @@ fn greet(cx: &mut Context, peer: Identity, theirs: &Nodes) {
 
 fn take_news(cx: &mut Context, from: &Identity, nodes: &Nodes) {
     if nodes.sender.as_ref().and_then(Node::record).is_none_or(|sender| sender.identity != *from) {
-        // A process speaks for itself; one that has just started anew will say so on a new stream.
+        // The sender must match the stream. A process with a new generation announces it on a new stream.
         return;
     }
     for process in nodes.refused.iter().filter_map(Process::identity) {

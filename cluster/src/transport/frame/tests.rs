@@ -1,4 +1,4 @@
-//! Tests of frames: what the code beside it promises, case by case.
+//! Tests of framing.
 
 use futures_util::stream;
 
@@ -148,7 +148,7 @@ async fn a_peer_that_takes_nothing_is_given_up_after_the_write_timeout() {
     assert!(start.elapsed() >= WRITE_TIMEOUT);
 }
 
-/// Frames of a writer that has agreed on compression and a key.
+/// Returns the frames of a writer with compression and a key.
 async fn compressed(messages: &[(Kind, Vec<u8>)]) -> Vec<u8> {
     let (sender, mut receiver) = mpsc::channel(1024);
     let mut writer = FrameWriter::new(sender);

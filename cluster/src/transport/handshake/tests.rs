@@ -1,4 +1,4 @@
-//! Tests of the handshake: what the code beside it promises, case by case.
+//! Tests of the handshake.
 
 use arc_swap::ArcSwapOption;
 use tokio::sync::mpsc;
@@ -126,7 +126,7 @@ async fn an_accepter_that_only_pretends_to_have_the_key_is_found_out() {
     assert!(matches!(opened.err(), Some(DialError::Rejected { reason: Reason::Key, .. })));
 }
 
-/// Answers as a release does that takes the bytes of a key file for the key, until the proof.
+/// Responds, up to the proof, like a release that uses the raw bytes of the key file.
 async fn answer_as_before(pipe: Pipe, key: &Key) -> Result<(), Reject> {
     let mut reader = FrameReader::new(pipe.incoming, MAX_STRANGER_FRAME);
     let mut writer = FrameWriter::new(pipe.outgoing);
@@ -155,7 +155,7 @@ async fn answer_as_before(pipe: Pipe, key: &Key) -> Result<(), Reject> {
 async fn a_key_file_with_a_mark_opens_streams_to_earlier_releases_whether_theirs_has_one_or_not() {
     let marked = format!("\u{feff}{KEY}");
     for theirs in [&marked, KEY] {
-        // An earlier release's reading of its file has no other one beside it.
+        // An earlier release has only the raw-bytes form of the key.
         let theirs = Key::new(theirs.as_bytes()).unwrap().for_earlier().0.clone();
         let ours = local("a", "blue", Some(&marked));
         let mut opened = Vec::new();
@@ -230,7 +230,7 @@ async fn a_peer_that_says_nothing_is_given_up_on_both_sides() {
     );
 }
 
-/// What an accepter chooses for an opener that knows these ways of compression.
+/// Returns the compression that an accepter selects from the `offered` methods.
 async fn chosen(offered: u32) -> u32 {
     let b = local("b", "blue", None);
     let (dialled, accepted) = pipes();
@@ -284,7 +284,7 @@ async fn gossip_passes_compressed_in_both_directions_and_is_counted_as_it_is_on_
     assert_eq!(a.metrics.wire_sent.get(), b.metrics.wire_received.get());
 }
 
-/// A node that speaks these versions.
+/// Returns a node that supports these protocol versions.
 fn speaking(name: &str, oldest: u32, newest: u32) -> Local {
     Local { protocols: Protocols::new(oldest, newest), ..local(name, "blue", None) }
 }

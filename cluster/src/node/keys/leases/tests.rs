@@ -1,4 +1,5 @@
-//! Leases between a component and the ownership machine; the test carries requests and messages.
+//! Tests of the leases between a component and the ownership machine. The test delivers requests and
+//! messages.
 
 use std::{sync::mpsc, time::Duration};
 
@@ -18,7 +19,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    /// A node alone, and its lease of the key 7.
+    /// Returns a single node and its lease on key 7.
     fn holding() -> (Self, Lease) {
         let cx = Context::among(&[]);
         let clock = Clock::virtual_from(Duration::from_millis(cx.clock.wall_ms));
@@ -38,7 +39,7 @@ impl Fixture {
         self.leases.set_view(&mut self.cx, View { nodes, synced: true, ready: true, ..View::default() });
     }
 
-    /// What the component is told after this time.
+    /// Advances time and returns the component's next event.
     fn after(&mut self, ms: u64) -> Option<ClaimEvent> {
         self.cx.pass(ms);
         self.requests.try_iter().for_each(|request| self.leases.request(&mut self.cx, request));

@@ -1,4 +1,4 @@
-//! Who is dialled when. All processes are of one generation, so "me" is younger than "a" and older than "z".
+//! Tests of dialling. All processes have the same generation, so "me" is younger than "a" and older than "z".
 
 use super::*;
 use crate::transport::{ConnectError, frame::FrameError, wire::Node};
@@ -13,7 +13,7 @@ impl Fixture {
         Self { cx: Context::among(names), connections: Connections::default() }
     }
 
-    /// What is dialled after this time.
+    /// Advances time and returns the resulting dials.
     fn after(&mut self, ms: u64) -> Vec<(SocketAddr, StreamId)> {
         self.cx.pass(ms);
         self.connections.poll(&mut self.cx);
