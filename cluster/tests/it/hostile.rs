@@ -1,5 +1,5 @@
-//! What hostile peers get, over real sockets: those without the key, those that replay what others said, and
-//! nodes that went astray. The others go on, memory is bounded, each offence is counted.
+//! Tests with misbehaving peers over real sockets: peers without the key, replayed traffic and faulty nodes.
+//! The other nodes must keep working, memory must stay bounded, and each violation must be counted.
 
 use std::{
     net::SocketAddr,
@@ -18,7 +18,7 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::time::timeout;
 
-/// What any wait may take before the test fails, on a machine that is busy with others.
+/// The timeout for every wait, generous enough for a busy machine.
 const BOUND: Duration = Duration::from_secs(40);
 const SECRET: &str = "the key of this cluster, long enough";
 const CLUSTER: &str = "test";
@@ -30,8 +30,8 @@ fn rejected(node: &Node, reason: &str) -> f64 {
     .unwrap()
 }
 
-/// Waits until so many peers were refused for a reason, and no more: a handshake that stands still is given
-/// up and counted, too.
+/// Waits until exactly `expected` peers were rejected for a reason. More are tolerated after a stall, because
+/// a timed-out handshake is counted too.
 async fn refused(node: &Node, reason: &str, expected: f64) {
     within(BOUND, "each offence is counted", || rejected(node, reason) >= expected).await;
     assert!(
@@ -60,7 +60,7 @@ async fn cluster_of_three() -> [Node; 3] {
     nodes
 }
 
-/// The two that are not rogue still talk, and nobody was taken for dead.
+/// Asserts that the two well-behaved nodes still communicate and that no node was declared dead.
 async fn others_go_on(nodes: &[Node; 3]) {
     nodes[1].cluster.on_request("echo", |body| async move { Ok(body) });
     let answer =
@@ -155,7 +155,7 @@ async fn declared_lengths_beyond_all_bounds_end_the_stream_before_and_after_the_
     let mut stream = pose_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
     stream.sender.send(Bytes::copy_from_slice(&u32::MAX.to_be_bytes())).await.unwrap();
     timeout(BOUND, stream.ended()).await.unwrap();
-    // A list of nodes in pieces without end, of which each is well within its bound.
+    // Send an endless member list in fragments that are each within the frame limit.
     let mut stream = pose_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
     let mut pieces = 0;
     while pieces < 200 && stream.send_frame(kind::NODES, true, &[0; 200_000]).await {
@@ -178,7 +178,7 @@ async fn a_node_that_reads_nothing_is_given_up_and_holds_up_nobody() {
         stream.send(kind::REQUEST, &Question { id, kind: "much".into() }.encode_to_vec()).await;
     }
     others_go_on(&nodes).await;
-    // It is there and says so, and takes nothing.
+    // The peer stays connected but reads nothing.
     within(BOUND, "it is given up", || streams(&nodes[0]) == 4.0).await;
     let waiting = began.elapsed();
     assert!(waiting >= Duration::from_secs(5), "a peer that stands still for 5 s is borne: {waiting:?}");

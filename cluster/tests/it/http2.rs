@@ -1,4 +1,5 @@
-//! Clusters over real HTTP/2 on loopback, and what strangers get on the cluster's path.
+//! Tests of clusters over real HTTP/2 on loopback, and of the responses to other clients on the cluster's
+//! path.
 
 use std::{
     convert::Infallible,
@@ -28,8 +29,8 @@ use tokio::{
     net::TcpStream,
 };
 
-/// What any wait may take before the test fails, on a machine that is busy with others. How long things take
-/// is tested under paused time, in `memory.rs`.
+/// The timeout for every wait, generous enough for a busy machine. `memory.rs` tests durations under paused
+/// time.
 const BOUND: Duration = Duration::from_secs(40);
 
 /// Nodes that all know all addresses from the start, as the pods of a StatefulSet.
@@ -52,7 +53,7 @@ fn all_see(nodes: &[Node], expected: &[&str]) -> bool {
     nodes.iter().all(|node| participants(&node.cluster) == expected)
 }
 
-/// The first failure at `step` that a node tells of.
+/// Returns the first failure that a node reports at the step `wanted`.
 async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
     let mut events = node.cluster.join_events();
     tokio::time::timeout(BOUND, async {
@@ -96,7 +97,7 @@ async fn joining_is_told_step_by_step() {
     }
 }
 
-/// What a node tells until it is in, and whether it is what it should.
+/// Returns whether a joining node emits the expected events, and the events themselves.
 async fn told_while_joining() -> (bool, Vec<JoinEvent>) {
     let seed = Node::start("a", &[]).await;
     seed.cluster.set_config_hash("same");
@@ -122,7 +123,7 @@ async fn told_while_joining() -> (bool, Vec<JoinEvent>) {
     (told == expected, told)
 }
 
-/// Name servers that know one name, `cluster`; `broken` gives no answer, all other names are absent.
+/// A mock DNS that resolves `cluster`, fails for `broken` and reports all other names as absent.
 struct Names(Vec<SocketAddr>);
 
 #[async_trait::async_trait]
@@ -170,7 +171,7 @@ async fn a_node_that_leaves_hands_everything_over_and_is_gone_at_once() {
     let components: Vec<_> =
         nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    // Those that claimed first may hold all for a moment.
+    // The nodes that claimed first may briefly hold all keys.
     within(BOUND, "each key has one owner, and a its share", || {
         each_held_once(&all, &keys) && !components[0].keys().is_empty()
     })
@@ -185,7 +186,7 @@ async fn a_node_that_leaves_hands_everything_over_and_is_gone_at_once() {
     );
     within(BOUND, "the others have taken everything", || each_held_once(&all[1..], &keys)).await;
     within(BOUND, "a is gone", || all_see(&nodes[1..], &["b", "c"])).await;
-    // A handover that stood still for long goes on without the state.
+    // After a long stall, a handover proceeds without the state.
     for key in moving.into_iter().filter(|_| standstills() == 0) {
         let got =
             components[1..].iter().find_map(|component| component.state.lock().states.get(&key).cloned());
@@ -200,7 +201,7 @@ async fn of_three_nodes_exactly_one_holds_each_key_and_the_rest_take_a_dead_node
     let components: Vec<_> =
         nodes.iter().map(|node| Component::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
-    // Those that claimed first may hold all for a moment.
+    // The nodes that claimed first may briefly hold all keys.
     let spread = || components.iter().all(|component| component.keys().len() > 10);
     within(BOUND, "each key has one owner, and the keys are spread", || {
         each_held_once(&all, &keys) && spread()
@@ -327,7 +328,7 @@ async fn http1_status(addr: SocketAddr, method: Method) -> (StatusCode, String) 
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
-/// Opens a stream as a stranger, sends `bytes` and returns the status and what comes back.
+/// Opens a stream as an unauthenticated client, sends `bytes` and returns the response's status and body.
 async fn stranger(addr: SocketAddr, method: Method, content_type: &str, bytes: &[u8]) -> (StatusCode, Bytes) {
     let socket = TcpStream::connect(addr).await.unwrap();
     let (mut sender, connection) =

@@ -1,6 +1,6 @@
 //! Whole clusters through the crate's public interface: in memory under paused time, and over real sockets.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 mod harness;
 mod hostile;

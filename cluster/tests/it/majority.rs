@@ -1,4 +1,4 @@
-//! Clusters of the policy `majority` on the in-memory network under paused time: at no time a key has two
+//! Tests of the `majority` policy on the in-memory network under paused time. No key may ever have two
 //! owners.
 
 use std::time::Duration;
@@ -11,7 +11,7 @@ const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const QUORUM: &str = "collector_cluster_quorum";
 const ELECTORS: &str = "collector_cluster_electors";
 
-/// Pause between two looks at who holds what.
+/// The interval between ownership checks.
 const LOOK: Duration = Duration::from_millis(50);
 
 /// A cluster whose nodes all claim the same keys.
@@ -110,7 +110,7 @@ impl Cluster {
         assert_eq!(held.len(), all, "a key has two owners");
     }
 
-    /// Waits, while no key ever has two owners.
+    /// Waits for a condition while asserting that no key has two owners.
     async fn until(&self, seconds: u64, what: &str, condition: impl Fn(&Self) -> bool) -> Duration {
         let start = Instant::now();
         while !condition(self) {
@@ -241,7 +241,7 @@ async fn crashes_do_not_shrink_the_electorate() {
     cluster.until(6, "two of five stop", |cluster| cluster.held(0) + cluster.held(1) == 0).await;
     cluster.pass(60).await;
     assert_eq!(cluster.held(0) + cluster.held(1), 0);
-    // One that comes back makes the majority again.
+    // A restarted voter has lost its state, so it cannot restore the majority alone.
     cluster.start(2, &[addr(1), addr(2)], majority);
     cluster.pass(60).await;
     assert!(!cluster.works(0), "it may have sworn to the two that are gone: by itself it makes no majority");

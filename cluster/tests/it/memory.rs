@@ -465,7 +465,7 @@ async fn a_cluster_that_was_late_stops_scraping_synchronises_and_goes_on() {
     let all: Vec<_> = components.iter().collect();
     within(Duration::from_secs(10), "each key has one owner", || each_held_once(&all, &keys)).await;
     let before: Vec<_> = components.iter().flat_map(leases).collect();
-    // All processes stand still for 4 s: when they wake up, none knows what the others did meanwhile.
+    // All processes stall for 4 s. When they resume, none knows what the others did in the meantime.
     tokio::time::advance(Duration::from_secs(4)).await;
     assert!(
         before.iter().all(|lease| !lease.begin(u64::MAX - 1)),
@@ -512,7 +512,7 @@ async fn when_two_clusters_meet_the_later_process_of_a_name_keeps_it_and_the_oth
     let newer = MemoryNode::start(&network, &clock, "b", addr(4), &[]);
     within(Duration::from_secs(5), "another cluster", || participants(&newer.cluster) == ["b"]).await;
 
-    // A node that meets the newer first takes the older for an impostor, and tells it when both are in touch.
+    // A node that meets the newer process first rejects the older one once they are in contact.
     network.cut(addr(2), addr(5));
     let bridge = MemoryNode::start(&network, &clock, "y", addr(5), &[addr(4)]);
     within(Duration::from_secs(5), "y joins the newer", || participants(&bridge.cluster) == ["b", "y"]).await;
@@ -545,7 +545,7 @@ async fn nodes_that_discover_other_keys_for_two_minutes_are_noticed_by_all_and_n
         claims.set_keys(keys.map(|key| KeySpec { key, interval_ms: 1_000 }).collect());
     };
     let mismatches = || nodes.iter().map(|node| node.metric(MISMATCH).unwrap()).collect::<Vec<_>>();
-    // Each list comes to each node at its own time, as long as a discovery takes.
+    // Each node receives each list at a different time, as with real discovery lag.
     for round in 0..10_u64 {
         for claims in &claims {
             set(claims, 0..40 + round);

@@ -1,5 +1,5 @@
-//! Clusters on the in-memory network whose keys differ in weight: the table evens them out, stands without
-//! its author, and changes lose and double nothing. What the planner decides is tested where it is.
+//! Tests of weighted keys on the in-memory network: the table balances them and outlives its author, and
+//! changes lose or duplicate nothing. The planner has its own tests.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,7 +12,8 @@ use cluster::{Basis, Clock, domain_of_rank, memory::Network};
 const DOMAIN: &str = "prometheus.scrape.pods";
 const KEYS: u64 = 200;
 
-/// In which a table must have been written and followed: nodes settle, are asked, and keys move.
+/// The time within which a table must be written and applied: membership stabilises, reports arrive and keys
+/// move.
 const BALANCED: Duration = Duration::from_secs(90);
 
 /// Every tenth key is as heavy as all light ones of a node together.
@@ -34,7 +35,7 @@ fn running(network: &Network, clock: &Clock, index: u8, peers: &[std::net::Socke
     discovered(node, weight)
 }
 
-/// A node that has discovered the keys, and weighs what it holds of them.
+/// Returns a node that has discovered the keys and weighs those that it holds.
 fn discovered(node: MemoryNode, weight: fn(u64) -> u64) -> Running {
     let claims = node.cluster.claims(DOMAIN);
     let component = Component::default();
@@ -138,7 +139,7 @@ fn giant(key: u64) -> u64 {
     if key == 0 { 2_000_000 } else { 100 }
 }
 
-/// Whether the node of the giant has little else, and each other one its share of the rest.
+/// Returns whether the giant's node holds little else, and each other node its share of the rest.
 fn shared_beside_the_giant(nodes: &[Running]) -> bool {
     let share = (KEYS as usize - 1) / (nodes.len() - 1);
     let is_fair = |running: &Running| match running.component.keys() {
@@ -158,11 +159,11 @@ async fn beside_a_giant_a_newcomer_has_its_share_within_a_minute_of_its_discover
     };
     let mut nodes: Vec<_> = (0..4).map(|index| discovered(start(index), giant)).collect();
     within(BALANCED, "the rest is shared by the others", || shared_beside_the_giant(&nodes)).await;
-    // Until the last table has done its work.
+    // Wait until the last table has been applied.
     tokio::time::sleep(Duration::from_secs(120)).await;
     let forecast = nodes[1].node.cluster.forecast(&["node-4".to_owned()], &[]).await.unwrap();
 
-    // It takes part and has discovered nothing yet: it gets nothing, and the others have what they should.
+    // The new participant has discovered nothing yet, so it gets no keys and the others stay balanced.
     let newcomer = start(4);
     tokio::time::sleep(Duration::from_secs(120)).await;
     assert!(shared_beside_the_giant(&nodes));
@@ -172,7 +173,7 @@ async fn beside_a_giant_a_newcomer_has_its_share_within_a_minute_of_its_discover
         forecast.after.iter().map(|(node, (keys, _))| (node.to_string(), *keys)).collect();
     let mut real = BTreeMap::new();
     owners(&nodes).into_values().for_each(|node| *real.entry(node).or_default() += 1);
-    // Some of the ring's keys moved twice, as the newcomer did not know them at first.
+    // Some of the ring's keys moved twice, because the new node had not discovered them at first.
     let is_close = |(node, keys): (&String, &usize)| {
         foretold.get(node).is_some_and(|expected| expected.abs_diff(*keys) <= 2)
     };

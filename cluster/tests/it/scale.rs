@@ -1,6 +1,6 @@
-//! Clusters of the size that is promised: 150 nodes on the in-memory network under paused time, where the
-//! figures are those of the protocol alone, and 40 over real HTTP/2 on loopback, where a busy machine adds to
-//! them. What a node costs is measured by `benches/idle.rs`.
+//! Tests at the supported cluster size: 150 nodes on the in-memory network under paused time, which measures
+//! only the protocol, and 40 over real HTTP/2 on loopback, where machine load adds delay. `benches/idle.rs`
+//! measures the cost of a node.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -17,13 +17,13 @@ const MANY: u8 = 150;
 /// Nodes over HTTP/2.
 const SOME: usize = 40;
 
-/// How often nodes are asked what they see.
+/// The interval at which the nodes' views are polled.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// Between two events: longer than gossip takes to spread the last one.
+/// The delay between two events. Longer than gossip needs to spread one.
 const REST: Duration = Duration::from_millis(700);
 
-/// How long after an event each node saw what it led to.
+/// The time that each node took to observe an event.
 #[derive(Default)]
 struct Sightings(Vec<Duration>);
 
@@ -56,7 +56,7 @@ impl Sightings {
         }
     }
 
-    /// The share `part` of them came within this time.
+    /// Returns the `part` quantile of the times.
     fn quantile(&mut self, part: f64) -> Duration {
         self.0.sort_unstable();
         let index = (self.0.len() as f64 * part).ceil() as usize;
@@ -69,7 +69,7 @@ impl Sightings {
     }
 }
 
-/// What a node sees, in a line.
+/// Summarises a node's view in one line.
 fn seen(node: &Cluster) -> String {
     let peers = node.peers();
     let own = peers.iter().find(|peer| peer.is_self).map(|peer| (peer.name.as_str(), peer.state, peer.ready));
@@ -77,7 +77,7 @@ fn seen(node: &Cluster) -> String {
     format!("{own:?}: {} peers, {participants} participants, trouble: {:?}\n", peers.len(), node.trouble())
 }
 
-/// Whether a node sees so many participants, all of them ready, and nobody else.
+/// Returns whether a node's view has exactly `participants` nodes, all of them ready participants.
 fn sees(node: &Cluster, participants: usize) -> bool {
     let peers = node.peers();
     peers.len() == participants && peers.iter().all(|peer| peer.state == State::Participant && peer.ready)
@@ -95,7 +95,7 @@ fn name(last: impl std::fmt::Display) -> String {
     format!("collector-{last}")
 }
 
-/// All at once, each with the addresses of all, as a headless service gives them.
+/// Starts all nodes at once, each with all addresses, as a headless Service provides them.
 async fn many(network: &Network, clock: &Clock, times: &mut Sightings) -> Vec<MemoryNode> {
     let peers: Vec<_> = (1..=MANY).map(addr).collect();
     let nodes: Vec<_> =
@@ -163,16 +163,16 @@ async fn in_a_cluster_of_150_joins_leaves_and_crashes_are_seen_by_all_in_time() 
     }
 }
 
-/// Gossip at the pace that nodes have by default; other tests hurry it.
+/// Restores the default gossip interval, which other tests shorten.
 fn as_by_default(config: &mut Config) {
     config.gossip_interval = DEFAULT_GOSSIP_INTERVAL;
 }
 
-/// A node behind a listener: over which kind of stream is its caller's choice.
+/// Starts a node behind a listener, with the caller's choice of transport.
 type Start<'a> = &'a dyn Fn(TcpListener, &str, &[SocketAddr]) -> Node;
 
-/// Bounds are for a machine that does other things too; what is promised for one at rest is measured by the
-/// benchmark.
+/// Runs joins and leaves with timeouts for a busy machine. The benchmark measures the guarantees on an idle
+/// one.
 async fn joins_and_leaves_over_streams(start: Start<'_>) {
     let bound = Duration::from_secs(300);
     let clusters = |nodes: &[Node]| nodes.iter().map(|node| node.cluster.clone()).collect::<Vec<_>>();

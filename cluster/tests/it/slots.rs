@@ -1,6 +1,6 @@
-//! The promise as a whole, on the in-memory network under paused time: scrape loops that follow what they are
-//! told begin every slot of every key exactly once while the cluster changes, and never twice when a node
-//! crashes.
+//! End-to-end tests of the slot guarantee, on the in-memory network under paused time. Scrape loops that
+//! follow their events start every slot of every key exactly once while the cluster changes, and never twice
+//! after a crash.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -24,7 +24,7 @@ const INTERVAL_MS: u64 = 1_000;
 /// By key and slot: the nodes that began it.
 type Begun = BTreeMap<(u64, u64), Vec<String>>;
 
-/// Who began which slot of which key, over all nodes.
+/// Records which node started each slot of each key.
 #[derive(Clone, Default)]
 struct Ledger {
     begun: Arc<Mutex<Begun>>,
@@ -45,7 +45,7 @@ impl Ledger {
             .collect()
     }
 
-    /// Slots between a key's first and last one that nobody began.
+    /// Returns the slots between a key's first and last that no node started.
     fn missed(&self) -> Vec<(u64, u64)> {
         let begun = self.begun.lock();
         let mut by_key: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
@@ -64,7 +64,7 @@ impl Ledger {
     }
 }
 
-/// Runs a loop per key that it is told to scrape, as a scrape component does. A scrape takes 300 ms.
+/// Runs a loop for each assigned key, like a scrape component. A scrape takes 300 ms.
 async fn scrape(mut claims: Claims, name: String, ledger: Ledger) {
     let mut loops: HashMap<u64, AbortHandle> = HashMap::new();
     let mut tasks = JoinSet::new();
@@ -87,8 +87,7 @@ async fn scrape(mut claims: Claims, name: String, ledger: Ledger) {
             ClaimEvent::Stop(stop) => {
                 if let Some(task) = loops.remove(&stop.key) {
                     tasks.spawn(async move {
-                        // A component may be slow to stop its loop: the lease must keep it from beginning
-                        // anything.
+                        // A component may be slow to stop its loop. The lease must prevent further slots.
                         tokio::time::sleep(Duration::from_millis(2_500)).await;
                         task.abort();
                     });
@@ -149,7 +148,7 @@ impl Cluster {
         self.join_with(last, &peers, |_| {});
     }
 
-    /// A process of a release that speaks these versions of the protocol.
+    /// Joins a node that supports these protocol versions.
     fn join_speaking(&mut self, last: u8, oldest: u32, newest: u32) {
         let peers: Vec<_> = (1..=8).map(addr).collect();
         self.join_with(last, &peers, |config| config.protocols = Protocols::new(oldest, newest));
@@ -169,7 +168,7 @@ impl Cluster {
         self.nodes.insert(last, node);
     }
 
-    /// Waits until all see all.
+    /// Waits until every node sees all nodes.
     async fn settled(&self) {
         let count = self.nodes.len();
         within(Duration::from_secs(20), "all see all", || {
@@ -232,7 +231,7 @@ async fn a_rolling_restart_loses_and_doubles_nothing() {
 async fn a_rolling_upgrade_across_protocol_versions_loses_and_doubles_nothing() {
     let mut cluster = Cluster::start(4, 40).await;
     cluster.pass(3).await;
-    // The release that speaks the next version too comes first, then the one that no longer speaks this one.
+    // First roll out the release that supports both versions, then the one that drops the old version.
     for (oldest, newest) in [(1, 2), (2, 2)] {
         for last in [4, 3, 2, 1] {
             cluster.leave(last).await;
@@ -287,7 +286,7 @@ async fn a_node_that_is_found_by_the_cluster_knows_all_nodes_before_it_claims() 
     cluster.join_at(3, &[addr(1), addr(9)], Duration::from_secs(4));
     cluster.settled().await;
     cluster.pass(4).await;
-    // It looks where nobody answers; of the cluster only the third node looks for it.
+    // The new node's join address is silent, and only the third node has the new node as a join address.
     cluster.network.stall(addr(200));
     cluster.join_at(9, &[addr(200)], Duration::from_secs(60));
     cluster.settled().await;
@@ -296,8 +295,7 @@ async fn a_node_that_is_found_by_the_cluster_knows_all_nodes_before_it_claims() 
     assert_eq!(cluster.ledger.missed(), []);
 }
 
-/// Changes in an order drawn from a seed, some at the same time: joins, leaves, broken streams, and crashes
-/// if wanted.
+/// Applies a seeded sequence of overlapping changes: joins, leaves, broken streams and optionally crashes.
 async fn changes(seed: u64, with_crashes: bool) -> Cluster {
     let mut random = StdRng::seed_from_u64(seed);
     let mut cluster = Cluster::start(4, 40).await;
@@ -320,7 +318,7 @@ async fn changes(seed: u64, with_crashes: bool) -> Cluster {
     cluster
 }
 
-/// Seeds to try: a few, or as many as the variable says.
+/// Returns the seeds to run. `CLUSTER_SEEDS` overrides their number.
 fn seeds() -> std::ops::Range<u64> {
     0..std::env::var("CLUSTER_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(2)
 }

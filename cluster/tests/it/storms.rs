@@ -1,6 +1,6 @@
-//! Seeded histories of whole nodes on the in-memory network, some of them of the released protocol: streams
-//! break while they open, nodes come back at each other's addresses. The simulation in `sharding` has the
-//! rules about keys; here are the streams under them. `SIM_SEEDS=500` tries more.
+//! Seeded fault sequences with complete nodes on the in-memory network, some using the released protocol.
+//! Streams break while they open, and nodes restart at each other's addresses. The simulation in `sharding`
+//! covers the ownership rules; these tests cover the streams below them. `SIM_SEEDS=500` runs more seeds.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ const ADDRESSES: u8 = 8;
 const KEYS: u64 = 48;
 const EVENTS: usize = 80;
 
-/// Pause between two looks at who holds what.
+/// The interval between ownership checks.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// What happens beside broken streams and planned restarts.
+/// The faults in addition to broken streams and planned restarts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Faults {
     None,
@@ -65,7 +65,7 @@ impl Storm {
         storm.processes.iter().for_each(|process| process.node.crash());
     }
 
-    /// Odd seeds have nodes of the released protocol; with the others gossip rests.
+    /// Starts a node. Odd seeds include nodes of the released protocol; with even seeds gossip is disabled.
     fn start(&mut self, index: usize) -> Process {
         let is_mixed = self.seed % 2 == 1;
         let duplex = !is_mixed || self.rng.random_bool(0.6);
@@ -93,7 +93,7 @@ impl Storm {
         let index = self.rng.random_range(0..NODES);
         let one = self.processes[index].node.addr;
         let other = self.processes[(index + self.rng.random_range(1..NODES)) % NODES].node.addr;
-        // Without any node that stays, the next ones would rightly begin a cluster of their own.
+        // If no node stayed, the next ones would correctly start their own cluster.
         let may_go = self.processes.iter().all(|process| process.leaving.is_none())
             && self.processes.iter().all(|process| participants(&process.node.cluster).len() > NODES / 2);
         match self.rng.random_range(0..if self.faults == Faults::None { 6 } else { 12 }) {
@@ -120,7 +120,7 @@ impl Storm {
         }
     }
 
-    /// Nodes that have left start again meanwhile.
+    /// Advances time and restarts nodes that have left.
     async fn pass(&mut self, looks: u32) {
         for _ in 0..looks {
             sleep(LOOK).await;
@@ -136,7 +136,8 @@ impl Storm {
         }
     }
 
-    /// Within half a minute, and to stay for longer than any stream takes to be given up.
+    /// Asserts that the cluster converges within half a minute and stays converged for longer than any stream
+    /// timeout.
     async fn comes_to_rest(&mut self) {
         let mut calm_seconds = 0;
         for _ in 0..42 {
@@ -149,7 +150,7 @@ impl Storm {
         panic!("the cluster does not come to rest; {}", self.describe());
     }
 
-    /// All see all, over no more connections than it takes, and each key has one owner.
+    /// Returns whether every node sees all nodes with no surplus connections, and each key has one owner.
     fn is_whole(&self) -> bool {
         let duplex = self.processes.iter().filter(|process| process.duplex).count();
         let is_in_touch = |process: &Process| {
@@ -190,7 +191,8 @@ fn keys() -> Vec<u64> {
     (0..KEYS).collect()
 }
 
-/// `SIM_SEED` names a single one. Nodes have chance of their own, so it may take several runs to fail again.
+/// Runs the seeds, or only `SIM_SEED`. Nodes use their own randomness, so reproducing a failure may take
+/// several runs.
 async fn storms(policy: PartitionPolicy, faults: Faults) {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let seeds = number("SIM_SEED").map_or(0..number("SIM_SEEDS").unwrap_or(4), |seed| seed..seed + 1);

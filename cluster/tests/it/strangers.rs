@@ -1,4 +1,4 @@
-//! Peers that a source names, and Grafana Alloy's nodes, with which no cluster is formed.
+//! Tests of peer discovery, and of contact with Grafana Alloy nodes, which cannot join.
 
 use std::{
     convert::Infallible,
@@ -21,12 +21,12 @@ use hyper_util::{
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 
-/// What any wait may take before the test fails, on a machine that is busy with others.
+/// The timeout for every wait, generous enough for a busy machine.
 const BOUND: Duration = Duration::from_secs(40);
 
 type Answer = Result<Vec<(IpAddr, Option<u16>)>, DiscoveryError>;
 
-/// A source that answers what it is told to.
+/// A mock peer source with a configurable response.
 #[derive(Debug)]
 struct Listing(Mutex<Answer>);
 
@@ -47,7 +47,7 @@ async fn discovering(name: &str, answer: Answer) -> (Node, Arc<Listing>) {
     (Node::start_with(name, &[], |config| config.discovery = Some(discovery)).await, listing)
 }
 
-/// The first failure at a step that a node tells of: who, cause, remedy.
+/// Returns the peer, cause and remedy of the first failure that a node reports at a step.
 async fn failure(node: &Node, wanted: Step) -> (String, String, String) {
     let mut events = node.cluster.join_events();
     let next = async {
@@ -72,7 +72,7 @@ async fn a_source_that_fails_leaves_the_node_waiting_until_it_works() {
     let trouble =
         || node.cluster.trouble().is_some_and(|trouble| trouble.contains("at step discovery: forbidden"));
     within(BOUND, "it is said why the node is not ready", trouble).await;
-    // Longer than a node waits that knows that nobody is there.
+    // Longer than a node waits when all its addresses are accounted for.
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert_eq!(
         names(&node.cluster, |peer| peer.state == State::Viewer),
@@ -104,7 +104,7 @@ async fn a_source_that_finds_the_node_alone_lets_it_start_a_cluster() {
     within(BOUND, "a works", || participants(&node.cluster) == ["a"]).await;
 }
 
-/// What Alloy's node answers on its listener: the paths of its cluster, and nothing else.
+/// A mock of Alloy's listener that serves only its cluster paths.
 async fn alloy(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
     let is_theirs = request.headers().get(CONTENT_TYPE).is_some_and(|value| value == "application/x.ckit");
     let status = match request.uri().path() {
@@ -120,7 +120,7 @@ async fn alloy(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infa
     Ok(Response::builder().status(status).body(Full::default()).unwrap())
 }
 
-/// A server that answers every request so.
+/// Starts the mock Alloy server, mapping each response status through `answer`.
 async fn server(answer: impl Fn(StatusCode) -> StatusCode + Copy + Send + Sync + 'static) -> SocketAddr {
     let (listener, addr) = bind().await;
     tokio::spawn(async move {

@@ -1,5 +1,5 @@
-//! Clusters over TLS on loopback: who gets in, who does not and what both sides say, and how certificates and
-//! keys are changed. Files, and the product's listener, are tested with the product.
+//! Tests of TLS on loopback: which nodes are admitted, the errors on both sides, and the rotation of
+//! certificates and keys. The collector's own tests cover the files and its listener.
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,13 +18,13 @@ use rustls_pki_types::ServerName;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// What any wait may take before the test fails, on a machine that is busy with others.
+/// The timeout for every wait, generous enough for a busy machine.
 const BOUND: Duration = Duration::from_secs(40);
 const HERE: &str = "127.0.0.1";
 
 fn as_it_is(_: &mut Config) {}
 
-/// The first failure at `step` that a node tells of, with its remedy.
+/// Returns the cause and remedy of the first failure that a node reports at the step `wanted`.
 async fn failure(node: &Node, wanted: Step) -> (String, String) {
     let mut events = node.cluster.join_events();
     tokio::time::timeout(BOUND, async {
@@ -45,7 +45,7 @@ fn rejected(node: &Node, reason: &str) -> f64 {
     node.metric(&line).unwrap()
 }
 
-/// A seed, and a node that wants to join it and must not: the seed, and what the other node says.
+/// Starts a seed and a node that must fail to join it. Returns the seed, and the node's cause and remedy.
 async fn refused(own: &Arc<Papers>, other: &Arc<Papers>) -> (Node, String, String) {
     let seed = Node::start_tls("a", &[], own, as_it_is).await;
     let node = Node::start_tls("b", &[seed.addr], other, as_it_is).await;
@@ -151,7 +151,7 @@ async fn with_a_server_name_addresses_do_not_matter() {
 #[tokio::test]
 async fn a_newcomer_whose_certificate_bears_another_address_hears_it_from_the_seed() {
     let ca = Authority::new();
-    // The seed's bears its address, the newcomer's does not: only dialling back shows that.
+    // Only the seed's certificate contains its address. The mismatch appears when the seed dials back.
     let seed = Node::start_tls("a", &[], &Papers::new(&ca.sign(HERE), &[&ca]), as_it_is).await;
     let node = Node::start_tls("b", &[seed.addr], &Papers::new(&ca.sign("10.0.0.9"), &[&ca]), as_it_is).await;
     let (cause, _) = failure(&node, Step::Tls).await;
@@ -210,7 +210,7 @@ async fn one_authority_follows_another_without_a_restart() {
     let seed = Node::start_tls("a", &[], &papers[0], as_it_is).await;
     let second = Node::start_tls("b", &[seed.addr], &papers[1], as_it_is).await;
     within(BOUND, "b is in", || participants(&seed.cluster) == ["a", "b"]).await;
-    // First all trust both, then all show the new one, then the old one is forgotten.
+    // First all nodes trust both CAs, then all present new certificates, then the old CA is removed.
     papers.iter().for_each(|papers| papers.renew(&old.sign(HERE), &[&old, &new]));
     papers.iter().for_each(|papers| papers.renew(&new.sign(HERE), &[&old, &new]));
     let between =
@@ -268,7 +268,7 @@ async fn one_key_follows_another_without_a_restart() {
     assert!(cause.contains("differs"), "{cause}");
     let in_time = start("f", &[second.addr], new).await;
     within(BOUND, "f is in", || participants(&in_time.cluster).contains(&"f".to_owned())).await;
-    // The goodbye of the one that left may have come too late if it stood still meanwhile.
+    // After a stall, the departed node's farewell may have arrived too late.
     let lost = seed.metric("collector_cluster_members_lost_total").unwrap();
     assert!(lost <= f64::from(standstills()), "open streams stay");
 }

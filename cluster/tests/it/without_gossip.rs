@@ -1,4 +1,5 @@
-//! Clusters in which gossip rests, as it does in large ones, and the way there from the released protocol.
+//! Tests of clusters with gossip disabled, as in large clusters, and of the upgrade from the released
+//! protocol.
 
 use std::time::Duration;
 

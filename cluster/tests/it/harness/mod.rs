@@ -1,5 +1,4 @@
-//! Nodes for tests: over HTTP/2 on loopback and on the in-memory network, with a component that takes what it
-//! is given.
+//! Test nodes over HTTP/2 on loopback and on the in-memory network, and a mock component.
 
 pub mod papers;
 
@@ -52,16 +51,15 @@ impl Drop for Node {
 /// The host that certificates of these tests are signed for.
 pub const CERTIFIED_HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 
-/// Takes an address without serving there yet. No other node of the process gets its host: clusters of tests
-/// that run beside each other have one name, and the port of a node that was killed is free for the next one
-/// who asks.
+/// Binds an address without serving it yet. Each node of the process gets its own IP, because concurrent
+/// tests share a cluster name and the port of a killed node may be reused.
 pub async fn bind() -> (TcpListener, SocketAddr) {
     static HOSTS: AtomicU16 = AtomicU16::new(1);
     let [high, low] = HOSTS.fetch_add(1, Ordering::Relaxed).to_be_bytes();
     bind_at(Ipv4Addr::new(127, 77, high, low)).await
 }
 
-/// The same at a certain host.
+/// Like `bind`, on the given host.
 pub async fn bind_at(host: Ipv4Addr) -> (TcpListener, SocketAddr) {
     let listener = TcpListener::bind((host, 0)).await.unwrap();
     let addr = listener.local_addr().unwrap();
@@ -93,7 +91,7 @@ impl Node {
         Self { cluster, addr, registry, listener }
     }
 
-    /// A node that speaks TLS as `papers` say.
+    /// Starts a node that uses TLS with the certificates in `papers`.
     pub async fn start_tls(
         name: &str,
         peers: &[SocketAddr],
@@ -121,7 +119,7 @@ impl Node {
         Self { cluster, addr, registry, listener }
     }
 
-    /// With name servers of the test's own.
+    /// Starts a node with a mock DNS.
     pub fn start_resolving(listener: TcpListener, config: Config, dns: Arc<dyn Dns>) -> Self {
         let addr = config.advertise_addr;
         let registry = Registry::new();
@@ -131,7 +129,7 @@ impl Node {
         Self { cluster, addr, registry, listener }
     }
 
-    /// The process is gone: listener, streams and all.
+    /// Simulates a crash of the process, including its listener and streams.
     pub fn kill(&self) {
         self.listener.abort();
         self.cluster.shutdown();
@@ -147,13 +145,13 @@ async fn serve(listener: TcpListener, cluster: Cluster, papers: Option<Arc<Paper
     let mut connections = JoinSet::new();
     loop {
         let Ok((socket, remote)) = listener.accept().await else { return };
-        // As the product's listener does.
+        // Match the collector's listener.
         drop(socket.set_nodelay(true));
         let cluster = cluster.clone();
         let papers = papers.clone();
         connections.spawn(async move {
             let Some(papers) = papers else { return answer(socket, remote, Channel::Plain, cluster).await };
-            // As the product's listener, this one takes both.
+            // Like the collector's listener, accept both TLS and plain text.
             let mut first = [0];
             if socket.peek(&mut first).await.is_ok() && first != [0x16] {
                 return answer(socket, remote, Channel::Plain, cluster).await;
@@ -271,7 +269,7 @@ impl MemoryNode {
         Self { cluster, addr, registry, network: network.clone() }
     }
 
-    /// The process is gone.
+    /// Simulates a crash of the process.
     pub fn crash(&self) {
         self.network.crash(self.addr);
         self.cluster.shutdown();
@@ -282,14 +280,14 @@ impl MemoryNode {
     }
 }
 
-/// The value of the first exposed line that starts so.
+/// Returns the value of the first exposed line that starts with `line_start`.
 pub fn metric(registry: &Registry, line_start: &str) -> Option<f64> {
     let text = TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
     let line = text.lines().find(|line| line.starts_with(line_start))?;
     line.rsplit(' ').next()?.parse().ok()
 }
 
-/// Waits until `condition` holds; `what` is said if it does not within `bound`.
+/// Waits until `condition` holds. Panics with `what` if that takes longer than `bound`.
 pub async fn within(bound: Duration, what: &str, mut condition: impl FnMut() -> bool) -> Duration {
     let start = Instant::now();
     while !condition() {
@@ -299,16 +297,15 @@ pub async fn within(bound: Duration, what: &str, mut condition: impl FnMut() -> 
     start.elapsed()
 }
 
-/// A thread that does not run for so long may find the bounds of its nodes passed, of which that of a
-/// connection is the shortest (2 s), and makes them fence after 3 s: as they must, since their peers may have
-/// missed them.
+/// A thread stall of this length may exceed the nodes' timeouts. The shortest is the connect timeout (2 s),
+/// and after 3 s the nodes correctly fence themselves.
 const STANDSTILL: Duration = Duration::from_millis(1_900);
 
 thread_local! {
     static STANDSTILLS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Watches from now on whether this thread gets to run. For tests whose nodes all run on it.
+/// Starts detecting stalls of this thread, for tests whose nodes all run on it.
 pub fn watch_for_standstills() {
     tokio::spawn(async {
         let mut looked = std::time::Instant::now();
@@ -318,7 +315,7 @@ pub fn watch_for_standstills() {
             let pause = looked.elapsed();
             let work = time_at_work() - worked;
             (looked, worked) = (std::time::Instant::now(), time_at_work());
-            // One that was busy all the time stood still for a reason that the nodes have to answer for.
+            // A thread that was busy the whole time stalled because of the nodes, so that does not count.
             if pause >= STANDSTILL && work < pause / 2 {
                 STANDSTILLS.set(STANDSTILLS.get() + 1);
             }
@@ -326,12 +323,12 @@ pub fn watch_for_standstills() {
     });
 }
 
-/// How often the machine did not let this thread run, as far as it is watched.
+/// Returns the number of detected stalls caused by the machine not scheduling this thread.
 pub fn standstills() -> u32 {
     STANDSTILLS.get()
 }
 
-/// What this thread has spent on a processor.
+/// Returns the CPU time of this thread.
 fn time_at_work() -> Duration {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let nanoseconds = text.split(' ').next().and_then(|number| number.parse().ok());
@@ -347,7 +344,7 @@ pub fn names(cluster: &Cluster, filter: impl Fn(&Peer) -> bool) -> Vec<String> {
     cluster.peers().iter().filter(|peer| filter(peer)).map(|peer| peer.name.clone()).collect()
 }
 
-/// A component that holds what it is given and notes what happened.
+/// A mock component that holds the keys assigned to it and records its events.
 #[derive(Clone, Default)]
 pub struct Component {
     pub state: Arc<Mutex<Held>>,
@@ -362,7 +359,7 @@ pub struct Held {
 }
 
 impl Component {
-    /// Claims `keys` in `domain`; the returned setter's task ends with the claims.
+    /// Claims `keys` in `domain`. The component's task ends with the claims.
     pub fn claim(cluster: &Cluster, domain: &str, keys: &[u64], interval_ms: u64) -> Self {
         Self::run(cluster.claims(domain), keys, interval_ms).0
     }
@@ -380,7 +377,7 @@ impl Component {
         (component, task.abort_handle())
     }
 
-    /// Claims for a component that is known already.
+    /// Like `run`, for an existing component.
     pub fn run_as(component: Self, mut claims: Claims, keys: &[u64], interval_ms: u64) -> Self {
         claims.set_keys(keys.iter().map(|key| KeySpec { key: *key, interval_ms }).collect());
         let state = component.state.clone();

@@ -1,4 +1,5 @@
-//! Certificates for tests: authorities, what they sign, and what nodes make of it for both directions.
+//! Test certificates: authorities, signed certificates, and the client and server configurations built from
+//! them.
 
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), der }
     }
 
-    /// For a DNS name or an IP address.
+    /// Signs a certificate for a DNS name or an IP address.
     pub fn sign(&self, name: &str) -> Signed {
         self.sign_changed(name, |_| {})
     }
@@ -55,7 +56,7 @@ impl Authority {
     }
 }
 
-/// What a node shows and whom it trusts; can be renewed.
+/// A node's renewable certificate and trusted authorities.
 #[derive(Debug)]
 pub struct Papers {
     present: Mutex<(Arc<ClientConfig>, Arc<ServerConfig>)>,
@@ -67,7 +68,7 @@ impl Papers {
         Arc::new(Self { present: Mutex::new(made(own, trusted)), server_name: None })
     }
 
-    /// Expects `name` of its peers, whatever their address.
+    /// Creates settings that expect `name` in peers' certificates, regardless of their address.
     pub fn expecting(own: &Signed, trusted: &[&Authority], name: &str) -> Arc<Self> {
         let server_name = Some(ServerName::try_from(name.to_owned()).unwrap());
         Arc::new(Self { present: Mutex::new(made(own, trusted)), server_name })
@@ -92,7 +93,7 @@ impl PeerTls for Papers {
     }
 }
 
-/// A client that trusts `trusted` and shows nothing.
+/// Returns a client configuration that trusts `trusted` and presents no certificate.
 pub fn anonymous(trusted: &Authority) -> Arc<ClientConfig> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()

@@ -1,5 +1,4 @@
-//! A way to a node on which somebody listens: it notes what is said to the node, and can repeat a piece of
-//! it.
+//! A TCP relay in front of a node. It records the traffic to the node and can replay part of it.
 
 use std::{
     net::SocketAddr,
@@ -19,19 +18,19 @@ use tokio::{
     task::AbortHandle,
 };
 
-/// What begins an HTTP/2 connection, before its frames.
+/// The length of the HTTP/2 connection preface.
 const PREFACE: usize = 24;
 /// Length, type, flags, stream.
 const HEADER: usize = 9;
 const DATA: u8 = 0;
 
-/// What was said, by connection.
+/// The recorded traffic, by connection.
 type Recorded = Arc<Mutex<Vec<Said>>>;
 
 #[derive(Default)]
 struct Said {
     bytes: Vec<u8>,
-    /// Where the last piece of a body ends.
+    /// The end of the last DATA frame.
     end_of_data: usize,
 }
 
@@ -64,7 +63,7 @@ impl Relay {
                 let number = recorded.lock().len();
                 recorded.lock().push(Said::default());
                 let ((from, mut back), (mut answers, to)) = (from.into_split(), to.into_split());
-                // Either side may go at any time.
+                // Either side may close at any time.
                 tokio::spawn(async move { drop(copy(&mut answers, &mut back).await) });
                 tokio::spawn(async move { drop(pass(from, to, recorded, number, repeat).await) });
             }
@@ -72,13 +71,13 @@ impl Relay {
         Self { addr, recorded, repeat, task: task.abort_handle() }
     }
 
-    /// What was said so far, by connection, without a goodbye: a stream that is reset at once is not even
-    /// looked at.
+    /// Returns the recorded traffic by connection, up to the last DATA frame. The node would ignore a stream
+    /// that is reset immediately.
     pub fn recorded(&self) -> Vec<Vec<u8>> {
         self.recorded.lock().iter().map(|recorded| recorded.bytes[..recorded.end_of_data].to_vec()).collect()
     }
 
-    /// The next piece of a body is said twice.
+    /// Duplicates the next DATA frame.
     pub fn repeat_next_data(&self) {
         self.repeat.store(true, Ordering::Relaxed);
     }
@@ -116,11 +115,11 @@ fn note(said: &mut Said, frame: &[u8]) {
     }
 }
 
-/// Says to a node what somebody else has said to it. The connection stays open until the caller has seen what
-/// comes of it.
+/// Replays recorded bytes to a node. The connection is returned, so that it stays open until the caller has
+/// seen the result.
 pub async fn say(addr: SocketAddr, bytes: &[u8]) -> TcpStream {
     let mut socket = TcpStream::connect(addr).await.unwrap();
-    // It may have closed before all was said.
+    // The node may close the connection before all bytes are written.
     drop(socket.write_all(bytes).await);
     socket
 }

@@ -1,6 +1,6 @@
-//! Somebody who speaks the protocol between nodes by hand, well or badly: written after its description
-//! (frames, handshake, MACs), not with the crate's own code, so that it also says when what crosses the wire
-//! has changed.
+//! An independent client for the peer protocol that can also violate it. It is written from the protocol's
+//! description (frames, handshake, MACs) without the crate's code, so it also detects changes of the wire
+//! format.
 
 use std::{convert::Infallible, net::SocketAddr};
 
@@ -20,7 +20,7 @@ use tokio::{net::TcpStream, sync::mpsc, task::AbortHandle};
 pub const PATH: &str = "/api/v1/cluster/stream";
 pub const CONTENT_TYPE: &str = "application/vnd.collector.cluster";
 
-/// What a frame carries.
+/// The frame kinds.
 pub mod kind {
     pub const HELLO: u8 = 0;
     pub const CHALLENGE: u8 = 1;
@@ -73,12 +73,12 @@ pub struct Hello {
     pub keyed: bool,
     #[prost(uint32, tag = "6")]
     pub intent: u32,
-    /// Who says it offers a stream for both directions.
+    /// Setting this offers a duplex stream.
     #[prost(string, tag = "10")]
     pub dialled: String,
 }
 
-/// A challenge, a proof, an acceptance: bytes first, whatever they are.
+/// The first bytes field of a challenge, proof or acceptance.
 #[derive(Clone, PartialEq, Message)]
 pub struct First {
     #[prost(bytes = "vec", tag = "1")]
@@ -109,7 +109,7 @@ pub struct Question {
     pub kind: String,
 }
 
-/// A process is named by the first three fields of its record.
+/// A probe. The first three fields of a record identify a process.
 #[derive(Clone, PartialEq, Message)]
 pub struct Probe {
     #[prost(uint64, tag = "1")]
@@ -171,7 +171,7 @@ impl Drop for Stranger {
 }
 
 impl Stranger {
-    /// Opens a stream and says nothing.
+    /// Opens a stream without sending anything.
     pub async fn dial(addr: SocketAddr) -> Self {
         let socket = TcpStream::connect(addr).await.unwrap();
         let (mut requests, connection) =
@@ -196,7 +196,7 @@ impl Stranger {
         }
     }
 
-    /// Shakes hands as `hello` has it; what the node says at the end, or how it refuses.
+    /// Performs the handshake with `hello`. Returns the node's member list or its rejection.
     pub async fn shake(&mut self, hello: &Hello, secret: Option<&str>) -> Result<NodeRecords, Reject> {
         let hello = hello.encode_to_vec();
         self.send(kind::HELLO, &hello).await;
@@ -222,7 +222,7 @@ impl Stranger {
         }
     }
 
-    /// Sends a message, cut into frames if it is long; whether the stream still took it.
+    /// Sends a message, fragmented if it is long. Returns whether the stream accepted it.
     pub async fn send(&mut self, kind: u8, payload: &[u8]) -> bool {
         let pieces: Vec<_> = payload.chunks(256 * 1024).collect();
         if pieces.is_empty() {
@@ -268,7 +268,7 @@ impl Stranger {
         }
     }
 
-    /// Reads until the node ends the stream; how often it said something.
+    /// Reads until the node ends the stream. Returns the number of frames.
     pub async fn ended(&mut self) -> usize {
         let mut frames = 0;
         while self.next().await.is_some() {
@@ -278,14 +278,14 @@ impl Stranger {
     }
 }
 
-/// Which process answers at an address, as it describes itself.
+/// Returns the record of the process at an address.
 pub async fn ask(addr: SocketAddr, cluster: &str, secret: Option<&str>) -> NodeRecord {
     let mut stranger = Stranger::dial(addr).await;
     let hello = hello(cluster, nobody("curious"), Intent::Check, secret.is_some());
     stranger.shake(&hello, secret).await.unwrap().sender.unwrap()
 }
 
-/// A stream as `node`, which has to be in the cluster already.
+/// Opens a stream as `node`, which must already be a member.
 pub async fn pose_as(node: NodeRecord, at: SocketAddr, cluster: &str, secret: Option<&str>) -> Stranger {
     let mut stranger = Stranger::dial(at).await;
     stranger.shake(&hello(cluster, node, Intent::Link, secret.is_some()), secret).await.unwrap();
@@ -311,7 +311,7 @@ pub fn want(
     bytes
 }
 
-/// A round of gossip that names nodes and says nothing else.
+/// Builds a gossip message that contains only a digest of `names`.
 pub fn gossip(cluster: &str, names: impl ExactSizeIterator<Item = String>) -> Vec<u8> {
     let mut bytes = vec![0x53, 0xb0, 0, 0];
     bytes.extend((names.len() as u16).to_le_bytes());
