@@ -1,11 +1,12 @@
-//! What it costs a node to be in a cluster at rest: bytes, CPU, memory and file descriptors, over real HTTP/2
-//! on loopback with all nodes in this process. Nobody holds a key here: what scraping costs is measured
-//! elsewhere. `cargo bench -p cluster --bench idle -- --nodes 40 --seconds 60`; `--tls 1` with TLS verified
-//! in both directions; with `--starts 5` only starts, five times. Of more than 80 nodes, half run in a second
-//! process, because of the limit on descriptors, and all start one by one, because they share two cores.
+//! Measures the cost of a node in an idle cluster: bytes, CPU, memory and file descriptors. The nodes use
+//! real HTTP/2 on loopback and hold no keys; scraping is measured elsewhere.
 //!
-//! In a network namespace of its own (`unshare -rn`, then `ip link set lo up`) the counters of the loopback
-//! interface are those of the cluster, with all headers; elsewhere they include whatever else runs.
+//! Run `cargo bench -p cluster --bench idle -- --nodes 40 --seconds 60`. `--tls 1` enables mutual TLS, and
+//! `--starts 5` measures only five cold starts. With more than 80 nodes, half run in a second process because
+//! of the descriptor limit, and all start one by one because they share two cores.
+//!
+//! In a separate network namespace (`unshare -rn`, then `ip link set lo up`), the loopback counters contain
+//! only the cluster's traffic, including all headers. Otherwise they include other processes.
 
 #![allow(clippy::unwrap_used, reason = "a measurement that can't be made ends with the reason")]
 
@@ -30,13 +31,13 @@ use harness::{
 use prometheus::Registry;
 use tokio::net::TcpListener;
 
-/// After the start, until gossip's failure detectors and streams have settled.
+/// The warm-up time for gossip's failure detectors and the streams.
 const SETTLING: Duration = Duration::from_secs(15);
 
 /// Ticks of `/proc/self/stat` in a second; the same on all architectures of Linux that matter here.
 const TICKS: f64 = 100.0;
 
-/// The most that start at once and in one process.
+/// The maximum number of nodes that start at once and in one process.
 const AT_ONCE: u64 = 80;
 
 fn main() {
@@ -55,7 +56,7 @@ fn main() {
     over_streams(nodes, seconds, (option("--tls", 0) > 0).then(papers));
 }
 
-/// Prints where its nodes are joined, and runs them until its input ends.
+/// Runs half of the nodes until standard input ends, and prints their join address.
 fn run_half(count: u64) {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let nodes = runtime.block_on(one_by_one(0..count, None));
@@ -82,7 +83,7 @@ async fn one_by_one(numbers: std::ops::Range<u64>, mut peer: Option<SocketAddr>)
     nodes
 }
 
-/// Only what a start takes, with and without TLS in turns.
+/// Measures only cold starts, without and with TLS.
 fn cold_starts(count: u64) {
     for papers in [None, Some(papers())] {
         let runtime =
@@ -101,7 +102,7 @@ fn option(name: &str, default: u64) -> u64 {
     arguments.nth(1).map_or(default, |value| value.parse().unwrap())
 }
 
-/// What one node takes.
+/// The cost of one node.
 #[derive(Clone, Copy)]
 struct Cost {
     nodes: f64,
@@ -157,7 +158,7 @@ impl Readings {
     }
 }
 
-/// One certificate for all: each has the same address.
+/// Returns one certificate for all nodes, since they have the same address.
 fn papers() -> Arc<Papers> {
     let authority = Authority::new();
     Papers::new(&authority.sign("127.0.0.1"), &[&authority])
@@ -201,7 +202,7 @@ fn over_streams(count: u64, seconds: u64, papers: Option<Arc<Papers>>) {
     runtime.shutdown_timeout(Duration::from_secs(5));
 }
 
-/// All at once.
+/// Starts all nodes at once.
 async fn started(count: u64, papers: Option<&Arc<Papers>>) -> Vec<Node> {
     let mut listeners = Vec::new();
     for _ in 0..count {
@@ -224,7 +225,7 @@ fn start(listener: TcpListener, name: &str, peers: &[SocketAddr], papers: Option
     }
 }
 
-/// A join and a leave.
+/// Measures a join and a leave.
 async fn changes(nodes: &mut Vec<Node>, count: usize, papers: Option<&Arc<Papers>>) {
     tokio::time::sleep(SETTLING / 3).await;
     let peers: Vec<_> = nodes.iter().take(3).map(|node| node.addr).collect();
@@ -265,8 +266,7 @@ fn name(index: usize) -> String {
 /// User and system time of this process.
 fn cpu_seconds() -> f64 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap();
-    // The second field is a name in parentheses, with whatever in it; user and system time are the 14th and
-    // 15th.
+    // The second field is an arbitrary name in parentheses. User and system time are fields 14 and 15.
     let (_, fields) = stat.rsplit_once(')').unwrap();
     fields.split_whitespace().skip(11).take(2).filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>()
         / TICKS

@@ -1,6 +1,7 @@
-//! A large cluster on the in-memory network under virtual time, with a millisecond from node to node: what
-//! the protocol alone takes. Handshakes, frames and MACs are the real ones; nobody holds a key. `cargo bench
-//! -p cluster --bench large -- 1000`; a thousand nodes need 16 GB.
+//! Measures the protocol alone in a large cluster, on the in-memory network under virtual time with 1 ms of
+//! latency. Handshakes, frames and MACs are the real ones, and no node holds a key.
+//!
+//! Run `cargo bench -p cluster --bench large -- 1000`. A thousand nodes need 16 GB.
 
 #![allow(clippy::unwrap_used, reason = "a measurement that can't be made ends with the reason")]
 
@@ -14,7 +15,7 @@ use cluster::{Clock, Cluster, State, memory::Network};
 use harness::{MemoryNode, clock, key};
 use tokio::time::{Instant, sleep};
 
-/// Whole rounds of heartbeats at each of their intervals.
+/// The idle measurement period, a multiple of every heartbeat interval.
 const AT_REST: Duration = Duration::from_secs(12);
 
 const JOINS: u16 = 3;
@@ -62,7 +63,7 @@ fn start(network: &Network, clock: &Clock, index: u16) -> MemoryNode {
     })
 }
 
-/// Prints how long nodes take to see each other as participants, and nobody else.
+/// Prints how long the nodes take until their views contain exactly each other as participants.
 async fn watch(nodes: &[MemoryNode], what: &str) {
     let sees_all = |node: &Cluster| {
         let peers = node.peers();
