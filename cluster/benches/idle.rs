@@ -282,7 +282,7 @@ fn open_files() -> f64 {
     fs::read_dir("/proc/self/fd").unwrap().count() as f64
 }
 
-/// Bytes that left over the loopback interface: the ninth counter.
+/// Returns the bytes sent over the loopback interface, which is the ninth counter.
 fn loopback_bytes() -> f64 {
     let devices = fs::read_to_string("/proc/self/net/dev").unwrap();
     let line = devices.lines().find_map(|line| line.trim().strip_prefix("lo:")).unwrap();

@@ -26,7 +26,7 @@ pub const MAX_KEY_BYTES: usize = 4096;
 /// The maximum number of keys in a file: the current key, and the next or previous one.
 pub const MAX_KEYS: usize = 2;
 
-/// Length of a MAC on the wire, bytes (HMAC-SHA256, not truncated).
+/// The length of a MAC on the wire in bytes (HMAC-SHA256, not truncated).
 pub(crate) const MAC_BYTES: usize = 32;
 
 /// A MAC or a proof.

@@ -36,7 +36,7 @@ pub struct Config {
     pub cluster_name: String,
     /// Where peers reach this node's listener. Neither the IP nor the port may be unspecified.
     pub advertise_addr: SocketAddr,
-    /// Port for join addresses without one: the own listen port.
+    /// The port for join addresses without one: this node's listen port.
     pub default_port: u16,
     /// The addresses at which to look for peers. If empty, the node starts a cluster that others may join.
     pub join_addresses: Vec<JoinAddress>,

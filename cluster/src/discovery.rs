@@ -34,6 +34,6 @@ pub trait ServiceEndpoints: fmt::Debug + Send + Sync + 'static {
 pub struct DiscoveryError {
     /// The observed failure. Must not contain secrets.
     pub cause: String,
-    /// What an operator can do.
+    /// The suggested remedy.
     pub remedy: Cow<'static, str>,
 }

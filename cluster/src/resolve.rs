@@ -179,7 +179,7 @@ impl ResolveError {
         Self { absent: false, cause: error.cause, step: Step::Discovery, remedy: error.remedy }
     }
 
-    /// What an operator can do.
+    /// The suggested remedy.
     pub fn remedy(&self) -> &str {
         &self.remedy
     }

@@ -100,7 +100,8 @@ pub struct Reading {
     pub now_ms: u64,
     /// How far the wall clock is ahead of `now_ms`, in milliseconds.
     pub offset_ms: i64,
-    /// Milliseconds jumped by this reading: positive if forward, negative if back, otherwise 0.
+    /// The step applied by this reading in milliseconds: positive if forward, negative if backward,
+    /// otherwise 0.
     pub jumped_ms: i64,
 }
 

@@ -14,10 +14,10 @@ pub const MAX_NAME_BYTES: usize = 128;
 pub(crate) struct Identity {
     /// The node's name, unique in the cluster.
     pub(crate) name: Arc<str>,
-    /// Grows with every start under this name: milliseconds since the epoch at the start, or one more than
-    /// what the peers remember if the clock went back.
+    /// Increases with every start under this name. It is the start time in milliseconds since the epoch or,
+    /// if the clock went back, one more than the generation that peers remember.
     pub(crate) generation: u64,
-    /// Where peers reach it.
+    /// The advertised address.
     pub(crate) addr: SocketAddr,
 }
 

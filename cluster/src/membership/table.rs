@@ -177,12 +177,12 @@ impl Members {
         self.version
     }
 
-    /// Grows when a process comes, goes or is forgotten; not when one only changes its record.
+    /// Increases when a process joins, leaves or is forgotten, but not when only its record changes.
     pub(crate) fn roster_version(&self) -> u64 {
         self.roster_version
     }
 
-    /// Whether no further name can be remembered.
+    /// Returns whether the table is at capacity.
     pub(crate) fn is_full(&self) -> bool {
         self.entries.len() >= MAX_NODES
     }

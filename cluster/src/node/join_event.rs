@@ -30,7 +30,7 @@ pub enum JoinEvent {
         step: Step,
         /// The observed failure.
         cause: String,
-        /// What to do about it.
+        /// The suggested remedy.
         remedy: String,
     },
     /// This node remains a viewer and retries at most 2 s apart. Emitted when the list changes.

@@ -21,7 +21,7 @@ pub enum Step {
     Http,
     /// The peer supports no common protocol version.
     Version,
-    /// The peer belongs to a cluster of another name.
+    /// The peer has a different cluster name.
     Name,
     /// The keys differ, or only one side has one.
     Key,
@@ -199,7 +199,7 @@ pub(crate) enum ConnectError {
     Tls {
         /// The observed failure.
         cause: String,
-        /// What to do about it.
+        /// The suggested remedy.
         remedy: &'static str,
         /// Whether the peer rejected this node, rather than the reverse.
         refused: bool,

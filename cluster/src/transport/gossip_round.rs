@@ -26,7 +26,7 @@ const MAX_PROCESSES: usize = 1024;
 
 /// Magic number, version and type.
 const HEADER_BYTES: usize = 4;
-/// Heartbeat, version and version of the last collection, 8 bytes each.
+/// The heartbeat, the maximum version and the last garbage-collected version, 8 bytes each.
 const STATE_BYTES: usize = 24;
 const SYN: u8 = 0;
 const SYN_ACK: u8 = 1;

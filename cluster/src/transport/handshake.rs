@@ -36,7 +36,7 @@ pub(crate) struct Session {
     pub(crate) peer: Record,
     /// The peer's member list. Empty on the accepting side.
     pub(crate) nodes: Nodes,
-    /// What the stream is for.
+    /// The purpose of the stream.
     pub(crate) intent: Intent,
     /// Which sides send on the stream, if it is persistent.
     pub(crate) mode: Mode,

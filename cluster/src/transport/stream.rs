@@ -36,7 +36,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the peer may then take to close its side.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// What all streams of a node share.
+/// The state shared by all streams of a node.
 pub(crate) struct Transport {
     pub(crate) local: Local,
     pub(crate) pool: Arc<Pool>,

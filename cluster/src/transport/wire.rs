@@ -107,7 +107,7 @@ pub(crate) struct Hello {
     pub(crate) dialled: String,
 }
 
-/// Compression against the message before, see [`super::compression`].
+/// Compression against the previous message; see [`super::compression`].
 pub(crate) const COMPRESSION: u32 = 1;
 
 /// The response to a hello with an acceptable version and cluster name.

@@ -91,7 +91,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Defaults: fence after 3 s, first retry after 200 ms, answers within 10 s, audit each 60 s.
+    /// Creates the default settings: fence after 3 s, first retry after 200 ms, 10 s response timeout, audit
+    /// every 60 s.
     pub fn new(cluster: impl Into<String>, me: impl Into<Name>, incarnation: u64) -> Self {
         Self {
             cluster: cluster.into(),

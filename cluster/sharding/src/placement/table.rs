@@ -60,7 +60,7 @@ pub enum TableError {
 }
 
 impl Table {
-    /// The table that follows `previous`. Places refer to `nodes` by index.
+    /// Creates the table that follows `previous`. Assignments refer to `nodes` by index.
     pub fn following(
         previous: Version,
         author: &str,
@@ -82,7 +82,7 @@ impl Table {
         &self.author
     }
 
-    /// The names that places refer to.
+    /// Returns the node names that assignments refer to.
     pub fn nodes(&self) -> &[Name] {
         &self.nodes
     }
@@ -97,7 +97,7 @@ impl Table {
         self.len() == 0
     }
 
-    /// The places of each domain.
+    /// Returns the assignments of each domain.
     pub fn domains(&self) -> impl Iterator<Item = (&Name, &HashMap<u64, Place>)> {
         self.places.iter()
     }

@@ -37,7 +37,7 @@ struct Exchange<'a, 'b> {
     proposal: &'a Proposal,
     memory: &'a Memory,
     goal: RangeInclusive<u64>,
-    /// Each node's items that are not of its zone, by weight.
+    /// Each node's items that are not from its zone, ordered by weight.
     guests: Vec<BTreeSet<(u64, usize)>>,
     guest_loads: Vec<u64>,
     /// The number of each node's items that may need a table entry.

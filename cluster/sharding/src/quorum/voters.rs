@@ -132,7 +132,7 @@ impl Electorate {
         mine.chain(self.heard.iter().filter(move |(_, state)| same(state)))
     }
 
-    /// States of voters that count.
+    /// Returns the states of the voters whose votes count.
     fn voters(&self) -> impl Iterator<Item = &State> {
         let is_voter = |name: &Name| self.state.as_ref().is_some_and(|mine| mine.nodes.contains_key(name));
         self.present_epoch()

@@ -36,7 +36,7 @@ use tokio::time::Instant;
 
 use crate::{membership::Phase, resolve::Source};
 
-/// How long addresses without peers must stay so before a node starts a cluster.
+/// How long all join addresses must stay accounted for before a node starts a cluster.
 pub(super) const BOOTSTRAP_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a node waits for addresses that stay unaccounted for.

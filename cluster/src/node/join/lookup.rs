@@ -23,7 +23,7 @@ enum Round {
     Dialling(usize),
 }
 
-/// The present round and the time of the next.
+/// The current round and the time of the next.
 pub(super) struct Lookup {
     round: Round,
     next: Instant,

@@ -31,7 +31,7 @@ pub(super) struct Progress {
     ring_to_tell: Option<(bool, Instant)>,
     admitted: bool,
     has_trouble: bool,
-    /// Whether the wait for stale DNS responses is the current trouble.
+    /// Whether the wait for stale DNS responses is the currently reported problem.
     is_stale: bool,
 }
 

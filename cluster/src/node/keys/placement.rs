@@ -48,7 +48,7 @@ const RENEWAL: Duration = Duration::from_secs(300);
 /// The interval at which this node's keys are weighed.
 const WEIGHING: Duration = Duration::from_secs(10);
 
-/// Keeps this node's table up to date, and has the next one written while this node is the author.
+/// Keeps this node's table up to date, and plans the next table while this node is the author.
 pub(super) struct PlacementCoordinator {
     next_look: Instant,
     fetching: bool,

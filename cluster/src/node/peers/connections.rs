@@ -258,7 +258,7 @@ impl Connections {
         self.slots.values().filter(|slot| slot.is_open() && !slot.simplex).map(|slot| &slot.identity)
     }
 
-    /// Whether a live member is of an earlier release.
+    /// Returns whether a live member runs an earlier release.
     pub(super) fn has_simplex(&self) -> bool {
         self.slots.values().any(|slot| slot.simplex && !slot.lost)
     }

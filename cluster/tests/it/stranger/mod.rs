@@ -34,7 +34,7 @@ pub mod kind {
     pub const PROBE: u8 = 12;
 }
 
-/// What a stream is for.
+/// The purpose of the stream.
 #[derive(Clone, Copy)]
 pub enum Intent {
     Link = 1,
