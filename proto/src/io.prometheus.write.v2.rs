@@ -5,14 +5,14 @@ pub struct Request {
     /// All strings of the request, each once; the first one is empty.
     #[prost(string, repeated, tag = "4")]
     pub symbols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Series with what happened to them.
+    /// The series with their data.
     #[prost(message, repeated, tag = "5")]
     pub timeseries: ::prost::alloc::vec::Vec<TimeSeries>,
 }
-/// One series and what happened to it.
+/// One series with its samples, histograms and exemplars.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TimeSeries {
-    /// Places in the symbols: name, value, name, value …, sorted by name.
+    /// Indices into the symbols, alternating between name and value, sorted by name.
     #[prost(uint32, repeated, tag = "1")]
     pub labels_refs: ::prost::alloc::vec::Vec<u32>,
     /// In time order.
@@ -21,14 +21,14 @@ pub struct TimeSeries {
     /// In time order; never together with samples.
     #[prost(message, repeated, tag = "3")]
     pub histograms: ::prost::alloc::vec::Vec<Histogram>,
-    /// Examples of what the samples or histograms are made of.
+    /// Exemplars of the samples or histograms.
     #[prost(message, repeated, tag = "4")]
     pub exemplars: ::prost::alloc::vec::Vec<Exemplar>,
-    /// What is known about the series' family.
+    /// The metadata of the series' family.
     #[prost(message, optional, tag = "5")]
     pub metadata: ::core::option::Option<Metadata>,
 }
-/// A value at a time.
+/// A timestamped value.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Sample {
     /// Any float; NaN with the bits 0x7ff0000000000002 ends the series.
@@ -41,29 +41,29 @@ pub struct Sample {
     #[prost(int64, tag = "3")]
     pub start_timestamp: i64,
 }
-/// An example of what made up a sample, such as a trace id.
+/// An example observation, with labels such as a trace ID.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Exemplar {
-    /// Places in the symbols: name, value, name, value …, sorted by name.
+    /// Indices into the symbols, alternating between name and value, sorted by name.
     #[prost(uint32, repeated, tag = "1")]
     pub labels_refs: ::prost::alloc::vec::Vec<u32>,
-    /// The example's own value.
+    /// The observed value.
     #[prost(double, tag = "2")]
     pub value: f64,
     /// Milliseconds since the epoch.
     #[prost(int64, tag = "3")]
     pub timestamp: i64,
 }
-/// What is known about a series' family.
+/// The metadata of a series' family.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Metadata {
     /// See MetricType.
     #[prost(enumeration = "metadata::MetricType", tag = "1")]
     pub r#type: i32,
-    /// The help text's place in the symbols.
+    /// The index of the help text in the symbols.
     #[prost(uint32, tag = "3")]
     pub help_ref: u32,
-    /// The unit's place in the symbols.
+    /// The index of the unit in the symbols.
     #[prost(uint32, tag = "4")]
     pub unit_ref: u32,
 }
@@ -75,17 +75,17 @@ pub mod metadata {
     pub enum MetricType {
         /// No type given.
         Unspecified = 0,
-        /// Only goes up.
+        /// A monotonically increasing value.
         Counter = 1,
-        /// Goes up and down.
+        /// A value that can increase and decrease.
         Gauge = 2,
         /// Cumulative buckets.
         Histogram = 3,
-        /// Buckets that go up and down.
+        /// Buckets whose counts can increase and decrease.
         Gaugehistogram = 4,
         /// Quantiles.
         Summary = 5,
-        /// Always 1, tells by its labels.
+        /// Always 1. The labels carry the information.
         Info = 6,
         /// Booleans.
         Stateset = 7,
@@ -123,7 +123,7 @@ pub mod metadata {
         }
     }
 }
-/// A native histogram at a time. Integer histograms carry deltas, float histograms absolute counts.
+/// A native histogram sample. Integer histograms carry deltas, float histograms absolute counts.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Histogram {
     /// Sum of observations.
@@ -132,10 +132,10 @@ pub struct Histogram {
     /// Resolution: -4 to 8 for exponential buckets, -53 for custom ones.
     #[prost(sint32, tag = "4")]
     pub schema: i32,
-    /// Observations of at most this size count into the zero bucket.
+    /// Observations with at most this absolute value belong to the zero bucket.
     #[prost(double, tag = "5")]
     pub zero_threshold: f64,
-    /// Which negative buckets are there.
+    /// The spans of the negative buckets.
     #[prost(message, repeated, tag = "8")]
     pub negative_spans: ::prost::alloc::vec::Vec<BucketSpan>,
     /// Counts of negative buckets as differences (integer histogram).
@@ -144,7 +144,7 @@ pub struct Histogram {
     /// Counts of negative buckets (float histogram).
     #[prost(double, repeated, tag = "10")]
     pub negative_counts: ::prost::alloc::vec::Vec<f64>,
-    /// Which positive buckets are there.
+    /// The spans of the positive buckets.
     #[prost(message, repeated, tag = "11")]
     pub positive_spans: ::prost::alloc::vec::Vec<BucketSpan>,
     /// Counts of positive buckets as differences (integer histogram).
@@ -174,17 +174,17 @@ pub struct Histogram {
 }
 /// Nested message and enum types in `Histogram`.
 pub mod histogram {
-    /// Whether the counts began anew with this sample.
+    /// Whether a counter reset precedes this sample.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
     #[repr(i32)]
     pub enum ResetHint {
-        /// Not known: the receiver compares.
+        /// Unknown. The receiver must detect resets itself.
         Unspecified = 0,
-        /// They did.
+        /// The counts were reset.
         Yes = 1,
-        /// They did not.
+        /// The counts were not reset.
         No = 2,
-        /// A gauge histogram, to which resets mean nothing.
+        /// A gauge histogram, to which resets do not apply.
         Gauge = 3,
     }
     impl ResetHint {
@@ -214,20 +214,20 @@ pub mod histogram {
     /// Number of observations.
     #[derive(Clone, Copy, PartialEq, ::prost::Oneof)]
     pub enum Count {
-        /// Of an integer histogram.
+        /// The count of an integer histogram.
         #[prost(uint64, tag = "1")]
         CountInt(u64),
-        /// Of a float histogram.
+        /// The count of a float histogram.
         #[prost(double, tag = "2")]
         CountFloat(f64),
     }
     /// Observations in the zero bucket.
     #[derive(Clone, Copy, PartialEq, ::prost::Oneof)]
     pub enum ZeroCount {
-        /// Of an integer histogram.
+        /// The count of an integer histogram.
         #[prost(uint64, tag = "6")]
         ZeroCountInt(u64),
-        /// Of a float histogram.
+        /// The count of a float histogram.
         #[prost(double, tag = "7")]
         ZeroCountFloat(f64),
     }

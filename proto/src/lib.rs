@@ -1,6 +1,6 @@
-//! Wire types, generated from the `.proto` files beside this crate's manifest and checked in, so that
-//! building needs neither a protobuf compiler nor a code generator. `cargo xtask proto` renews them. Encoding
-//! fast paths and meaning belong to the crates that use the types.
+//! Wire types generated from the `.proto` files in this crate. They are checked in, so that building needs
+//! neither a protobuf compiler nor a code generator. `cargo xtask proto` regenerates them. Fast encoding
+//! paths and semantics belong to the crates that use the types.
 
 /// The protocol of `remotecfg` (`grafana/collector.proto`).
 #[allow(missing_docs, clippy::doc_markdown)] // generated: comments come from the .proto file, derived items have none

@@ -14,7 +14,7 @@ pub struct Logs {
     #[prost(message, repeated, tag = "1")]
     pub resource_logs: ::prost::alloc::vec::Vec<ResourceLogs>,
 }
-/// An answer to any of them.
+/// The response to any of the export requests.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Response {
     #[prost(message, optional, tag = "1")]

@@ -5,11 +5,11 @@ pub struct WriteRequest {
     /// Series with their samples; each series' samples in time order.
     #[prost(message, repeated, tag = "1")]
     pub timeseries: ::prost::alloc::vec::Vec<TimeSeries>,
-    /// What is known about metric families; not part of the 1.0 text, but sent by Prometheus.
+    /// Metadata of metric families. Not part of the 1.0 specification, but sent by Prometheus.
     #[prost(message, repeated, tag = "3")]
     pub metadata: ::prost::alloc::vec::Vec<MetricMetadata>,
 }
-/// One series and what happened to it.
+/// One series with its samples, histograms and exemplars.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TimeSeries {
     /// Sorted by name, names unique, no empty name or value; `__name__` among them.
@@ -35,7 +35,7 @@ pub struct Label {
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
 }
-/// A value at a time.
+/// A timestamped value.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]
 pub struct Sample {
     /// Any float; NaN with the bits 0x7ff0000000000002 ends the series.
@@ -45,20 +45,20 @@ pub struct Sample {
     #[prost(int64, tag = "2")]
     pub timestamp: i64,
 }
-/// An example of what made up a series, such as a trace id.
+/// An example observation, with labels such as a trace ID.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Exemplar {
     /// Sorted by name.
     #[prost(message, repeated, tag = "1")]
     pub labels: ::prost::alloc::vec::Vec<Label>,
-    /// The example's own value.
+    /// The observed value.
     #[prost(double, tag = "2")]
     pub value: f64,
     /// Milliseconds since the epoch.
     #[prost(int64, tag = "3")]
     pub timestamp: i64,
 }
-/// A native histogram at a time. Integer histograms carry deltas, float histograms absolute counts.
+/// A native histogram sample. Integer histograms carry deltas, float histograms absolute counts.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Histogram {
     /// Sum of observations.
@@ -67,10 +67,10 @@ pub struct Histogram {
     /// Resolution: -4 to 8 for exponential buckets, -53 for custom ones.
     #[prost(sint32, tag = "4")]
     pub schema: i32,
-    /// Observations of at most this size count into the zero bucket.
+    /// Observations with at most this absolute value belong to the zero bucket.
     #[prost(double, tag = "5")]
     pub zero_threshold: f64,
-    /// Which negative buckets are there.
+    /// The spans of the negative buckets.
     #[prost(message, repeated, tag = "8")]
     pub negative_spans: ::prost::alloc::vec::Vec<BucketSpan>,
     /// Counts of negative buckets as differences (integer histogram).
@@ -79,7 +79,7 @@ pub struct Histogram {
     /// Counts of negative buckets (float histogram).
     #[prost(double, repeated, tag = "10")]
     pub negative_counts: ::prost::alloc::vec::Vec<f64>,
-    /// Which positive buckets are there.
+    /// The spans of the positive buckets.
     #[prost(message, repeated, tag = "11")]
     pub positive_spans: ::prost::alloc::vec::Vec<BucketSpan>,
     /// Counts of positive buckets as differences (integer histogram).
@@ -106,17 +106,17 @@ pub struct Histogram {
 }
 /// Nested message and enum types in `Histogram`.
 pub mod histogram {
-    /// Whether the counts began anew with this sample.
+    /// Whether a counter reset precedes this sample.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
     #[repr(i32)]
     pub enum ResetHint {
-        /// Not known: the receiver compares.
+        /// Unknown. The receiver must detect resets itself.
         Unknown = 0,
-        /// They did.
+        /// The counts were reset.
         Yes = 1,
-        /// They did not.
+        /// The counts were not reset.
         No = 2,
-        /// A gauge histogram, to which resets mean nothing.
+        /// A gauge histogram, to which resets do not apply.
         Gauge = 3,
     }
     impl ResetHint {
@@ -146,20 +146,20 @@ pub mod histogram {
     /// Number of observations.
     #[derive(Clone, Copy, PartialEq, ::prost::Oneof)]
     pub enum Count {
-        /// Of an integer histogram.
+        /// The count of an integer histogram.
         #[prost(uint64, tag = "1")]
         CountInt(u64),
-        /// Of a float histogram.
+        /// The count of a float histogram.
         #[prost(double, tag = "2")]
         CountFloat(f64),
     }
     /// Observations in the zero bucket.
     #[derive(Clone, Copy, PartialEq, ::prost::Oneof)]
     pub enum ZeroCount {
-        /// Of an integer histogram.
+        /// The count of an integer histogram.
         #[prost(uint64, tag = "6")]
         ZeroCountInt(u64),
-        /// Of a float histogram.
+        /// The count of a float histogram.
         #[prost(double, tag = "7")]
         ZeroCountFloat(f64),
     }
@@ -174,7 +174,7 @@ pub struct BucketSpan {
     #[prost(uint32, tag = "2")]
     pub length: u32,
 }
-/// What is known about a metric family.
+/// The metadata of a metric family.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MetricMetadata {
     /// See MetricType.
@@ -198,17 +198,17 @@ pub mod metric_metadata {
     pub enum MetricType {
         /// No type given.
         Unknown = 0,
-        /// Only goes up.
+        /// A monotonically increasing value.
         Counter = 1,
-        /// Goes up and down.
+        /// A value that can increase and decrease.
         Gauge = 2,
         /// Cumulative buckets.
         Histogram = 3,
-        /// Buckets that go up and down.
+        /// Buckets whose counts can increase and decrease.
         Gaugehistogram = 4,
         /// Quantiles.
         Summary = 5,
-        /// Always 1, tells by its labels.
+        /// Always 1. The labels carry the information.
         Info = 6,
         /// Booleans.
         Stateset = 7,

@@ -1,27 +1,27 @@
-//! Protobuf in place: fields of a message one after the other, nothing copied, no length believed before it
-//! was compared with what is there (<https://protobuf.dev/programming-guides/encoding/>). What the fields
-//! mean is left to whoever reads.
+//! A zero-copy protobuf reader (<https://protobuf.dev/programming-guides/encoding/>). It returns the fields
+//! of a message in order and checks every length against the remaining input. The caller interprets the
+//! fields.
 
-/// The bytes are not the message that they should be.
+/// An error for bytes that are not a valid message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub &'static str);
 
-/// A field's value, as far as the wire type tells it.
+/// A field's value, by wire type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Value<'a> {
-    /// A number; what it means depends on the field.
+    /// A varint. Its meaning depends on the field.
     Varint(u64),
     /// Eight bytes, little-endian: a double.
     Fixed64(u64),
-    /// A text, a message, or packed numbers.
+    /// A string, a message or packed numbers.
     Bytes(Reader<'a>),
     /// Four bytes, little-endian.
     Fixed32(u32),
 }
 
 impl<'a> Value<'a> {
-    /// The bytes of a text or message.
+    /// Returns the bytes of a string or message.
     ///
     /// # Errors
     /// The field has another wire type.
@@ -58,7 +58,7 @@ impl<'a> Value<'a> {
     }
 }
 
-/// Zigzag, as `sint32` and `sint64` are written.
+/// Decodes a zigzag-encoded `sint32` or `sint64`.
 #[must_use]
 pub fn signed(number: u64) -> i64 {
     (number >> 1) as i64 ^ -((number & 1) as i64)
@@ -68,52 +68,52 @@ pub fn signed(number: u64) -> i64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reader<'a> {
     rest: &'a [u8],
-    /// Where the message ends in the request.
+    /// The offset of the message's end in the request.
     end: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// A whole request.
+    /// Creates a reader for a whole request.
     #[must_use]
     pub fn new(request: &'a [u8]) -> Self {
         Self { rest: request, end: request.len() }
     }
 
-    /// A part of a request that was read before.
+    /// Creates a reader for a previously located range of a request.
     #[must_use]
     pub fn part(request: &'a [u8], from: usize, to: usize) -> Self {
         Self { rest: request.get(from..to).unwrap_or_default(), end: to }
     }
 
-    /// Where the next byte is in the request.
+    /// Returns the offset of the next byte in the request.
     #[must_use]
     pub fn position(&self) -> usize {
         self.end - self.rest.len()
     }
 
-    /// Where the message ends in the request.
+    /// The offset of the message's end in the request.
     #[must_use]
     pub fn end(&self) -> usize {
         self.end
     }
 
-    /// What has not been read.
+    /// Returns the unread bytes.
     #[must_use]
     pub fn rest(&self) -> &'a [u8] {
         self.rest
     }
 
-    /// Whether all has been read.
+    /// Returns whether all bytes have been read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.rest.is_empty()
     }
 
-    /// The next field; `None` at the message's end.
+    /// Reads the next field. Returns `None` at the end of the message.
     ///
     /// # Errors
-    /// It is cut off, or of a wire type that is not used any more.
-    // Out of line, the answer goes through memory, for which callers wait longer than for the reading.
+    /// The field is truncated, or has an invalid number or an unsupported wire type.
+    // Without inlining, the result is returned through memory, which costs more than the parsing.
     #[inline(always)]
     pub fn field(&mut self) -> Result<Option<(u32, Value<'a>)>, Malformed> {
         if self.rest.is_empty() {
@@ -134,10 +134,10 @@ impl<'a> Reader<'a> {
         Ok(Some((number, value)))
     }
 
-    /// The next number.
+    /// Reads a varint.
     ///
     /// # Errors
-    /// It is cut off, or has more than 64 bits.
+    /// The varint is truncated or longer than ten bytes.
     #[inline]
     pub fn varint(&mut self) -> Result<u64, Malformed> {
         match self.rest {
@@ -165,18 +165,18 @@ impl<'a> Reader<'a> {
         Err(Malformed("a number is cut off or too long"))
     }
 
-    /// The next double of a packed field.
+    /// Reads the next double of a packed field.
     ///
     /// # Errors
-    /// It is cut off.
+    /// The input is truncated.
     pub fn double(&mut self) -> Result<f64, Malformed> {
         self.array().map(f64::from_le_bytes)
     }
 
-    /// Bytes with their length before them.
+    /// Reads length-prefixed bytes.
     ///
     /// # Errors
-    /// They are cut off.
+    /// The input is truncated.
     #[inline]
     pub fn bytes(&mut self) -> Result<Self, Malformed> {
         let len = usize::try_from(self.varint()?).map_err(|_| Malformed("a length is too large"))?;

@@ -1,4 +1,4 @@
-//! Protobuf written field by field, for messages that are not made of structs
+//! Writes protobuf field by field, for messages that are not built from structs
 //! (<https://protobuf.dev/programming-guides/encoding/>).
 
 /// Wire types.
@@ -7,7 +7,7 @@ const FIXED64: u64 = 1;
 const BYTES: u64 = 2;
 const FIXED32: u64 = 5;
 
-/// A number in as few bytes as it needs.
+/// Writes a varint.
 #[inline]
 pub fn varint(mut value: u64, out: &mut Vec<u8>) {
     while value >= 0x80 {
@@ -23,38 +23,38 @@ pub const fn varint_len(value: u64) -> usize {
     ((63 - (value | 1).leading_zeros()) / 7 + 1) as usize
 }
 
-/// Zigzag, as `sint32` and `sint64` are written.
+/// Zigzag-encodes a `sint32` or `sint64`.
 #[must_use]
 pub const fn zigzag(value: i64) -> u64 {
     (value << 1 ^ value >> 63) as u64
 }
 
-/// A number; of `int64`, its 64 bits.
+/// Writes a varint field. For an `int64`, pass its 64 bits.
 pub fn number(field: u32, value: u64, out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | VARINT, out);
     varint(value, out);
 }
 
-/// Eight bytes: a time, or the bits of a double.
+/// Writes an eight-byte field, such as a timestamp or the bits of a double.
 pub fn fixed64(field: u32, value: u64, out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | FIXED64, out);
     out.extend_from_slice(&value.to_le_bytes());
 }
 
-/// Four bytes.
+/// Writes a four-byte field.
 pub fn fixed32(field: u32, value: u32, out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | FIXED32, out);
     out.extend_from_slice(&value.to_le_bytes());
 }
 
-/// A text, bytes, or a message that is there already.
+/// Writes a string, bytes or an already encoded message.
 pub fn bytes(field: u32, value: &[u8], out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | BYTES, out);
     varint(value.len() as u64, out);
     out.extend_from_slice(value);
 }
 
-/// A message that `write` appends.
+/// Writes a message field whose content `write` appends.
 pub fn message<T>(field: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
     let open = Open::new(field, 1, out);
     let written = write(out);
@@ -65,15 +65,15 @@ pub fn message<T>(field: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>
 /// A message whose length is not known yet.
 #[derive(Clone, Copy, Debug)]
 pub struct Open {
-    /// Where the field begins.
+    /// The offset of the field's tag.
     field_at: usize,
-    /// Where its length stands, and how many bytes were left for that.
+    /// The offset of the length. `width` bytes are reserved for it.
     length_at: usize,
     width: usize,
 }
 
 impl Open {
-    /// Begins a message; its length will take `width` bytes, as far as one can guess.
+    /// Begins a message and reserves an estimated `width` bytes for its length.
     pub fn new(field: u32, width: usize, out: &mut Vec<u8>) -> Self {
         let field_at = out.len();
         varint(u64::from(field) << 3 | BYTES, out);
@@ -82,13 +82,13 @@ impl Open {
         Self { field_at, length_at, width }
     }
 
-    /// Where its content begins.
+    /// Returns the offset of the message's content.
     #[must_use]
     pub fn content_at(&self) -> usize {
         self.length_at + self.width
     }
 
-    /// Writes the length of what was appended since. The content is moved if the guess was wrong.
+    /// Writes the length of the appended content. Moves the content if the estimated width was wrong.
     pub fn close(self, out: &mut Vec<u8>) {
         let (from, end) = (self.content_at(), out.len());
         let mut length = (end - from) as u64;
@@ -105,7 +105,7 @@ impl Open {
         }
     }
 
-    /// Takes the message back, with all that is in it.
+    /// Removes the message and its content.
     pub fn remove(self, out: &mut Vec<u8>) {
         out.truncate(self.field_at);
     }
