@@ -1,4 +1,4 @@
-//! Lines on their way through `loki.write`: from a batch to packed blocks.
+//! Benchmarks `loki.write`, from a batch of lines to compressed blocks.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,7 +16,7 @@ fn main() {
     divan::main();
 }
 
-/// Lines as an access log has them, some 200 bytes each.
+/// Generates access log lines of about 200 bytes each.
 fn lines(count: usize) -> Vec<String> {
     let line = |n: usize| {
         format!(

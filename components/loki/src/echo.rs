@@ -1,4 +1,4 @@
-//! `loki.echo`: writes what it receives to the collector's log, for people who want to see what flows.
+//! `loki.echo`: writes the lines it receives to the collector's log, for debugging.
 
 use std::collections::BTreeMap;
 
@@ -15,12 +15,12 @@ pub struct Arguments {}
 /// Exports of `loki.echo`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the lines to write.
+    /// Receiver for the lines to log.
     #[syntax(required)]
     pub receiver: LogsReceiver,
 }
 
-/// The component.
+/// The component's state.
 pub struct Echo {
     id: Box<str>,
 }
@@ -60,16 +60,16 @@ impl Transform for Echo {
     }
 }
 
-/// In the form of RFC 3339; as a number if it is beyond the years that it has.
+/// Formats the timestamp as RFC 3339, or as a number if it is out of range.
 fn time(entry: &Entry<'_>) -> String {
     jiff::Timestamp::from_nanosecond(entry.time.into())
         .map_or_else(|_| entry.time.to_string(), |time| time.to_string())
 }
 
-/// As a JSON object.
+/// Formats the entry's structured metadata as a JSON object.
 fn metadata(lines: &Lines<'_>, entry: &Entry<'_>) -> String {
     let pairs: BTreeMap<&str, &str> = lines.metadata_of(entry).iter().copied().collect();
-    serde_json::to_string(&pairs).unwrap_or_default() // texts are always JSON
+    serde_json::to_string(&pairs).unwrap_or_default() // a string map always serializes
 }
 
 #[cfg(test)]

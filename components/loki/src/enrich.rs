@@ -1,5 +1,4 @@
-//! `loki.enrich`: copies labels of discovered targets to the lines that match them. Done once per stream of a
-//! batch, not per line.
+//! `loki.enrich`: copies labels from discovered targets to matching lines, once per stream of a batch.
 
 use component::{BuildError, Enrichment, Fanout, Setup, Target, Transform};
 use model::Labels;
@@ -12,30 +11,30 @@ use crate::LogsReceiver;
 /// Adds labels of discovered targets to log lines.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// The targets, as a discovery component exports them.
+    /// Targets to copy labels from, usually exported by a discovery component.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// The label of the targets that has to match.
+    /// Name of the target label whose value is compared with `logs_match_label`.
     #[syntax(required)]
     pub target_match_label: String,
-    /// The label of the lines that it has to match; by default, the one of the same name.
+    /// Name of the log label to match. Defaults to `target_match_label`.
     pub logs_match_label: String,
-    /// The labels to copy; all if there are none.
+    /// Names of the target labels to copy. If empty, all labels are copied.
     pub labels_to_copy: Vec<String>,
 }
 
 /// Exports of `loki.enrich`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the lines.
+    /// Receiver for the lines to enrich.
     #[syntax(required)]
     pub receiver: LogsReceiver,
 }
 
-/// One generation of targets.
+/// The lookup table for one set of arguments.
 pub struct Enrich(Enrichment);
 
 impl Transform for Enrich {

@@ -1,5 +1,5 @@
-//! Label sets as Loki's push API writes them: `{app="web", env="prod"}`. What stands between the quotes is
-//! escaped as in Go (`strconv.Quote`).
+//! Label sets in the text format of Loki's push API: `{app="web", env="prod"}`. Values are escaped as by Go's
+//! `strconv.Quote`.
 
 use std::borrow::Cow;
 
@@ -7,13 +7,13 @@ use component::RelabelRules;
 use model::LabelsBuilder;
 pub(crate) use stages::names::{check_names, is_name};
 
-/// What components have for themselves: such labels are not sent.
+/// The prefix of internal labels, which are not sent.
 const INTERNAL: &str = "__";
 /// The most labels that [`parse`] accepts. Inserting unsorted labels takes quadratic time.
 const MAX_LABELS: usize = 1000;
 
-/// What the rules of a source make of labels; none if they drop the line. Labels that begin with `__` are for
-/// the rules only.
+/// Applies a source's relabeling rules, then removes labels that start with `__`. Returns `None` if the rules
+/// drop the line or leave no labels.
 pub(crate) fn ruled(mut labels: LabelsBuilder, rules: Option<&RelabelRules>) -> Option<LabelsBuilder> {
     if rules.is_some_and(|rules| !rules.0.apply(&mut labels)) || labels.is_empty() {
         return None;
@@ -22,8 +22,8 @@ pub(crate) fn ruled(mut labels: LabelsBuilder, rules: Option<&RelabelRules>) -> 
     Some(labels)
 }
 
-/// The labels that are sent, as text. Letters of names that Loki does not take become underscores, as when it
-/// gets OTLP itself; a label that is there under that name already counts.
+/// Formats the labels to send. Characters that Loki rejects in names become underscores, as in Loki's OTLP
+/// ingestion. If the sanitized name already exists, the existing label wins.
 pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
     let mut text = String::with_capacity(256);
     let (mut valid, mut others) = (Vec::<Cow<'a, str>>::with_capacity(16), Vec::new());
@@ -54,11 +54,10 @@ pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Stri
     text
 }
 
-/// Reads such a text, and what PromQL takes beside it: quoted names, a comma at the end, the metric's name in
-/// front.
+/// Parses a label set. Also accepts PromQL's quoted names, trailing comma and leading metric name.
 ///
 /// # Errors
-/// It is something else; the message says where.
+/// The text is invalid. The message includes the position.
 pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
     let wrong = |rest: &str, expected: &str| {
         let at = text.len() - rest.len();
@@ -98,13 +97,13 @@ pub(crate) fn parse(text: &str) -> Result<LabelsBuilder, String> {
     Err(wrong(rest, &format!("at most {MAX_LABELS} labels")))
 }
 
-/// A name that needs no quotes, and what follows it.
+/// Splits off a leading unquoted name.
 fn split_name(text: &str) -> (&str, &str) {
     let belongs = |char: char| char.is_ascii_alphanumeric() || char == '_' || char == ':';
     text.split_at(text.find(|char| !belongs(char)).unwrap_or(text.len()))
 }
 
-/// A text in quotes of any kind, and what follows it.
+/// Splits off and unescapes a leading string literal in any quote style.
 fn split_quoted(text: &str) -> Option<(String, &str)> {
     let quote = text.chars().next().filter(|char| "\"'`".contains(*char))?;
     let mut escaped = false;

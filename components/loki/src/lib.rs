@@ -1,4 +1,4 @@
-//! The family `loki.*`: log lines from their sources to Loki. Each component is a file or folder and one line
+//! The `loki.*` components, which collect, process and send logs. Each component is a module with one entry
 //! in [`COMPONENTS`].
 
 pub mod echo;
@@ -18,7 +18,7 @@ use model::logs::Logs;
 use source::remote::Following;
 pub(crate) use stages::now;
 
-/// Where log lines can be sent.
+/// A receiver of log lines.
 pub type LogsReceiver = Receiver<Logs>;
 
 /// The components of this family.

@@ -16,13 +16,13 @@ use crate::LogsReceiver;
 /// Rewrites the labels of log lines by Prometheus' relabelling rules.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Accepted for compatibility: rules run once per stream and batch, and nothing is cached.
+    /// Accepted for compatibility; has no effect. Rules run once per stream and batch, without a cache.
     #[syntax(default = 10_000_i64)]
     pub max_cache_size: i64,
-    /// A relabelling rule.
+    /// A relabeling rule. Rules are applied in order.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
 }
@@ -30,15 +30,15 @@ pub struct Arguments {
 /// Exports of `loki.relabel`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the lines to relabel.
+    /// Receiver for the lines to relabel.
     #[syntax(required)]
     pub receiver: LogsReceiver,
-    /// The rules of this component.
+    /// The configured rules, for the `relabel_rules` argument of a source.
     #[syntax(required)]
     pub rules: RelabelRules,
 }
 
-/// One generation of rules.
+/// The compiled rules for one set of arguments.
 pub struct Relabel {
     rules: Arc<Rules>,
     came: IntCounter,
@@ -72,7 +72,7 @@ impl Transform for Relabel {
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
         self.came.inc_by(lines.entries.len() as u64);
         let streams: Vec<Labels> = lines.streams.iter().map(|labels| self.relabel(labels)).collect();
-        // A stream without labels is none.
+        // A stream without labels is dropped.
         let stays =
             |entry: &&Entry<'_>| streams.get(entry.stream as usize).is_some_and(|labels| !labels.is_empty());
         if lines.entries.iter().all(|entry| stays(&entry)) {
@@ -88,7 +88,7 @@ impl Transform for Relabel {
 }
 
 impl Relabel {
-    /// The labels after the rules; none if the stream is dropped.
+    /// Applies the rules. Returns an empty set if they drop the stream.
     fn relabel(&self, labels: &Labels) -> Labels {
         let mut labels = labels.to_builder();
         if self.rules.apply(&mut labels) { labels.build() } else { Labels::empty() }

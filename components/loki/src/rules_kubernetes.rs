@@ -1,26 +1,28 @@
-//! `loki.rules.kubernetes`: keeps the PrometheusRules of Kubernetes in Loki.
+//! `loki.rules.kubernetes`: syncs PrometheusRule resources to the Loki ruler.
 
 use std::time::Duration;
 
 use mirror::ruler::{Common, Language, Ruler, Settings, check};
 use syntax::Block;
 
-/// Keeps PrometheusRules with queries for logs in Loki. In a cluster one node does it.
+/// Syncs PrometheusRule resources with LogQL queries from Kubernetes to the Loki ruler. In a cluster, only
+/// one node syncs.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where Loki is, and which rules it gets.
+    /// The Loki connection and the selection of rules.
     #[syntax(squash)]
     pub common: Common,
-    /// How often to compare the rules that Loki has with those of Kubernetes, whose changes come at once.
+    /// Interval between full comparisons of Loki's rules with those in Kubernetes. Changes in Kubernetes are
+    /// applied immediately.
     #[syntax(default = Duration::from_secs(30))]
     pub sync_interval: Duration,
-    /// What the namespaces of the rules begin with in Loki. Give each cluster of Kubernetes and each
-    /// component its own, and none that begins with another one and the separator: it deletes what begins so
-    /// and is none of its rules.
+    /// Prefix of the rule namespaces in Loki. The component deletes rules under this prefix that it does not
+    /// manage. Use a unique prefix for each Kubernetes cluster and component, and none that starts with
+    /// another prefix followed by the separator.
     #[syntax(default = "alloy".to_owned())]
     pub loki_namespace_prefix: String,
-    /// What is between the parts of their names.
+    /// Separator between the parts of a rule namespace name.
     #[syntax(default = "-".to_owned())]
     pub loki_namespace_separator: String,
 }
@@ -31,7 +33,7 @@ impl Arguments {
     }
 }
 
-/// Loki, with the API of its ruler.
+/// The Loki ruler API.
 pub struct Loki;
 
 impl Ruler for Loki {

@@ -1,4 +1,4 @@
-//! Live debugging of lines: each is shown with what became of it, and all go their way as if nobody looked.
+//! Tests that live debugging shows the outcome of each line without affecting the pipeline.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +26,8 @@ stage.labels {
 }
 "#;
 
-/// What comes out of `loki.process` for these lines, what a viewer sees, and whether the receipt is settled.
+/// Runs lines through `loki.process`. Returns the output, the live debugging events, and whether the receipt
+/// was acknowledged.
 fn processed(lines: &[&str], wanted: Wanted) -> (Vec<String>, Vec<Passed>, bool) {
     let to = LogsReceiver::new("to");
     let collected = CollectedLines::with(Collected::default());

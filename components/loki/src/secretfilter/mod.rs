@@ -1,4 +1,4 @@
-//! `loki.secretfilter`: hides secrets in lines, such as keys and tokens of services.
+//! `loki.secretfilter`: redacts secrets, such as API keys and tokens, in log lines.
 
 mod rules;
 #[cfg(test)]
@@ -20,30 +20,33 @@ use syntax::{Block, Stability};
 use crate::LogsReceiver;
 use rules::Rule;
 
-/// Hides secrets in log lines, such as keys and tokens of services.
+/// Redacts secrets, such as API keys and tokens, in log lines.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// A file with rules in the format of gitleaks; without it, the rules that are built in.
+    /// Path to a rules file in gitleaks format. If empty, the built-in rules are used.
     pub gitleaks_config: String,
-    /// What is put in the place of a secret: `$SECRET_NAME` is its rule's name, `$SECRET_HASH` its SHA-1.
+    /// Replacement for each secret. `$SECRET_NAME` expands to the rule's ID, and `$SECRET_HASH` to the
+    /// secret's SHA-1 hash.
     pub redact_with: String,
-    /// Without that, how much of a secret is cut off: 80 leaves its first fifth.
+    /// Percentage of each secret to remove if `redact_with` is empty, from 1 to 100. For example, 80 keeps
+    /// the first fifth. Values out of range are treated as 80.
     #[syntax(default = 80)]
     pub redact_percent: i64,
-    /// The label of the lines by which hidden secrets are counted.
+    /// Log label whose value becomes the `origin` label of the redaction counter.
     pub origin_label: String,
-    /// The share of the lines that is looked at.
+    /// Fraction of lines to scan, from 0 to 1. The other lines are forwarded unchanged.
     #[syntax(default = 1.0)]
     pub rate: f64,
-    /// How long a line may take; without it, as long as it needs.
+    /// Time limit for scanning one line. By default there is no limit.
     pub processing_timeout: Duration,
-    /// Drops lines that take longer, instead of handing on what may hold secrets.
+    /// Whether to drop lines that exceed `processing_timeout`. Otherwise they are forwarded and may still
+    /// contain secrets.
     pub drop_on_timeout: bool,
-    /// Gives lines that take longer the label `secretfilter="timed-out"`.
+    /// Whether to add the label `secretfilter="timed-out"` to lines that exceed `processing_timeout`.
     pub label_timed_out: bool,
 }
 
@@ -56,18 +59,18 @@ impl Arguments {
 /// Exports of `loki.secretfilter`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the lines.
+    /// Receiver for the lines to redact.
     #[syntax(required)]
     pub receiver: LogsReceiver,
 }
 
-/// One generation of rules.
+/// The compiled rules for one set of arguments.
 pub struct SecretFilter {
     arguments: Arguments,
     rules: Vec<Rule>,
     /// The keywords of all rules.
     keywords: AhoCorasick,
-    /// The rule of each keyword.
+    /// The index of the rule for each keyword.
     owners: Vec<usize>,
     metrics: Metrics,
 }
@@ -81,11 +84,10 @@ struct Metrics {
     dropped: IntCounter,
 }
 
-/// A secret of so many bytes is hidden wherever it stands in its line.
+/// A secret of at least this many bytes is redacted everywhere it occurs in the line.
 const LONG: usize = 8;
 
-/// Places of secrets in their order, which don't overlap, each with the first rule that found something
-/// there.
+/// Sorted, non-overlapping ranges of secrets, each with the first rule that matched there.
 #[derive(Default)]
 struct Found<'a>(Vec<(Range<usize>, &'a Rule)>);
 
@@ -103,7 +105,7 @@ impl<'a> Found<'a> {
     }
 }
 
-/// What becomes of a line.
+/// The result of filtering a line.
 struct Filtered<'a> {
     line: Cow<'a, str>,
     is_late: bool,
@@ -170,7 +172,7 @@ impl Transform for SecretFilter {
     }
 }
 
-/// The place of a stream with the label of lines that took too long. It is never one of the first `original`
+/// Returns the index of the stream's copy with the timed-out label. It is never one of the first `original`
 /// streams, because each of those may have its own receipt.
 fn marked(streams: &mut Vec<Labels>, original: usize, stream: u32) -> u32 {
     let Some(labels) = streams.get(stream as usize) else { return stream };
@@ -207,7 +209,7 @@ impl SecretFilter {
             }
             for place in rule.find(line) {
                 let secret = &line[place.clone()];
-                // A short one may be a common word elsewhere.
+                // A short secret may also occur as an ordinary word.
                 if secret.len() >= LONG {
                     line.match_indices(secret).for_each(|(at, _)| found.add(rule, at..at + secret.len()));
                 }

@@ -1,5 +1,5 @@
-//! Rules that say what a secret looks like, in the format of gitleaks (its README, "Configuration", version
-//! 8.30). What it says of files and commits means nothing for lines.
+//! Secret detection rules in gitleaks format (README of version 8.30, "Configuration"). Settings for paths
+//! and commits do not apply to log lines.
 
 use std::fs;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use stages::compile;
 use toml::{Table, Value};
 
 const BUILTIN: &str = include_str!("builtin.toml");
-/// Files that extend each other, as in gitleaks.
+/// The maximum depth of `extend` chains, as in gitleaks.
 const MAX_DEPTH: usize = 2;
 
 #[derive(Default, Deserialize)]
@@ -44,7 +44,7 @@ struct RuleText {
     group: usize,
     entropy: f64,
     keywords: Vec<String>,
-    /// It helps other rules and finds nothing by itself.
+    /// The rule only supports other rules and reports nothing itself.
     #[serde(rename = "skipreport")]
     is_silent: bool,
     allowlist: Option<AllowText>,
@@ -65,10 +65,10 @@ struct AllowText {
     rules: Vec<String>,
 }
 
-/// What a secret of one kind looks like.
+/// A rule that detects one kind of secret.
 pub(super) struct Rule {
     pub id: Box<str>,
-    /// In lower case; a line without any of them has no such secret.
+    /// Lowercase keywords. The rule is skipped for lines that contain none of them.
     pub keywords: Vec<String>,
     regex: Regex,
     group: usize,
@@ -76,10 +76,10 @@ pub(super) struct Rule {
     allowed: Vec<Allowed>,
 }
 
-/// What looks like a secret and is none.
+/// An allowlist of matches that are not secrets.
 #[derive(Clone)]
 struct Allowed {
-    /// All that is said has to be so, not just any of it.
+    /// Whether all criteria must match, rather than any.
     is_all: bool,
     target: Target,
     regexes: Vec<Regex>,
@@ -93,17 +93,17 @@ enum Target {
     Line,
 }
 
-/// The rules of a file, or those that are built in.
+/// Loads the rules from a file, or the built-in rules if `path` is empty.
 ///
 /// # Errors
-/// What is wrong with the file.
+/// The file is unreadable or invalid.
 pub(super) fn load(path: &str) -> Result<Vec<Rule>, String> {
     let file = if path.is_empty() { parse(BUILTIN)? } else { read(Path::new(path), 0)? };
     let everywhere: Vec<&AllowText> = file.allowlist.iter().chain(&file.allowlists).collect();
     let mut rules = Vec::new();
     for rule in &file.rules {
         let wrong = |error: String| format!("rule {:?}: {error}", rule.id);
-        // Without a path of its own, a line has an empty one.
+        // A log line is treated as having an empty path.
         let fits = rule.path.is_empty() || compile(&rule.path).map_err(wrong)?.is_match("");
         if rule.regex.is_empty() || rule.is_silent || !fits {
             continue;
@@ -138,7 +138,7 @@ fn read(path: &Path, depth: usize) -> Result<File, String> {
     Ok(file)
 }
 
-/// Gitleaks reads keys in any case.
+/// Parses TOML with case-insensitive keys, as gitleaks does.
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     fn lowered(value: Value) -> Value {
         match value {
@@ -154,7 +154,7 @@ fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
 }
 
 impl RuleText {
-    /// Takes from the rule of the same name what this one does not say.
+    /// Fills unset fields from the base rule with the same ID, and appends its keywords and allowlists.
     fn complete(&mut self, below: Self) {
         let text = |own: &mut String, below: String| {
             if own.is_empty() {
@@ -189,7 +189,7 @@ impl RuleText {
 }
 
 impl AllowText {
-    /// A line has neither path nor commit, so what wants one of them as well never fits.
+    /// Whether the allowlist can match a log line, which has neither a path nor a commit.
     fn can_fit(&self) -> bool {
         let is_all = matches!(&*self.condition.to_lowercase(), "and" | "&&");
         !is_all || (self.paths.is_empty() && self.commits.is_empty())
@@ -214,7 +214,7 @@ impl AllowText {
 }
 
 impl Rule {
-    /// Where the secrets of a line are.
+    /// Returns the byte ranges of the secrets in a line.
     pub fn find(&self, line: &str) -> Vec<Range<usize>> {
         let mut found = Vec::new();
         for captures in self.regex.captures_iter(line) {
@@ -253,7 +253,7 @@ impl Allowed {
     }
 }
 
-/// Shannon's, in bits for each character.
+/// Shannon entropy in bits per byte.
 fn entropy(text: &str) -> f64 {
     let mut counts = [0_u32; 256];
     text.bytes().for_each(|byte| counts[usize::from(byte)] += 1);

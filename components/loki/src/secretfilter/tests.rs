@@ -1,5 +1,4 @@
-//! What is hidden and what is not. Secrets are put together here, so that no scanner takes this file for a
-//! leak.
+//! Redaction tests. Secrets are assembled at run time so that secret scanners do not flag this file.
 
 use std::path::Path;
 

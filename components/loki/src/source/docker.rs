@@ -1,4 +1,4 @@
-//! `loki.source.docker`: the logs of containers.
+//! `loki.source.docker`: reads container logs from a Docker Engine.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -16,41 +16,40 @@ use crate::LogsReceiver;
 use crate::labels::ruled;
 use stages::{Warning, rfc3339};
 
-/// The engine splits what is longer; such a piece has no line end
-/// (`daemon/logger/copier.go`, `defaultBufSize`).
+/// Docker splits longer lines into pieces without a newline (`daemon/logger/copier.go`, `defaultBufSize`).
 const PIECE: usize = 16 << 10;
-/// A line that never ends goes on when it is so long.
+/// An unterminated line is forwarded when it reaches this size.
 const MAX_LINE: usize = 1 << 20;
 /// How long the reader waits for the remainder of a partial line.
 const MAX_WAIT: Duration = Duration::from_secs(10);
-/// How the engine answers for the logging driver `none`, which a container has for good
+/// Docker's error for the logging driver `none`, which cannot change for a container
 /// (`daemon/logger/logger.go`, `ErrReadLogsNotSupported`).
 const NO_LOG: &str = "logging driver does not support reading";
-/// How often it is looked whether a container that has ended runs again, as in Alloy.
+/// How often a stopped container is checked for a restart, as in Alloy.
 const RESTART: Duration = Duration::from_secs(5);
 
 /// Follows the logs of containers of a Docker Engine.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the engine is: `unix:///var/run/docker.sock` or `tcp://host:2375`.
+    /// Address of the Docker Engine, such as `unix:///var/run/docker.sock` or `tcp://host:2375`.
     #[syntax(required)]
     pub host: String,
-    /// The containers, as `discovery.docker` finds them.
+    /// Containers to read, usually exported by `discovery.docker`.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Labels that each line gets.
+    /// Labels to add to every line.
     pub labels: BTreeMap<String, String>,
-    /// Relabelling rules, such as the export `rules` of `loki.relabel`. They see the target's labels, and
-    /// `__meta_docker_container_log_stream`. Labels that begin with `__` are removed afterwards.
+    /// Relabeling rules, such as the `rules` export of `loki.relabel`. They can use the target's labels and
+    /// `__meta_docker_container_log_stream`. Labels that start with `__` are removed afterwards.
     pub relabel_rules: Option<RelabelRules>,
-    /// How to reach the engine, unless that is by a socket.
+    /// HTTP client settings. Not used with a Unix socket.
     #[syntax(block)]
     pub http_client_config: HttpClientConfig,
-    /// Accepted for compatibility: containers that have ended are looked at every 5 s.
+    /// Accepted for compatibility; has no effect. Stopped containers are checked every 5 s.
     #[syntax(default = Duration::from_secs(60))]
     pub refresh_interval: Duration,
 }
@@ -60,8 +59,7 @@ impl Arguments {
         Engine::new(&self.host, &self.http_client_config).map(drop)
     }
 
-    /// The labels of what is written to the standard output or error of a container; none if the rules drop
-    /// it.
+    /// Returns the labels of a container's stdout or stderr stream, or `None` if the rules drop it.
     fn stream(&self, target: &Labels, name: &str) -> Option<Labels> {
         let mut labels = target.to_builder();
         for (name, value) in &self.labels {
@@ -72,7 +70,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The component's state.
 pub struct Docker {
     errors: IntCounter,
     incomplete: Warning,
@@ -114,7 +112,7 @@ impl Remote for Docker {
         _: &mut Vec<String>,
     ) -> Result<Vec<Wanted<ContainerLog>>, String> {
         let engine = Engine::new(&arguments.host, &arguments.http_client_config)?;
-        // A container has a target for each port; the first in order counts, as in Alloy.
+        // A container has one target per port. The first in sort order is used, as in Alloy.
         let mut containers: BTreeMap<&str, &Labels> = BTreeMap::new();
         for Target(labels) in &arguments.targets {
             if let Some(id) = labels.get("__meta_docker_container_id") {
@@ -149,10 +147,10 @@ impl Remote for Docker {
 pub struct ContainerLog {
     engine: Engine,
     id: String,
-    /// How the container was when its log was opened.
+    /// The container's state when the log was opened.
     seen: State,
     has_terminal: bool,
-    /// Whether the lines of its standard output and error are unwanted.
+    /// Whether to drop the lines of stdout and of stderr.
     drops: [bool; 2],
     errors: IntCounter,
     incomplete: Warning,
@@ -226,18 +224,18 @@ impl Log for ContainerLog {
     }
 }
 
-/// A log while it is read.
+/// An open log stream.
 pub struct Reading {
     frames: Frames,
     joining: Joining,
 }
 
-/// Makes lines of the pieces of a log.
+/// Reassembles lines from the pieces of a log.
 struct Joining {
     has_terminal: bool,
-    /// Lines of both streams that have come in part, with their times. A part may end within a character.
+    /// The partial line of each stream, with its timestamp. It may end inside a character.
     open: [Option<(i64, Vec<u8>)>; 2],
-    /// Of a log with a terminal: bytes without a line end.
+    /// For a container with a terminal, the bytes after the last newline.
     rest: Vec<u8>,
     /// The time of the newest line, including empty and dropped ones.
     received: Option<i64>,
@@ -315,7 +313,7 @@ impl Joining {
             self.rest = rest[whole..].to_vec();
             if self.rest.len() >= MAX_LINE {
                 self.incomplete.add(1);
-                // What follows has the same time.
+                // The remainder keeps the same timestamp.
                 let rest = std::mem::take(&mut self.rest);
                 let time = memchr::memchr(b' ', &rest).map_or(0, |at| at + 1);
                 self.rest = rest[..time].to_vec();
@@ -325,11 +323,11 @@ impl Joining {
         lines
     }
 
-    /// A line with its time in front, or a part of one.
+    /// Adds a timestamp-prefixed line or part of one. Returns the line once it is complete.
     fn add(&mut self, stream: usize, text: &[u8], is_part: bool) -> Option<Line> {
         let (head, text) = text.split_at(memchr::memchr(b' ', text).map_or(text.len(), |at| at + 1));
         let begun = || Some((rfc3339(std::str::from_utf8(head).ok()?.trim_end())?, Vec::new()));
-        // A text without a time is none of the container's.
+        // Text without a timestamp is not container output.
         let Some((time, mut bytes)) = self.open[stream].take().or_else(begun) else {
             self.errors.inc_by(u64::from(!head.is_empty()));
             return None;
@@ -337,7 +335,7 @@ impl Joining {
         self.received = self.received.max(Some(time));
         let mut from = 0;
         if self.has_terminal && text.len() > PIECE {
-            // There are no frames, but each part begins with the time of the first.
+            // A terminal log has no frames, but each part repeats the first part's timestamp.
             for at in memchr::memmem::find_iter(text, head) {
                 bytes.extend_from_slice(&text[from..at]);
                 from = at + head.len();
@@ -357,7 +355,7 @@ impl Joining {
         (!text.is_empty() && !self.drops[stream]).then_some(Line { time, text, stream })
     }
 
-    /// What has come in part when the log ends.
+    /// Flushes the partial lines.
     fn end(&mut self) -> Vec<Line> {
         let rest = std::mem::take(&mut self.rest);
         [self.add(0, &rest, false), self.add(1, &[], false)].into_iter().flatten().collect()

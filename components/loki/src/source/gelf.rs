@@ -1,5 +1,5 @@
-//! `loki.source.gelf`: takes messages in Graylog's format, as Docker's log driver `gelf` and others send
-//! them.
+//! `loki.source.gelf`: receives messages in Graylog Extended Log Format, as sent by Docker's `gelf` logging
+//! driver.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -20,42 +20,42 @@ use super::remote::{Batch, Line};
 use crate::LogsReceiver;
 use crate::labels::ruled;
 
-/// A message may come in so many chunks, all of them within this time
+/// The maximum number of chunks in a message, and the time in which all must arrive
 /// (<https://go2docs.graylog.org/current/getting_in_log_data/gelf.html>).
 const CHUNKS: usize = 128;
 const WITHIN: Duration = Duration::from_secs(5);
-/// Messages that may be there in part.
+/// The maximum number of incomplete messages.
 const PARTIAL: usize = 1000;
-/// Bytes of all their chunks together.
+/// The maximum total size of their chunks.
 const PARTIAL_BYTES: usize = 64 << 20;
 /// How often incomplete messages expire and health is updated.
 const TICK: Duration = Duration::from_secs(1);
 /// Bytes at which a batch is forwarded: each datagram can expand a thousandfold.
 const BATCH_BYTES: usize = 1 << 20;
-/// Bytes of a message when it is unpacked.
+/// The maximum size of a decompressed message.
 const LARGEST: u64 = 16 << 20;
 const MAGIC: [u8; 2] = [0x1e, 0x0f];
-/// As Alloy calls levels (`SeverityLevels` in `loki/source/gelf/internal/target`).
+/// Alloy's level names (`SeverityLevels` in `loki/source/gelf/internal/target`).
 const LEVELS: [&str; 8] =
     ["emergency", "alert", "critical", "error", "warning", "notice", "informational", "debug"];
 
-/// Takes messages in Graylog's format by UDP.
+/// Receives Graylog Extended Log Format (GELF) messages over UDP.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
     /// Host and port to listen on.
     #[syntax(default = "0.0.0.0:12201".to_owned())]
     pub listen_address: String,
-    /// Whether lines keep the time that they were sent with; else they get that of their arrival.
+    /// Whether to keep the sender's timestamp. Otherwise each line gets its time of arrival.
     pub use_incoming_timestamp: bool,
-    /// Relabelling rules, such as the export `rules` of `loki.relabel`. They see `__gelf_message_host`,
+    /// Relabeling rules, such as the `rules` export of `loki.relabel`. They can use `__gelf_message_host`,
     /// `_level`, `_version` and `_facility`. Without rules, lines have no labels.
     pub relabel_rules: Option<RelabelRules>,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
 }
 
-/// The component.
+/// The component's state.
 pub struct Gelf {
     arguments: Arguments,
     outputs: Fanout<Logs>,
@@ -68,7 +68,7 @@ pub struct Gelf {
     is_rejected: bool,
 }
 
-/// What labels and time are made of.
+/// The message fields used for labels and the timestamp.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Message {
@@ -232,7 +232,7 @@ impl Gelf {
     }
 }
 
-/// Senders pack messages by gzip, by zlib or not at all.
+/// Decompresses a message, which may be gzip, zlib or uncompressed.
 fn unpacked(message: &[u8]) -> std::io::Result<Vec<u8>> {
     let packed: &mut dyn Read = match message {
         [0x1f, 0x8b, ..] => &mut MultiGzDecoder::new(message),
@@ -246,7 +246,7 @@ fn unpacked(message: &[u8]) -> std::io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// Messages that have come in part.
+/// Reassembles chunked messages.
 struct Partial {
     messages: HashMap<[u8; 8], Chunks>,
     /// The size of all buffered chunks.
@@ -254,7 +254,7 @@ struct Partial {
     dropped: Warning,
 }
 
-/// The chunks of a message in their order, as far as they have come.
+/// The chunks of a message received so far, in order.
 struct Chunks {
     since: Instant,
     chunks: Vec<Option<Vec<u8>>>,
@@ -265,7 +265,7 @@ impl Partial {
         Self { messages: HashMap::new(), bytes: 0, dropped }
     }
 
-    /// Takes a datagram; a message, if it is complete with it.
+    /// Adds a datagram, and returns the message if it is now complete.
     fn add(&mut self, datagram: Vec<u8>) -> Option<Vec<u8>> {
         let Some(chunk) = datagram.strip_prefix(&MAGIC) else { return Some(datagram) };
         let Some(id) = self.insert(chunk) else {

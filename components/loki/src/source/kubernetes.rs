@@ -1,4 +1,4 @@
-//! `loki.source.kubernetes`: the logs of containers, by the API of Kubernetes.
+//! `loki.source.kubernetes`: reads container logs through the Kubernetes API.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,47 +19,47 @@ use stages::rfc3339;
 /// A stream is reopened after a random number of seconds in this range, even if no stall was detected: at
 /// most an hour, as in Alloy.
 const LASTS: std::ops::Range<u64> = 2700..3600;
-/// What is longer comes in parts.
+/// Longer lines are split.
 const MAX_LINE: usize = 1 << 20;
-/// Lines that are handed on at a time.
+/// The maximum number of lines in a batch.
 const BATCH: usize = 1000;
 /// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
 const REMOVED: &[u8] = b"unable to retrieve container logs";
 /// The error of a response that ended early.
 const BROKEN: &str = "the connection broke";
-/// How soon to look at a container whose log has ended.
+/// The delay before checking a container whose log has ended.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// Follows the logs of containers, by the API of Kubernetes: no file of the machines is needed.
+/// Reads container logs through the Kubernetes API, without access to the nodes' file systems.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// The containers, as `discovery.kubernetes` finds them with `role = "pod"`.
+    /// Containers to read, usually exported by `discovery.kubernetes` with `role = "pod"`.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Which API server to ask.
+    /// Connection settings for the Kubernetes API server.
     #[syntax(block)]
     pub client: ClientArguments,
-    /// Sharing of the logs with the other nodes of the cluster.
+    /// Distributes the logs across the nodes of the cluster.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
 
-/// Sharing of the logs with the other nodes of the cluster.
+/// Distributes the logs across the nodes of the cluster.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Clustering {
-    /// Whether this node follows only its share. Needs `--cluster.enabled`; without it, this node follows
-    /// all.
+    /// Whether this node reads only the logs assigned to it. Requires `--cluster.enabled`; otherwise this
+    /// node reads all logs.
     #[syntax(required)]
     pub enabled: bool,
 }
 
-/// See the module.
+/// The component's state.
 pub struct Kubernetes {
-    /// The label `job` of targets that have none.
+    /// The default `job` label.
     job: String,
 }
 
@@ -144,7 +144,7 @@ impl ContainerLog {
         })
     }
 
-    /// As Alloy has it.
+    /// The position key, in Alloy's format.
     pub(super) fn key(&self) -> String {
         format!("{}:{}", self.instance(), self.uid)
     }
@@ -153,8 +153,8 @@ impl ContainerLog {
         format!("{}/{}:{}", self.namespace, self.pod, self.container)
     }
 
-    /// Follows it with the labels of its target, without those that begin with `__`, unless what was
-    /// discovered is to be kept.
+    /// Pairs the log with its target's labels. Labels that start with `__` are removed, except `__meta_*`
+    /// labels if `keeps` is set.
     pub(super) fn wanted(self, target: &Labels, job: &str, keeps: bool) -> Wanted<Self> {
         let mut labels = target.to_builder();
         labels.retain(|name, _| !name.starts_with("__") || keeps && name.starts_with("__meta_"));
@@ -212,7 +212,7 @@ impl ContainerLog {
         }
     }
 
-    /// The pod, if it is still the same. None if it is gone.
+    /// Fetches the pod. Returns `None` if it was deleted or replaced.
     async fn pod(&self) -> Result<Option<Pod>, String> {
         match self.api.object::<Pod>(&self.namespace, &self.pod).await {
             Ok(pod) => Ok(Some(pod).filter(|pod| *pod.meta().uid == *self.uid)),
@@ -282,7 +282,7 @@ impl Log for ContainerLog {
 
     async fn goes_on(&mut self) -> bool {
         tokio::time::sleep(PAUSE).await;
-        // While nobody knows it is tried again.
+        // Assume that the container is alive if the request fails.
         let lives = self.lives().await.unwrap_or(true);
         // The final run may have started and ended since the last read, so the log is read once more.
         let had_terminated = std::mem::replace(&mut self.has_terminated, !lives);
@@ -349,10 +349,10 @@ impl Runs {
     }
 }
 
-/// One run of a container while it is read.
+/// An open stream of one run of a container.
 struct Reading {
     lines: Lines,
-    /// The time of a line that goes on.
+    /// The timestamp of a split line that continues.
     goes_on: Option<i64>,
     /// The time of the newest line.
     received: Option<i64>,
@@ -380,7 +380,8 @@ impl Reading {
         Ok(Some(lines.into()))
     }
 
-    /// What comes without a time is an error of the kubelet, such as `failed to create fsnotify watcher`.
+    /// Parses a line. Text without a timestamp is a kubelet error, such as `failed to create fsnotify
+    /// watcher`.
     fn line(&mut self, bytes: &BytesMut) -> Result<Line, String> {
         let text = String::from_utf8_lossy(bytes);
         let (time, rest) = match self.goes_on {

@@ -1,4 +1,4 @@
-//! `loki.source.kubernetes_events`: what happens to objects of Kubernetes, as lines.
+//! `loki.source.kubernetes_events`: converts Kubernetes events to log lines.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -17,34 +17,34 @@ use crate::LogsReceiver;
 use stages::rfc3339;
 
 syntax::text_enum! {
-    /// How a line is written.
+    /// The format of a line.
     pub enum Format {
         /// `name=web kind=Pod reason=Killing msg="Stopping container web"`
         Logfmt = "logfmt",
-        /// An object with the same fields.
+        /// A JSON object with the same fields.
         Json = "json",
     }
 }
 
-/// Tells what happens to objects of Kubernetes: a line for each event, and for each time that it comes again.
+/// Watches Kubernetes events and emits a log line for each event and each of its repetitions.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// The label `job`.
+    /// Value of the `job` label. Must not be empty.
     #[syntax(default = "loki.source.kubernetes_events".to_owned())]
     pub job_name: String,
-    /// The namespaces to watch; all if there are none.
+    /// Namespaces to watch. If empty, all namespaces are watched.
     pub namespaces: Vec<String>,
-    /// How lines are written: `logfmt` or `json`.
+    /// Line format: `logfmt` or `json`.
     #[syntax(default = Format::Logfmt)]
     pub log_format: Format,
-    /// Which API server to ask.
+    /// Connection settings for the Kubernetes API server.
     #[syntax(block)]
     pub client: ClientArguments,
-    /// Sharing of the namespaces with the other nodes of the cluster.
+    /// Distributes the namespaces across the nodes of the cluster.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -55,9 +55,9 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The component's state.
 pub struct Events {
-    /// The label `instance`.
+    /// The `instance` label.
     id: Arc<str>,
 }
 
@@ -101,7 +101,7 @@ impl Remote for Events {
         };
         let wanted = |namespace: &String| Wanted {
             key: if namespace.is_empty() { "events".to_owned() } else { format!("events-{namespace}") },
-            // Shown only: each event has the labels of its own namespace.
+            // For display only: each event gets the labels of its own namespace.
             streams: vec![labels(arguments, &self.id, namespace)],
             log: EventLog {
                 api: api.clone(),
@@ -125,7 +125,7 @@ pub struct EventLog {
     writer: Writer,
 }
 
-/// Makes lines of events.
+/// Formats events as lines.
 #[derive(Clone)]
 struct Writer {
     arguments: Arguments,
@@ -134,11 +134,11 @@ struct Writer {
     known: HashMap<Box<str>, Labels>,
 }
 
-/// Events while they are read.
+/// An open watch of events.
 pub struct Open {
     changes: Changes<Event>,
     writer: Writer,
-    /// Where only the time is known up to which they were told: seconds.
+    /// Events before this Unix second are skipped. Set if the cursor has no resource version.
     since: i64,
 }
 
@@ -163,13 +163,13 @@ impl Log for EventLog {
             }
         }
         if batch.mark.is_some() {
-            open.since = 0; // what comes now is new, whatever time it gives
+            open.since = 0; // later events are new, whatever their timestamp
         }
         Ok(Some(batch))
     }
 }
 
-/// When it happened last. An event without any time happens now.
+/// Returns the time of the event's last occurrence, or the current time if it has none.
 fn time(event: &Event) -> i64 {
     let times = [&event.last_timestamp, &event.series.last_observed_time, &event.event_time];
     times.into_iter().find_map(|time| rfc3339(time)).unwrap_or_else(crate::now)
@@ -182,7 +182,7 @@ impl Writer {
         self.known.entry(namespace.clone()).or_insert_with(make).clone()
     }
 
-    /// Fields have Alloy's names and order, so that queries and dashboards go on.
+    /// Formats an event with Alloy's field names and order, so that existing queries keep working.
     fn text(&self, event: &Event) -> String {
         let object = &event.involved_object;
         let count = if event.count == 0 { String::new() } else { event.count.to_string() };
@@ -213,7 +213,7 @@ impl Writer {
         }
         let mut text = String::new();
         for (name, value) in fields {
-            let _ = write!(text, "{name}={value} "); // a string takes everything
+            let _ = write!(text, "{name}={value} "); // writing to a string cannot fail
         }
         let _ = write!(text, "msg={} ", quoted(&event.message));
         text

@@ -1,4 +1,4 @@
-//! `loki.source.*`: where lines come from.
+//! The `loki.source.*` components.
 
 pub mod api;
 pub mod docker;

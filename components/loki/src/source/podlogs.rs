@@ -1,4 +1,4 @@
-//! `loki.source.podlogs`: the logs of the pods that objects of kind `PodLogs` choose.
+//! `loki.source.podlogs`: reads the logs of the pods that `PodLogs` resources select.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,47 +21,47 @@ use super::kubernetes::{Clustering, ContainerLog};
 use super::remote::{Cursor, Remote, Wanted};
 use crate::LogsReceiver;
 
-/// Changes of pods are looked at together, once in this time.
+/// Changes are batched and applied at most once per interval.
 const PACE: Duration = Duration::from_secs(1);
 
-/// Follows the logs of the pods that objects of kind `PodLogs` choose, by the API of Kubernetes.
+/// Reads the logs of the pods that `PodLogs` resources select, through the Kubernetes API.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Whether a log that was not read before is followed from now on, rather than from its beginning.
+    /// Whether to start at the end of logs that have no saved position.
     pub tail_from_end: bool,
-    /// Whether lines keep the labels `__meta_kubernetes_…`, for rules further down.
+    /// Whether to keep the `__meta_kubernetes_*` labels for downstream relabeling.
     pub preserve_discovered_labels: bool,
-    /// Which API server to ask.
+    /// Connection settings for the Kubernetes API server.
     #[syntax(block)]
     pub client: ClientArguments,
-    /// Which PodLogs count, by their labels.
+    /// Selects PodLogs resources by their labels.
     #[syntax(block)]
     pub selector: Selector,
-    /// The PodLogs of which namespaces count, by the namespaces' labels.
+    /// Selects the namespaces to read PodLogs resources from, by namespace labels.
     #[syntax(block)]
     pub namespace_selector: Selector,
-    /// Whether only the pods of one node count.
+    /// Restricts collection to the pods of one node, for running as a DaemonSet.
     #[syntax(block)]
     pub node_filter: NodeFilter,
-    /// Sharing of the logs with the other nodes of the cluster.
+    /// Distributes the logs across the nodes of the cluster.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
 
-/// Only the pods of one node, for collectors that run on each.
+/// Restricts collection to the pods of one node, for running as a DaemonSet.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct NodeFilter {
-    /// Whether other pods are left out.
+    /// Whether to ignore pods on other nodes.
     pub enabled: bool,
-    /// The node; by default, that of the environment variable `NODE_NAME`.
+    /// Name of the node. Defaults to the `NODE_NAME` environment variable.
     pub node_name: String,
 }
 
 impl NodeFilter {
-    /// As the API server takes it; empty for all nodes.
+    /// Returns the field selector, which is empty for all nodes.
     fn fields(&self) -> String {
         let own = || std::env::var("NODE_NAME").unwrap_or_default();
         let node = if self.node_name.is_empty() { own() } else { self.node_name.clone() };
@@ -69,7 +69,7 @@ impl NodeFilter {
     }
 }
 
-/// Which pods' logs are wanted (`monitoring.grafana.com/v1alpha2`).
+/// A `PodLogs` resource (`monitoring.grafana.com/v1alpha2`).
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(default)]
 struct PodLogs {
@@ -103,20 +103,20 @@ impl Object for PodLogs {
     }
 }
 
-/// See the module.
+/// The component's state.
 pub struct Chosen {
     views: Views,
-    /// What they were made for.
+    /// The arguments that `views` was created for.
     arguments: Arguments,
     has_changed: bool,
     looked: Instant,
-    /// Keeps a starting node from taking logs until they are all known.
+    /// Keeps a starting node from being assigned logs until discovery is complete.
     discovery: Option<cluster::DiscoveryStatus>,
 }
 
 struct Views {
     wishes: View<PodLogs>,
-    /// The namespaces whose wishes count.
+    /// The namespaces whose PodLogs resources are used.
     counting: View<Namespace>,
     pods: View<Pod>,
     namespaces: View<Namespace>,
@@ -229,7 +229,7 @@ impl Remote for Chosen {
             for pod in pods.values().filter(|pod| chosen.fits(pod, &namespaces)) {
                 for target in pod.targets(&pod.related(&around)) {
                     let log = ContainerLog::new(&api, &target)?;
-                    // A container has a target for each port, and may be chosen by several.
+                    // A container has one target per port, and several resources may select it.
                     if let Some(labels) = chosen.labels(&target, &log) {
                         let keeps = arguments.preserve_discovered_labels;
                         wanted.entry(log.key()).or_insert_with(|| log.wanted(&labels, "", keeps));
@@ -249,13 +249,13 @@ impl Remote for Chosen {
     }
 }
 
-/// An object as it is understood.
+/// A parsed `PodLogs` resource.
 struct Wish {
     name: String,
     selector: Vec<Requirement>,
     namespaces: Vec<Requirement>,
     rules: Rules,
-    /// Labels that tell of the object.
+    /// The resource's `__meta_kubernetes_podlogs_*` labels.
     labels: Labels,
 }
 
@@ -291,7 +291,7 @@ impl Wish {
             && namespace.is_some_and(|namespace| fit(&self.namespaces, &namespace.meta().labels))
     }
 
-    /// The labels of a container after the object's rules; none if they drop it.
+    /// Applies the resource's rules to a container's labels. Returns `None` if they drop it.
     fn labels(&self, target: &Labels, log: &ContainerLog) -> Option<Labels> {
         let mut labels = target.to_builder();
         labels.retain(|name, _| {

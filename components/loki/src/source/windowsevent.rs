@@ -1,5 +1,5 @@
-//! `loki.source.windowsevent`: here it does nothing, so that one configuration fits machines with Windows and
-//! with Linux, as in Alloy.
+//! `loki.source.windowsevent`: a no-op, as in Alloy on Linux, so that one configuration works for both
+//! Windows and Linux hosts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,11 +9,11 @@ use syntax::Block;
 
 use crate::LogsReceiver;
 
-/// Reads the event log of Windows. There is no build of the collector for Windows: the component does
-/// nothing.
+/// Not implemented. In Alloy, reads the Windows event log. The collector has no Windows build, so this
+/// component does nothing.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where the lines would go.
+    /// Required, but has no effect.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
     /// Has no effect.
@@ -42,7 +42,7 @@ pub struct Arguments {
     pub labels: BTreeMap<String, String>,
 }
 
-/// The component.
+/// The component's state.
 pub struct WindowsEvent;
 
 impl Absent for WindowsEvent {

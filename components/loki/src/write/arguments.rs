@@ -1,4 +1,4 @@
-//! What `loki.write` takes, with Alloy's defaults.
+//! The arguments of `loki.write`, with Alloy's defaults.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,81 +8,80 @@ use endpoints::DiskQueue;
 use net::{HttpClientConfig, HttpUrl};
 use syntax::{Block, ByteSize, Secret};
 
-/// Sends log lines to Loki, or to others that speak its push API.
+/// Sends log lines to Loki or another server that implements its push API.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// A receiver; each has its own queue.
+    /// A destination for log lines. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
-    /// Labels that lines get that do not have them.
+    /// Labels to add to lines that do not already have them.
     pub external_labels: BTreeMap<String, String>,
-    /// Most streams in a request; 0 for any number.
+    /// Maximum number of streams in a request. 0 means no limit.
     pub max_streams: u64,
-    /// Alloy's log of unsent lines. Accepted for compatibility: here each endpoint keeps what it has not
-    /// sent.
+    /// Accepted for compatibility; has no effect. Each endpoint stores unsent lines in its `disk_queue`.
     #[syntax(block)]
     pub wal: Wal,
 }
 
-/// A receiver of log lines.
+/// A destination for log lines. Each endpoint has its own queue.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Endpoint {
-    /// The name in logs, and of the queue on disk; by default made of the URL.
+    /// Name of the endpoint in logs and of its disk queue. By default it is derived from the URL.
     pub name: String,
-    /// Where to send to: for Loki, an address that ends with `/loki/api/v1/push`.
+    /// URL to push to. For Loki, it ends with `/loki/api/v1/push`.
     #[syntax(required)]
     pub url: HttpUrl,
-    /// How long lines wait for a request to fill.
+    /// Maximum time to wait for a request to fill before sending it.
     #[syntax(default = Duration::from_secs(1))]
     pub batch_wait: Duration,
-    /// Bytes of a request before it is packed.
+    /// Maximum size of a request before compression.
     #[syntax(default = ByteSize(1 << 20))]
     pub batch_size: ByteSize,
-    /// How long a request may take.
+    /// Timeout of each request.
     #[syntax(default = Duration::from_secs(10))]
     pub remote_timeout: Duration,
-    /// Headers of every request. Their values are not shown, as some are keys.
+    /// Headers to add to every request. Their values are treated as secrets.
     pub headers: BTreeMap<String, Secret>,
-    /// First pause before a request is sent again.
+    /// Initial backoff before a retry.
     #[syntax(default = Duration::from_millis(500))]
     pub min_backoff_period: Duration,
-    /// Longest pause.
+    /// Maximum backoff between retries.
     #[syntax(default = Duration::from_secs(300))]
     pub max_backoff_period: Duration,
-    /// How often a request is sent again before its lines are dropped. At 0, the default here, until the
-    /// receiver takes it; Alloy's default is 10, which is some eight minutes.
+    /// Number of retries before a request's lines are dropped. 0, the default, retries indefinitely. Alloy's
+    /// default is 10, which is about eight minutes.
     pub max_backoff_retries: u32,
-    /// The tenant of lines that have none of their own.
+    /// Tenant ID for lines that do not specify one.
     pub tenant_id: String,
-    /// Whether a request that was answered with 429 is sent again.
+    /// Whether to retry requests that fail with status 429.
     #[syntax(default = true)]
     pub retry_on_http_429: bool,
-    /// TLS, proxies, authentication.
+    /// TLS, proxy and authentication settings.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// Queue and shards.
+    /// In-memory queue and concurrency settings of the endpoint.
     #[syntax(block)]
     pub queue_config: QueueConfig,
-    /// What waits on disk while the receiver can't be reached. Not in Alloy.
+    /// Disk buffer for lines while the endpoint is unreachable. Not available in Alloy.
     #[syntax(block)]
     pub disk_queue: DiskQueue,
 }
 
-/// Queue and shards of a receiver.
+/// In-memory queue and concurrency settings of the endpoint.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct QueueConfig {
-    /// Bytes that may wait in memory at least.
+    /// Size of the in-memory queue. Values below the built-in minimum have no effect.
     #[syntax(default = ByteSize(10 << 20))]
     pub capacity: ByteSize,
-    /// Requests at a time to begin with; there are more if that is not enough.
+    /// Initial number of concurrent requests. It increases automatically if needed.
     #[syntax(default = 1_usize)]
     pub min_shards: usize,
-    /// Accepted for compatibility: what is not sent by the end stays on disk.
+    /// Accepted for compatibility; has no effect. Lines that are unsent at shutdown stay on disk.
     #[syntax(default = Duration::from_secs(60))]
     pub drain_timeout: Duration,
-    /// Whether sources wait when the queue is full, also if other receivers would take their lines. By
-    /// default they wait only if nobody takes them; Alloy's default is true.
+    /// Whether a full queue blocks the sources even if other receivers have capacity. By default, sources
+    /// block only if no receiver accepts their lines. Alloy's default is true.
     pub block_on_overflow: bool,
 }
 
@@ -112,10 +111,10 @@ impl Arguments {
         endpoints::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
     }
 
-    /// What Alloy takes only as an experimental feature.
+    /// Returns the features in use that Alloy classifies as experimental.
     pub(super) fn unsettled(&self) -> Vec<Unsettled> {
         let changed = self.endpoint.iter().any(|endpoint| {
-            // Alloy's default is the other one.
+            // Ignore `block_on_overflow`, whose default differs from Alloy's.
             let queue = QueueConfig { block_on_overflow: false, ..endpoint.queue_config.clone() };
             Some(queue) != QueueConfig::defaults()
         });
@@ -124,7 +123,7 @@ impl Arguments {
 }
 
 impl Endpoint {
-    /// Everything that would keep the endpoint from starting on any machine.
+    /// Runs the checks that do not depend on the host.
     fn validate(&self) -> Result<(), String> {
         let zeros = [
             (self.batch_size.0 == 0, "batch_size"),

@@ -1,5 +1,5 @@
-//! Lines as pieces of push requests. Each is written and packed once: memory, disk and wire hold the same
-//! bytes, for all endpoints. A request is some blocks end to end.
+//! Blocks: fragments of push requests. Each is encoded and compressed once, and the same bytes are used in
+//! memory, on disk and on the wire for all endpoints. A request is a concatenation of blocks.
 
 use std::sync::Arc;
 
@@ -11,31 +11,32 @@ use parking_lot::Mutex;
 
 use super::codec::BlockCodec;
 
-/// Counted for every block beside its bytes: the entries in queues and the headers of its allocations.
+/// The memory charged per block for queue entries and allocation headers.
 const OVERHEAD: usize = 256;
 
-/// Some lines of one tenant: whole `streams` fields of Loki's push message, in a snappy fragment.
+/// Lines of one tenant: complete `streams` fields of Loki's push message, as a Snappy fragment.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Content {
-    /// Whose order has to be kept.
+    /// The shard. Blocks of one shard must stay in order.
     pub way: u64,
-    /// Who the lines belong to; empty if the endpoint decides.
+    /// The tenant, or empty for the endpoint's default.
     pub tenant: Box<str>,
-    /// How many lines it has.
+    /// The number of lines.
     pub entries: u32,
-    /// How many streams.
+    /// The number of streams.
     pub streams: u32,
     /// The time of the newest line, milliseconds since the epoch.
     pub newest: i64,
-    /// When its first line was taken, likewise. The disk does not keep that: it is `newest` then.
+    /// When the first line was received, in the same unit. Not persisted: a block read from disk uses
+    /// `newest`.
     pub taken: i64,
-    /// Bytes before packing.
+    /// The uncompressed size.
     pub plain: u32,
-    /// The fragment, without the length that stands before a whole text.
+    /// The compressed bytes, without Snappy's length prefix.
     pub packed: Bytes,
 }
 
-/// A block on its way to the endpoints. Each of them has a clone with its own part of the receipts.
+/// A finished block. Each endpoint gets a clone with its own share of the receipts.
 #[derive(Clone)]
 pub struct Sealed {
     pub(crate) content: Arc<Content>,
@@ -44,13 +45,13 @@ pub struct Sealed {
     pub(crate) is_kept: bool,
 }
 
-/// What endpoints take.
+/// The signal that endpoints consume.
 pub enum Blocks {}
 
 impl Signal for Blocks {
     const RECEIVER: &'static str = "Blocks";
     const ITEMS: &'static str = "log entries";
-    const FANOUT: [&'static str; 3] = [""; 3]; // they don't pass through any
+    const FANOUT: [&'static str; 3] = [""; 3]; // blocks never pass through a fanout
     type Data<'a> = Sealed;
     type Kind = ();
 
@@ -74,7 +75,7 @@ impl Owned for Blocks {
 #[derive(Clone)]
 pub struct Block {
     pub(crate) content: Arc<Content>,
-    /// Clones share them: they are settled once.
+    /// Shared between clones, so that they are acknowledged once.
     receipts: Arc<Mutex<Vec<Receipt>>>,
     is_kept: bool,
 }

@@ -1,20 +1,20 @@
-//! Blocks as records on disk, in the files that every queue has (`delivery`). A block stands by itself;
-//! numbers are little-endian:
+//! The disk format of blocks in a `delivery` queue. Each record is self-contained, and integers are
+//! little-endian:
 //!
-//! kind u8 = 5 │ record u64 │ way u64 │ newest i64 │ entries u32 │ streams u32 │ plain u32 │ length of the
-//! tenant u32 │ tenant │ packed
+//! kind u8 = 5 │ record u64 │ way u64 │ newest i64 │ entries u32 │ streams u32 │ plain u32 │
+//! length of the tenant u32 │ tenant │ packed
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, Head, Malformed, Records};
 
 use super::block::{Block, Content};
 
-/// 1 to 4 are records of metrics.
+/// The record kind. Kinds 1 to 4 are used for metrics.
 const KIND: u8 = 5;
 /// Bytes before the tenant.
 const HEAD: usize = 1 + 3 * 8 + 4 * 4;
 
-/// See the module.
+/// Encodes and decodes block records.
 #[derive(Default)]
 pub struct BlockCodec;
 
@@ -48,7 +48,7 @@ impl Codec for BlockCodec {
     }
 }
 
-/// The record's number, the block but for its lines, and those.
+/// Splits a record into its number, the block's metadata and the compressed lines.
 fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), Malformed> {
     if content.len() < HEAD || content.get_u8() != KIND {
         return Err(Malformed);

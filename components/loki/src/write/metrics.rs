@@ -1,4 +1,4 @@
-//! What is counted of requests, under Alloy's names (`internal/component/common/loki/client/metrics.go`).
+//! Request metrics, with Alloy's names (`internal/component/common/loki/client/metrics.go`).
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ const SIZES: [f64; 12] = [
     16777216.0, 20971520.0,
 ];
 
-/// And of the seconds that lines take.
+/// Buckets of propagation latency in seconds.
 const LATENCIES: [f64; 10] = [0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 
 /// The metrics of an endpoint.
@@ -28,7 +28,7 @@ pub(super) struct Metrics {
     latency: HistogramVec,
 }
 
-/// The same for one tenant.
+/// The metrics of an endpoint for one tenant.
 pub(super) struct OfTenant<'a> {
     of: &'a Metrics,
     tenant: &'a str,
@@ -90,7 +90,7 @@ impl Metrics {
 }
 
 impl OfTenant<'_> {
-    /// Everything at zero, so that it is seen before anything happens.
+    /// Initializes the counters to zero, so that they are exposed before the first event.
     pub fn show(&self) {
         self.sent(0, 0);
         self.of.retries.with_label_values(&[&*self.of.host, self.tenant]).inc_by(0);
@@ -114,10 +114,11 @@ impl OfTenant<'_> {
         self.of.dropped_bytes.with_label_values(&labels).inc_by(bytes as u64);
     }
 
-    /// Blocks are done with: when each was taken, in milliseconds since the epoch, and its lines.
+    /// Records the latency of finished blocks, each given as its receive time in Unix milliseconds and its
+    /// line count.
     pub fn propagated(&self, blocks: &[(i64, u32)]) {
         let now = stages::now() / 1_000_000;
-        // Counted apart first, as each line counts.
+        // Use a local histogram, because each line is an observation.
         let latency = self.of.latency.with_label_values(&[&*self.of.host, self.tenant]).local();
         for (taken, entries) in blocks {
             let seconds = now.saturating_sub(*taken).max(0) as f64 / 1e3;
@@ -130,7 +131,7 @@ impl OfTenant<'_> {
         self.of.retries.with_label_values(&[&*self.of.host, self.tenant]).inc();
     }
 
-    /// `status` 0: no answer came; Alloy says -1 then.
+    /// Records a request's duration. A `status` of 0 means no response, and is exposed as -1 as in Alloy.
     pub fn duration(&self, status: u16, duration: Duration) {
         let status = if status == 0 { "-1".to_owned() } else { status.to_string() };
         let labels = [&*status, &*self.of.host, self.tenant];

@@ -1,5 +1,5 @@
-//! `loki.write`: sends log lines to Loki. Queue, disk and retries are `delivery`'s, the coming and going of
-//! endpoints that of every [`Writer`]; this is how lines become requests.
+//! `loki.write`: converts log lines to Loki push requests. `delivery` provides queues, disk buffering and
+//! retries, and [`Writer`] manages the endpoints' lifecycle.
 
 mod arguments;
 mod block;
@@ -37,7 +37,7 @@ use protocol::{Loki, ORG_ID, Options};
 /// Exports of `loki.write`.
 #[derive(syntax::Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the lines to send.
+    /// Receiver for the lines to send.
     #[syntax(required)]
     pub receiver: LogsReceiver,
 }
@@ -47,7 +47,7 @@ pub struct Write {
     blocks: Arc<OpenBlocks>,
 }
 
-/// What an endpoint is made of.
+/// The configuration of an endpoint.
 #[derive(Clone, PartialEq)]
 pub struct Target {
     endpoint: Endpoint,
@@ -164,7 +164,7 @@ fn max_streams(arguments: &Arguments) -> usize {
     usize::try_from(arguments.max_streams).ok().filter(|max| *max > 0).unwrap_or(usize::MAX)
 }
 
-/// `header`: the tenant as a configured header, which counts if there is no `tenant_id`.
+/// Builds the request options. `header` is the tenant from `headers`, used if `tenant_id` is empty.
 fn options(target: &Target, header: Option<HeaderValue>) -> Options {
     let endpoint = &target.endpoint;
     let tenant = HeaderValue::from_str(&endpoint.tenant_id).ok().filter(|tenant| !tenant.is_empty());
@@ -201,7 +201,7 @@ fn config(name: &str, endpoint: &Endpoint, folder: &Path) -> Config {
     }
 }
 
-/// Where lines come in.
+/// The component's input.
 struct Entrance(Arc<OpenBlocks>);
 
 impl Consume<Logs> for Entrance {
@@ -214,7 +214,7 @@ impl Consume<Logs> for Entrance {
     }
 }
 
-/// Where blocks go into the queue of an endpoint.
+/// Adds blocks to an endpoint's queue.
 struct IntoQueue(Arc<delivery::Endpoint<Block>>, Metrics);
 
 impl Consume<Blocks> for IntoQueue {
@@ -231,7 +231,7 @@ impl Consume<Blocks> for IntoQueue {
     }
 }
 
-/// What the UI shows of a running component.
+/// The component's debug information.
 #[derive(syntax::Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     #[syntax(block)]

@@ -1,5 +1,5 @@
-//! Open blocks: lines become bytes of push requests as they come. They belong to the component, so replacing
-//! an endpoint loses nothing.
+//! Open blocks, into which lines are encoded as they arrive. The component owns them, so replacing an
+//! endpoint loses nothing.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -20,17 +20,18 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 
 use super::block::{Blocks, Content, Sealed};
 
-/// A stream's labels decide its way; the lines of a way stay in order, and as many requests can be under way.
+/// The number of shards, which allows as many concurrent requests. A stream's labels determine its shard, and
+/// the lines of a shard stay in order.
 pub(super) const WAYS: usize = 8;
-/// A block is packed when it has so many bytes: snappy finds nothing that is further apart.
+/// A block is compressed at this size, because Snappy finds no matches that are further apart.
 const FULL: usize = 64 << 10;
-/// Lines wait so long for others before their block is packed. Until then a crash loses them.
+/// How long a block stays open. Until it is sealed, a crash loses its lines.
 pub(super) const WAIT: Duration = Duration::from_millis(250);
-/// Lines with a tenant of their own wait longer: a request has those of one tenant, and there may be many.
+/// Blocks with an explicit tenant stay open longer: a request holds one tenant, and there may be many.
 const TENANT_WAIT: Duration = Duration::from_secs(1);
-/// Buffers beyond this size are given back: one long line must not cost its memory for ever.
+/// Larger buffers are freed, so that one long line does not hold memory indefinitely.
 const MAX_BUFFER: usize = 1 << 20;
-/// Length of a stream, written when it is known: a number that is padded to its longest form.
+/// The size of a stream's length field: a padded varint that is filled in later.
 const LENGTH_BYTES: usize = 5;
 
 const NANOS: i64 = 1_000_000_000;
@@ -43,35 +44,35 @@ const TAG_2_NUMBER: u8 = 2 << 3;
 /// The open blocks of a component.
 pub(super) struct OpenBlocks {
     ways: [Mutex<Way>; WAYS],
-    /// Labels that streams get that do not have them.
+    /// Labels to add to streams that lack them.
     external: ArcSwap<Labels>,
-    /// A block has no more streams than this.
+    /// The maximum number of streams in a block.
     max_streams: AtomicUsize,
-    /// Nor more bytes, but for one line.
+    /// The maximum size of a block, which its last line may exceed.
     max_bytes: AtomicUsize,
     outputs: Arc<Outputs<Blocks>>,
 }
 
-/// Blocks by tenant.
+/// A shard, with one open block per tenant.
 #[derive(Default)]
 struct Way {
     open: HashMap<String, Open>,
-    /// Memory of a block that was packed.
+    /// The buffer of the last sealed block, for reuse.
     spare: Vec<u8>,
 }
 
 thread_local! {
-    /// What packing needs. One for each way would be out of the processor's caches by its next turn.
+    /// The encoder and its buffer. One per shard would be evicted from the CPU caches between uses.
     static PACKER: RefCell<(snap::raw::Encoder, Vec<u8>)> = RefCell::new((snap::raw::Encoder::new(), Vec::new()));
 }
 
-/// Some lines: whole `streams` fields of Loki's `PushRequest` (`pkg/push/push.proto`), but for the length of
-/// the last one.
+/// An open block: `streams` fields of Loki's `PushRequest` (`pkg/push/push.proto`), of which the last has no
+/// length yet.
 struct Open {
     bytes: Vec<u8>,
     /// The labels of the last stream.
     labels: String,
-    /// Where its length stands.
+    /// The offset of the last stream's length field.
     length_at: usize,
     entries: u32,
     /// Hashes of all label sets.
@@ -79,7 +80,7 @@ struct Open {
     newest: i64,
     since: Instant,
     receipts: Vec<Receipt>,
-    /// The sources of all lines keep them.
+    /// Whether the sources of all lines retain them.
     is_kept: bool,
 }
 
@@ -93,7 +94,7 @@ struct Stream {
 
 impl Stream {
     fn new(labels: &Labels, external: &Labels) -> Self {
-        // The last of equal names stays.
+        // For duplicate names, the last value wins.
         let merged: Labels;
         let labels = if external.is_empty() {
             labels
@@ -121,20 +122,20 @@ impl OpenBlocks {
         }
     }
 
-    /// Takes up new arguments. `batch_size`: the smallest of all endpoints.
+    /// Applies new arguments. `batch_size` is the smallest of all endpoints.
     pub fn change(&self, external: Labels, max_streams: usize, batch_size: usize) {
         self.external.store(Arc::new(external));
         self.max_streams.store(max_streams, Ordering::Relaxed);
         self.max_bytes.store(batch_size.min(FULL), Ordering::Relaxed);
     }
 
-    /// Where blocks go.
+    /// Returns the consumers of sealed blocks.
     pub fn outputs(&self) -> &Outputs<Blocks> {
         &self.outputs
     }
 
-    /// Packs blocks that have been open for long enough, or all, and hands them to the endpoints: tenant by
-    /// tenant, as requests are made of neighbours.
+    /// Seals and forwards the blocks that are due, or all blocks. They are ordered by tenant, because
+    /// requests are built from adjacent blocks.
     pub fn flush(&self, all: bool) {
         let is_due = |tenant: &str, open: &Open| {
             let wait = if tenant.is_empty() { WAIT } else { TENANT_WAIT };
@@ -150,7 +151,7 @@ impl OpenBlocks {
         due.iter().for_each(|(tenant, number)| self.seal(&mut self.ways[*number].lock(), *number, tenant));
     }
 
-    /// Under the lock of the way, so that its blocks stay in order.
+    /// Seals and forwards a block. The shard's lock is held, so that its blocks stay in order.
     fn seal(&self, way: &mut Way, number: usize, tenant: &str) {
         if let Some((tenant, open)) = way.open.remove_entry(tenant) {
             self.outputs.consume(way.pack(number, tenant, open));
@@ -176,14 +177,14 @@ impl OpenBlocks {
         }
     }
 
-    /// Takes lines.
+    /// Appends a batch of lines.
     pub fn take(&self, lines: Lines<'_>) {
         let external = self.external.load();
         let streams: Vec<Stream> =
             lines.streams.iter().map(|labels| Stream::new(labels, &external)).collect();
         let mut entries: Vec<&Entry<'_>> = lines.entries.iter().collect();
         if !entries.is_sorted_by_key(|entry| entry.stream) {
-            entries.sort_by_key(|entry| entry.stream); // the order within a stream stays
+            entries.sort_by_key(|entry| entry.stream); // stable, so each stream stays in order
         }
         for group in entries.chunk_by(|a, b| a.stream == b.stream) {
             if let Some(stream) = streams.get(group[0].stream as usize) {
@@ -220,14 +221,14 @@ impl Way {
     }
 }
 
-/// Packed with snappy, without the length that stands before a whole text.
+/// Compresses with Snappy, and strips the length prefix.
 pub(super) fn fragment(plain: &[u8]) -> Bytes {
     PACKER.with_borrow_mut(|(encoder, packed)| {
         let room = snap::raw::max_compress_len(plain.len());
         if packed.len() < room {
             *packed = vec![0; room.next_power_of_two()];
         }
-        // It fails only for texts beyond 4 GiB; such a block is sent without its lines.
+        // Compression fails only above 4 GiB; such a block is sent without its lines.
         let len = encoder.compress(plain, packed).unwrap_or_default();
         let head = encoded_len_varint(plain.len() as u64).min(len);
         let fragment = Bytes::copy_from_slice(&packed[head..len]);
@@ -253,12 +254,12 @@ impl Open {
         }
     }
 
-    /// How many streams it would have with this one.
+    /// Returns the number of streams that the block would have with `stream` added.
     fn streams_with(&self, stream: &Stream) -> usize {
         self.streams.len() + usize::from(!self.streams.contains(&stream.hash))
     }
 
-    /// Appends lines until the block is full; how many.
+    /// Appends lines until the block is full, and returns how many it appended.
     fn append(
         &mut self,
         stream: &Stream,
@@ -347,8 +348,8 @@ fn metadata_name(name: &str) -> Cow<'_, str> {
     }
 }
 
-/// What stands before a line: five tags with their numbers, of at most 10 bytes each. Byte by byte into the
-/// block they cost more than to pack it.
+/// The encoded prefix of a line: five tags, each with a varint of at most 10 bytes. Pushing them to the block
+/// byte by byte would cost more than compression.
 struct Head {
     bytes: [u8; 55],
     length: usize,
@@ -374,7 +375,7 @@ fn put_text(out: &mut Vec<u8>, tag: u8, text: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
-/// With its tag and its length.
+/// Returns the encoded size of a string field, including tag and length.
 fn text_len(text: &str) -> usize {
     1 + encoded_len_varint(text.len() as u64) + text.len()
 }

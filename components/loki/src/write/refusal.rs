@@ -1,14 +1,16 @@
-//! How many lines of a request Loki has refused. It answers 400 for one line, and stores the others.
+//! Counts the lines that Loki rejected. Loki responds with 400 if any line is invalid, and stores the others.
 
-/// Stands between a number and an error in the distributor's list of them (`GroupedErrors` in Loki's
-/// `pkg/util/errors/errors.go`); a single error stands alone.
+/// Separates a count from an error in the distributor's list (`GroupedErrors` in Loki's
+/// `pkg/util/errors/errors.go`). A single error has no count.
 const LIKE: &str = " errors like: ";
-/// The ingester's sum, which is of one stream only (`errorForFailedEntries` in `pkg/ingester/stream.go`).
+/// Precedes the ingester's total, which covers one stream only (`errorForFailedEntries` in
+/// `pkg/ingester/stream.go`).
 const TOTAL: &str = "total ignored: ";
 
-/// By the text of the answer to a request of so many `entries`; none if that does not tell for sure.
+/// Parses the number of rejected lines from the response to a request with `entries` lines. Returns `None` if
+/// the text is inconclusive.
 pub(super) fn refused(text: &str, entries: usize) -> Option<usize> {
-    // Without its line end it may have been cut.
+    // Text without a final newline may be truncated.
     let text = text.strip_suffix('\n')?;
     if let Some((_, sum)) = text.rsplit_once(TOTAL) {
         let (count, rest) = sum.split_once(" out of ")?;
@@ -27,7 +29,7 @@ pub(super) fn refused(text: &str, entries: usize) -> Option<usize> {
     (count <= entries).then_some(count)
 }
 
-/// Other errors are told once for a whole stream (`pkg/validation/validate.go`).
+/// Whether an error refers to one line. Others are reported once per stream (`pkg/validation/validate.go`).
 fn is_of_one_line(error: &str) -> bool {
     ["' has timestamp too ", "' while adding an entry with length '"].iter().any(|says| error.contains(says))
 }

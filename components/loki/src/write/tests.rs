@@ -1,4 +1,4 @@
-//! The component with a receiver on loopback: `loki.source.api`, which reads what was sent.
+//! Tests the component against loopback servers, including `loki.source.api`.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -33,7 +33,7 @@ fn write(folder: &Path, url: &str, more: &str) -> (Writing<Write>, LogsReceiver,
     (component, exports.receiver, setup)
 }
 
-/// Hands over lines of one stream.
+/// Sends lines of one stream.
 fn send(to: &LogsReceiver, labels: &[(&str, &str)], texts: &[&str], receipt: &Receipt) {
     let metadata: [Pairs<'_>; 1] = [&[("trace_id", "7")]];
     let entries: Vec<Entry<'_>> = (0..)
@@ -77,13 +77,13 @@ async fn lines_arrive_as_they_were_sent() {
     assert!(of_api.metrics().text().contains("loki_source_api_entries_written 3\n"));
 }
 
-/// Ends a component: how many lines were lost, and how many wait on disk.
+/// Shuts a component down, and returns the numbers of lines lost and left on disk.
 async fn end(component: Writing<Write>) -> (u64, u64) {
     let ended = component.shutdown(Duration::from_secs(10)).await;
     ended.iter().fold((0, 0), |(lost, on_disk), (_, left)| (lost + left.lost, on_disk + left.on_disk))
 }
 
-/// Answers requests one after the other with these statuses, then with 204.
+/// A mock server that responds with these statuses in order, then with 204.
 struct Receiver {
     statuses: Vec<u16>,
     answered: AtomicUsize,
@@ -111,7 +111,7 @@ impl Answer for Receiver {
     }
 }
 
-/// A receiver that answers with these statuses first.
+/// Starts a mock server that responds with these statuses first.
 fn receiver(statuses: &[u16]) -> (Server, Arc<Receiver>, String) {
     let answered = AtomicUsize::new(0);
     let receiver = Arc::new(Receiver { statuses: statuses.to_vec(), answered, heads: Mutex::default() });
@@ -123,7 +123,7 @@ fn receiver(statuses: &[u16]) -> (Server, Arc<Receiver>, String) {
     (server, receiver, url)
 }
 
-/// A receipt, and what became of it.
+/// Returns a receipt and its eventual outcome.
 fn receipt() -> (Receipt, Arc<Mutex<Option<bool>>>) {
     let told = Arc::new(Mutex::new(None));
     let to = told.clone();
@@ -163,7 +163,7 @@ async fn a_request_that_is_too_large_is_sent_in_parts() {
     let (_server, receiver, url) = receiver(&[413]);
     let folder = tempfile::tempdir().unwrap();
     let (component, to, _) = write(folder.path(), &url, "headers = { \"X-Scope-OrgID\" = \"header\" }");
-    // Streams of all ways.
+    // Enough streams to use all shards.
     (0..50).for_each(|n| send(&to, &[("app", &*n.to_string())], &["x"], &Receipt::default()));
     assert_eq!(end(component).await, (0, 0));
     let heads = receiver.heads.lock().clone();
@@ -221,7 +221,7 @@ fn noise(seed: &mut u64, bytes: usize) -> String {
 #[tokio::test]
 async fn a_source_that_flushes_does_not_wait_for_open_blocks() {
     let folder = tempfile::tempdir().unwrap();
-    // It does not run, so that no tick packs the block; and nobody answers, so that it goes to disk.
+    // The component is not running, so no tick seals the block. The endpoint is down, so it goes to disk.
     let (_component, to, _) = write(folder.path(), "http://127.0.0.1:1/push", "");
     let (tell, told) = tokio::sync::oneshot::channel();
     let receipt = Receipt::kept(move |is_safe| _ = tell.send(is_safe));
@@ -262,7 +262,7 @@ async fn a_burst_is_stopped_before_it_is_more_than_the_disk_takes() {
     let (component, to, _) =
         write(folder.path(), "http://127.0.0.1:1/push", "disk_queue {\nmax_bytes = 2097152\n}");
     let (mut seed, mut sent) = (1, 0);
-    // Without a pause, so that nothing is written meanwhile.
+    // Do not yield, so that nothing is written in the meantime.
     while to.room(()) == Room::Free {
         assert!(sent < 32, "there is room for more than the disk takes");
         send(&to, &[("app", "web")], &[&noise(&mut seed, 64 << 10)], &Receipt::default());
@@ -352,7 +352,7 @@ async fn an_endpoint_goes_on_if_its_successor_can_have_no_client() {
     assert!(error.contains("tls_config.ca_pem: holds no PEM certificate"), "{error}");
     let folder = tempfile::tempdir().unwrap();
     let (mut component, to, setup) = write(folder.path(), &url, "");
-    // As a fault that only this machine has, which decoding does not find.
+    // Simulates a host-specific error that decoding cannot detect.
     let mut arguments = decode("").unwrap();
     arguments.endpoint[0].http_client.tls_config.ca_pem = "x".to_owned();
     component.update(arguments, &setup).await;

@@ -1,5 +1,4 @@
-//! A request from its head to its answer. Paths and verdicts are Alloy's
-//! (`internal/component/loki/source/api`).
+//! The request handler. Paths and status codes match Alloy (`internal/component/loki/source/api`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,13 +16,13 @@ use super::request::{self, Format, Stream};
 use super::{Api, Options};
 use crate::labels::ruled;
 
-/// Who pushes, in Loki with several tenants.
+/// The header that names the tenant.
 const ORG_ID: &str = "x-scope-orgid";
-/// Characters of tenants beside letters and digits, and how long they may be (dskit, `tenant/tenant.go`).
+/// The non-alphanumeric characters and maximum length of a tenant ID (dskit, `tenant/tenant.go`).
 const TENANT_CHARS: &str = "!-_.*'()";
 const MAX_TENANT: usize = 150;
 
-/// What is served.
+/// A supported endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Route {
     Push(&'static str),
@@ -43,7 +42,7 @@ impl Route {
         })
     }
 
-    /// As it is called in metrics.
+    /// The route's label value in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Push(name) | Self::Raw(name) => name,
@@ -94,7 +93,7 @@ async fn take(
         return Err(Refusal::Method);
     }
     let tenant = tenant(request.headers())?;
-    intake.ask_for_room(())?; // before the body costs memory
+    intake.ask_for_room(())?; // before buffering the body
     let options = intake.push.options.load_full();
     let (_, body) = intake.read(request, options.max_bytes).await?;
     let size = if format.is_dense() { usize::MAX } else { body.len() };
@@ -111,7 +110,7 @@ async fn take(
     Ok(reply)
 }
 
-/// Who pushes, if the request says so.
+/// Returns the validated tenant ID of the request, if any.
 fn tenant(headers: &HeaderMap) -> Result<Option<String>, Refusal> {
     let Some(tenant) = headers.get(ORG_ID).filter(|value| !value.is_empty()) else { return Ok(None) };
     let belongs = |byte: &u8| byte.is_ascii_alphanumeric() || TENANT_CHARS.as_bytes().contains(byte);
@@ -125,7 +124,7 @@ fn tenant(headers: &HeaderMap) -> Result<Option<String>, Refusal> {
     }
 }
 
-/// Labels, times and the rest as configured.
+/// Applies the configured labels and timestamps, and forwards the lines.
 ///
 /// # Errors
 /// The lines were lost downstream; or a stream has no labels, and only the other streams are forwarded.
@@ -159,7 +158,7 @@ fn hand_on(
                 intake.push.unlabelled.inc();
                 continue;
             }
-            now += 1; // equal lines of one time are one line for Loki
+            now += 1; // Loki merges equal lines with the same timestamp
             entries.push(Entry {
                 time: entry.time.filter(|_| options.use_incoming_timestamp).unwrap_or(now),
                 line: &entry.line,
@@ -188,7 +187,7 @@ fn hand_on(
     Ok(())
 }
 
-/// The labels of a stream as configured; none if the rules drop it.
+/// Returns a stream's final labels, or `None` if the rules drop it.
 fn labels(stream: &Stream<'_>, options: &Options, tenant: Option<&str>) -> Option<Labels> {
     let Some(pushed) = &stream.labels else { return Some(options.labels.clone()) };
     let mut labels = pushed.clone();

@@ -1,5 +1,5 @@
-//! `loki.source.api`: takes what others push by Loki's push API, or as plain lines. The server is that of
-//! every [`Push`]; reading requests is `request`'s.
+//! `loki.source.api`: receives logs through Loki's push API or as plain text. [`Push`] provides the server,
+//! and `request` decodes the bodies.
 
 mod handler;
 mod request;
@@ -23,29 +23,29 @@ use syntax::{Block, ByteSize};
 
 use crate::LogsReceiver;
 
-/// What the bodies of all requests may take (`endpoints`).
+/// The memory budget for all request bodies together (see `endpoints`).
 const MAX_BYTES: usize = 128 << 20;
 /// The default of `max_send_message_size`.
 const DEFAULT_BYTES: u64 = 100 << 20;
 
-/// Takes log lines that others push: by Loki's push API at `/loki/api/v1/push`, or as plain text at
-/// `/loki/api/v1/raw`. `/ready` says whether it is there.
+/// Receives log lines through Loki's push API at `/loki/api/v1/push`, or as plain text at `/loki/api/v1/raw`.
+/// Serves a readiness check at `/ready`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The server.
+    /// Server settings.
     #[syntax(squash)]
     pub server: ServerConfig,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Labels that each line gets.
+    /// Labels to add to every line.
     pub labels: BTreeMap<String, String>,
-    /// Relabelling rules for pushed lines, such as the export `rules` of `loki.relabel`.
+    /// Relabeling rules for received lines, such as the `rules` export of `loki.relabel`.
     pub relabel_rules: Option<RelabelRules>,
-    /// Whether lines keep the time that they were pushed with; else they get that of their arrival.
+    /// Whether to keep the sender's timestamp. Otherwise each line gets its time of arrival.
     pub use_incoming_timestamp: bool,
-    /// The largest request that is taken, also when it is unpacked; at most 128 MiB.
+    /// Maximum request size, before and after decompression. Values above 128 MiB are capped.
     #[syntax(default = ByteSize(DEFAULT_BYTES))]
     pub max_send_message_size: ByteSize,
 }
@@ -57,18 +57,18 @@ impl Arguments {
     }
 }
 
-/// The component.
+/// The component's state.
 pub struct Api {
     options: ArcSwap<Options>,
     written: IntCounter,
     rejected: IntCounterVec,
     /// Increments `rejected` and logs, for each reason that has occurred.
     rejections: Mutex<HashMap<&'static str, Warning>>,
-    /// Lines that no stream takes.
+    /// Counts lines dropped because they have no labels.
     unlabelled: IntCounter,
 }
 
-/// What becomes of lines, as configured.
+/// The arguments that apply to each request.
 struct Options {
     labels: Labels,
     rules: Option<RelabelRules>,
@@ -82,7 +82,7 @@ impl From<&Arguments> for Options {
             labels: arguments.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect(),
             rules: arguments.relabel_rules.clone(),
             use_incoming_timestamp: arguments.use_incoming_timestamp,
-            // 0 is the default, as `alloy convert` writes it (`loki/source/api/routes.go`).
+            // 0 selects the default, and `alloy convert` writes it (`loki/source/api/routes.go`).
             max_bytes: match usize::try_from(arguments.max_send_message_size.0) {
                 Ok(0) => DEFAULT_BYTES as usize,
                 max => max.map_or(MAX_BYTES, |max| max.min(MAX_BYTES)),
@@ -148,7 +148,7 @@ impl Push for Api {
     }
 }
 
-/// What the UI shows of a running component.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     listening_on: String,

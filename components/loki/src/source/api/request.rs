@@ -1,5 +1,5 @@
-//! What a request says: Loki's push message as protobuf or JSON, or plain lines. Nothing is copied that can
-//! be read in place.
+//! Decodes request bodies: Loki's push message as protobuf or JSON, or plain lines. Strings borrow from the
+//! body where possible.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use net::{BodyEncoding, Encoding, UnpackError};
 use proto::wire::{Malformed, Reader, Value};
 use serde::Deserialize;
 
-/// Most lines of a request: each takes memory, however short it is. Those of a request of 100 MiB have 50
-/// bytes then.
+/// The maximum number of lines in a request, since even short lines use memory. At this limit, the lines of a
+/// 100 MiB request average 50 bytes.
 const MAX_LINES: usize = 2_000_000;
 /// The same limit for lines, streams, labels and structured metadata pairs together.
 const MAX_ITEMS: usize = 4_000_000;
@@ -49,31 +49,31 @@ pub(super) struct Stream<'a> {
 
 /// A line of a request.
 pub(super) struct Pushed<'a> {
-    /// Nanoseconds since the epoch, if the request says so.
+    /// Nanoseconds since the epoch, if the request has a timestamp.
     pub time: Option<i64>,
     pub line: Cow<'a, str>,
     pub metadata: Vec<(Cow<'a, str>, Cow<'a, str>)>,
 }
 
-/// How a body is written.
+/// The format of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {
-    /// Lines, one below the other.
+    /// Newline-separated text.
     Raw,
     Json(BodyEncoding),
-    /// In snappy's block format, and that packed once more perhaps.
+    /// Snappy block format, optionally with a further content encoding.
     Protobuf(BodyEncoding),
 }
 
 impl Format {
-    /// What the headers say.
+    /// Determines the format from the headers.
     ///
     /// # Errors
-    /// The encoding is none that is taken.
+    /// The content encoding is unsupported.
     pub fn of(headers: &HeaderMap) -> Result<Self, Refusal> {
         let text = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
         let encoding = match BodyEncoding::of(headers) {
-            // Messages are packed by snappy whatever the header says, and JSON never is.
+            // Protobuf is always Snappy-compressed regardless of the header, and JSON never is.
             Ok(BodyEncoding::Snappy) => BodyEncoding::Http(Encoding::Identity),
             Ok(encoding) => encoding,
             Err(other) => {
@@ -87,7 +87,7 @@ impl Format {
 }
 
 impl Format {
-    /// Whether a short body may become a long one.
+    /// Whether the body has a content encoding, so that it may expand greatly.
     pub fn is_dense(self) -> bool {
         match self {
             Self::Raw => false,
@@ -98,10 +98,10 @@ impl Format {
     }
 }
 
-/// The body as text or message, if that has at most `max` bytes.
+/// Decompresses the body to at most `max` bytes.
 ///
 /// # Errors
-/// It has more, or is not packed as the headers say.
+/// The result is too large, or the body does not match its declared encoding.
 pub(super) fn unpack(body: &[u8], format: Format, max: usize) -> Result<Cow<'_, [u8]>, Refusal> {
     let malformed = |error: UnpackError| match error {
         UnpackError::TooLarge(limit) => Refusal::Unread(ReadError::TooLarge { limit }),
@@ -122,13 +122,13 @@ pub(super) fn unpack(body: &[u8], format: Format, max: usize) -> Result<Cow<'_, 
     })
 }
 
-/// Streams, and what is wrong with others that are left out.
+/// The valid streams, and an error if others were skipped.
 type Found<'a> = (Vec<Stream<'a>>, Option<String>);
 
-/// The streams of a body.
+/// Decodes the streams of a body.
 ///
 /// # Errors
-/// The body can't be read at all, or expands to too much.
+/// The body is malformed or expands beyond the limits.
 pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal> {
     let found = match format {
         Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooMany),
@@ -238,7 +238,7 @@ fn pair(mut pair: Reader<'_>) -> Result<(Cow<'_, str>, Cow<'_, str>), Malformed>
     Ok(found)
 }
 
-/// What is no UTF-8 is repaired: Loki and its clients don't check.
+/// Replaces invalid UTF-8, because Loki and its clients do not validate it.
 fn text(value: Value<'_>) -> Result<Cow<'_, str>, Malformed> {
     Ok(String::from_utf8_lossy(value.bytes()?.rest()))
 }
@@ -254,12 +254,12 @@ struct Message<'a> {
 struct JsonStream<'a> {
     #[serde(borrow, default)]
     stream: BTreeMap<Text<'a>, Text<'a>>,
-    /// Without a default: the format of Loki before 1.0 has `entries`, which must not be taken for no lines.
+    /// Required, so that the pre-1.0 format with `entries` is rejected instead of read as empty.
     #[serde(borrow, deserialize_with = "Option::deserialize")]
     values: Option<Vec<Option<JsonEntry<'a>>>>,
 }
 
-/// Written as a list of two or three.
+/// Encoded as an array of two or three elements.
 #[derive(Deserialize)]
 struct JsonEntry<'a> {
     #[serde(borrow)]
@@ -270,7 +270,7 @@ struct JsonEntry<'a> {
     metadata: BTreeMap<Text<'a>, Text<'a>>,
 }
 
-/// Borrowed if nothing in it is escaped.
+/// A JSON string, borrowed unless it contains escapes.
 #[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 struct Text<'a>(#[serde(borrow)] Cow<'a, str>);
 
@@ -311,7 +311,7 @@ mod tests {
     const JSON: Format = Format::Json(BodyEncoding::Http(Encoding::Identity));
     const PROTOBUF: Format = Format::Protobuf(BodyEncoding::Http(Encoding::Identity));
 
-    /// Labels, time, text, and how much metadata.
+    /// Labels, timestamp, text and number of metadata pairs.
     type Found = (String, Option<i64>, String, usize);
 
     fn lines(body: &[u8], format: Format) -> Result<Vec<Found>, String> {

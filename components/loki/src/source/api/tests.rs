@@ -1,4 +1,4 @@
-//! The component over real sockets on loopback, its receiver in memory.
+//! Tests the component over loopback sockets, with an in-memory receiver.
 
 use std::path::Path;
 

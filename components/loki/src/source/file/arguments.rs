@@ -1,4 +1,4 @@
-//! What the block takes.
+//! The arguments of `loki.source.file`.
 
 use std::time::Duration;
 
@@ -8,52 +8,53 @@ use tail::{Encoding, Format};
 
 use crate::LogsReceiver;
 
-/// Reads log files, and goes on where it was after a restart. Files may be renamed, emptied or compressed
-/// meanwhile.
+/// Tails log files and resumes from the saved positions after a restart, even if the files were renamed,
+/// truncated or compressed in the meantime.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Files to read: `__path__` is where one is, and the other labels are those of its lines. Lines get the
-    /// path as `filename`.
+    /// Files to read. `__path__` is the file's path, and labels without the `__` prefix are added to its
+    /// lines. The path is added as the `filename` label.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// What files are written in that have no byte-order mark, by its IANA name. UTF-8 if it is empty.
+    /// IANA name of the character encoding of files without a byte-order mark. Defaults to UTF-8.
     pub encoding: String,
-    /// For files that are compressed. Each is read once.
+    /// Reads compressed files. Each file is read once.
     #[syntax(block)]
     pub decompression: Option<Decompression>,
-    /// How often to look at files.
+    /// Polling intervals for file changes.
     #[syntax(block)]
     pub file_watch: FileWatch,
-    /// Finds files by patterns in `__path__` and `__path_exclude__`.
+    /// Finds files by glob patterns in `__path__` and `__path_exclude__`.
     #[syntax(block)]
     pub file_match: FileMatch,
-    /// Reads only new lines of files that have no position yet.
+    /// Whether to start at the end of files that have no saved position.
     pub tail_from_end: bool,
-    /// Positions of Promtail or of Grafana Agent in static mode, for the first start.
+    /// Positions file of Promtail or Grafana Agent static mode, imported on the first start.
     pub legacy_positions_file: String,
-    /// What to do with a file whose position in Alloy's or Promtail's file can't be read.
+    /// Where to start if a file's position in Alloy's or Promtail's positions file is unreadable:
+    /// `restart_from_beginning`, `restart_from_end` or `skip`.
     #[syntax(default = PositionError::RestartFromBeginning)]
     pub on_positions_file_error: PositionError,
 }
 
 syntax::text_enum! {
-    /// What to do with a file whose position can't be read.
+    /// Where to start in a file whose position is unreadable.
     pub enum PositionError {
-        /// Don't read it.
+        /// Do not read the file.
         Skip = "skip",
-        /// Read what is new.
+        /// Read only new lines.
         RestartFromEnd = "restart_from_end",
-        /// Read all of it.
+        /// Read the whole file.
         RestartFromBeginning = "restart_from_beginning",
     }
 }
 
 syntax::text_enum! {
-    /// How files are compressed.
+    /// A compression format.
     pub enum CompressionFormat {
         /// gzip
         Gz = "gz",
@@ -68,39 +69,41 @@ syntax::text_enum! {
     }
 }
 
-/// How files are compressed.
+/// Settings for reading compressed files.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Decompression {
-    /// Whether they are.
+    /// Whether to decompress the files.
     #[syntax(required)]
     pub enabled: bool,
-    /// A file is read when it has not changed for so long: before, it may not be complete.
+    /// How long a file must be unchanged before it is read, to avoid reading an incomplete file.
     pub initial_delay: Duration,
-    /// `gz`, `z` (zlib), `bz2`, `zst` or `xz`.
+    /// Compression format: `gz`, `z` (zlib), `bz2`, `zst` or `xz`.
     #[syntax(required)]
     pub format: CompressionFormat,
 }
 
-/// How often to look at files.
+/// Polling intervals for file changes.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct FileWatch {
-    /// For files that grow. If many do, it is 10 ms for each of them, and at most four times this.
+    /// Polling interval for growing files. If many files grow, the interval rises to 10 ms per file, up to
+    /// four times this value.
     #[syntax(default = Duration::from_millis(250))]
     pub min_poll_frequency: Duration,
-    /// For files that are quiet. After a minute without a change it is a second at least.
+    /// Polling interval for idle files. After a minute without a change, it is at least one second.
     #[syntax(default = Duration::from_millis(250))]
     pub max_poll_frequency: Duration,
 }
 
-/// Finds files by patterns.
+/// Finds files by glob patterns in `__path__` and `__path_exclude__`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct FileMatch {
-    /// Whether paths are patterns: `*`, `?`, `[a-z]`, `{a,b}`, and `**` for any folders.
+    /// Whether to treat paths as glob patterns: `*`, `?`, `[a-z]`, `{a,b}`, and `**` for any number of
+    /// directories.
     pub enabled: bool,
-    /// How often to look for new files.
+    /// Interval between searches for new files. Must be greater than 0.
     #[syntax(default = Duration::from_secs(10))]
     pub sync_period: Duration,
-    /// Leaves out files that have not changed for so long; `0s` leaves out none.
+    /// Ignores files that have not been modified for this long. `0s` ignores none.
     pub ignore_older_than: Duration,
 }
 
@@ -112,11 +115,11 @@ impl Arguments {
         self.encoding().map(drop)
     }
 
-    /// What files are written in.
+    /// Resolves the `encoding` argument.
     pub(super) fn encoding(&self) -> Result<&'static Encoding, String> {
         match self.encoding.as_str() {
             "" => Ok(encoding_rs::UTF_8),
-            // Without a byte-order mark the first byte is the higher one (RFC 2781, section 4.3).
+            // UTF-16 without a byte-order mark is big-endian (RFC 2781, section 4.3).
             name if name.eq_ignore_ascii_case("utf-16") => Ok(encoding_rs::UTF_16BE),
             name => Encoding::for_label_no_replacement(name.as_bytes()).ok_or_else(|| {
                 format!("encoding {name:?} is not known; write a name such as UTF-16LE or ISO-8859-1")
@@ -124,7 +127,7 @@ impl Arguments {
         }
     }
 
-    /// How files are compressed, if they are.
+    /// Returns the compression format if decompression is enabled.
     pub(super) fn format(&self) -> Option<Format> {
         let decompression = self.decompression.as_ref().filter(|decompression| decompression.enabled)?;
         Some(match decompression.format {

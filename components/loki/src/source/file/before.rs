@@ -1,6 +1,5 @@
-//! Positions that other programs left: Alloy's `positions.yml` in the component's folder, and a file of
-//! Promtail or of Grafana Agent in static mode (`internal/component/loki/source/internal/positions` in
-//! Alloy).
+//! Imports positions from Alloy's `positions.yml` in the component's directory, or from a file of Promtail or
+//! Grafana Agent static mode (`internal/component/loki/source/internal/positions` in Alloy).
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -9,10 +8,10 @@ use std::time::SystemTime;
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Where Alloy keeps them.
+/// The name of Alloy's positions file.
 const NAME: &str = "positions.yml";
 
-/// Says that the file is missing from which this component was to go on, unless it has begun already.
+/// Logs a message if the legacy positions file is missing on the first start.
 fn tell_if_missing(folder: &Path, legacy: &str) {
     let is_first = !folder.join("positions.v1").exists();
     if is_first && !legacy.is_empty() && !Path::new(legacy).exists() {
@@ -27,15 +26,15 @@ fn tell_if_missing(folder: &Path, legacy: &str) {
 #[derive(Debug, Default)]
 pub(super) struct Before {
     positions: HashMap<(String, String), Option<u64>>,
-    /// What is wrong with the file, of which only a part could be read, or nothing.
+    /// Set if the file was partly or wholly unreadable.
     pub damage: Option<Damage>,
 }
 
-/// What is wrong with a file of positions.
+/// Describes a corrupt positions file.
 #[derive(Debug)]
 pub(super) struct Damage {
     pub text: String,
-    /// When it was written: it has lost nothing of younger files.
+    /// The file's modification time. It cannot have held positions of files created later.
     written: Option<SystemTime>,
 }
 
@@ -61,10 +60,10 @@ struct Key {
 }
 
 impl Before {
-    /// Reads what is there.
+    /// Reads Alloy's positions file, or else the legacy file.
     ///
     /// # Errors
-    /// A file is there and can't be read.
+    /// A file exists but cannot be read.
     pub fn read(folder: &Path, legacy: &str) -> Result<Self, String> {
         tell_if_missing(folder, legacy);
         let mut before = Self::default();
@@ -80,8 +79,8 @@ impl Before {
         Ok(before)
     }
 
-    /// The position for a path and labels: none if there is none, and none within if it can't be read.
-    /// Positions without labels are those of Promtail.
+    /// Returns the position for a path and labels: `None` if there is none, `Some(None)` if it is unreadable.
+    /// Falls back to Promtail's positions, which have no labels.
     pub fn get(&self, path: &str, labels: &str) -> Option<Option<u64>> {
         let found = |labels: &str| self.positions.get(&(path.to_owned(), labels.to_owned())).copied();
         found(labels)
@@ -90,19 +89,19 @@ impl Before {
     }
 }
 
-/// What was noted of things that are no files, such as containers and journals: by Alloy in the component's
-/// folder, or else by Promtail.
+/// Reads the cursors of non-file sources, such as containers and journals, from Alloy's positions file or
+/// else from Promtail's.
 ///
 /// # Errors
-/// A file is there and can't be read.
+/// A file exists but cannot be read.
 pub(in crate::source) fn cursors(folder: &Path, legacy: &str) -> Result<HashMap<String, String>, String> {
     tell_if_missing(folder, legacy);
     let mut cursors: HashMap<String, String> = HashMap::new();
     let mut add = |key: &str, labels: &str, value: &Value| {
         let Some(key) = key.strip_prefix("cursor-") else { return };
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        // Alloy leaves those of other labels: of times the latest counts, of a journal's places the one that
-        // Alloy itself has noted.
+        // Alloy keeps stale entries with other labels. For timestamps the latest wins; for journal cursors,
+        // the one that Alloy itself wrote.
         let is_newer = |known: &String| match (known.parse::<i64>(), value.parse::<i64>()) {
             (Ok(known), Ok(value)) => value > known,
             _ => labels.is_empty(),
@@ -147,7 +146,8 @@ fn read<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(path: &Path) -> Resul
     }))
 }
 
-/// The positions of a file that a crash has cut off, or filled up with NUL bytes. An entry has three lines.
+/// Recovers the positions from a file that a crash truncated or padded with NUL bytes. An entry spans three
+/// lines.
 fn beginning<K: for<'a> Deserialize<'a> + std::hash::Hash + Eq>(text: &str) -> Option<HashMap<K, Value>> {
     let text = text.split('\0').next()?;
     let mut shorter = text.rmatch_indices('\n').take(3).map(|(end, _)| &text[..end]);
@@ -166,7 +166,7 @@ mod tests {
         let before = Before::read(folder.path(), legacy.to_str().unwrap()).unwrap();
         assert_eq!(before.get("/var/log/syslog", "{app=\"a\"}"), Some(Some(5678)));
         assert_eq!((before.get("/x", "{}"), before.get("/y", "{}")), (Some(Some(12)), Some(None)));
-        // As yaml.v2 writes keys that are structures.
+        // yaml.v2 writes struct keys in this form.
         let alloy = "positions:\n  ? path: /tmp/a.log\n    labels: '{app=\"a\", job=\"b\"}'\n  : \"42\"\n  ? path: cursor-loki.source.journal.x\n    labels: '{}'\n  : s=1;i=2\n";
         std::fs::write(folder.path().join(NAME), alloy).unwrap();
         let before = Before::read(folder.path(), legacy.to_str().unwrap()).unwrap();

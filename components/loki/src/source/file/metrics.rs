@@ -16,8 +16,8 @@ pub(super) struct Metrics {
     pub cut: IntCounter,
 }
 
-/// What is known of each path. The library's own metrics would take 700 bytes for each number, and there may
-/// be ten thousands of files.
+/// The counters of each path. Regular `prometheus` metrics would use 700 bytes per value, and there may be
+/// tens of thousands of files.
 type Paths = Arc<Mutex<BTreeMap<Arc<str>, Figures>>>;
 
 #[derive(Default)]
@@ -27,7 +27,7 @@ struct Figures {
     lines: u64,
 }
 
-/// One of the figures, for all paths.
+/// Exposes one metric for all paths.
 #[derive(Clone)]
 struct PerPath {
     desc: Desc,

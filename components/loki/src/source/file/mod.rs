@@ -1,5 +1,4 @@
-//! `loki.source.file`: lines of files. Following the files is `tail`'s; this decides which, and says how they
-//! are doing.
+//! `loki.source.file`: selects the files to read and reports their status. The `tail` crate does the reading.
 
 mod arguments;
 mod before;
@@ -26,19 +25,19 @@ use before::Before;
 pub(super) use before::cursors;
 use metrics::Metrics;
 
-/// How often health and log are brought up to date.
+/// How often health is updated and new problems are logged.
 const REPORT: Duration = Duration::from_secs(1);
-/// At the end, lines that are under way have so long to become safe. The next start reads the others again.
-/// The flush makes it half a second; a queue that it no longer reaches takes up to two.
+/// How long shutdown waits for in-flight lines to become durable. The others are read again on the next
+/// start. A flushed queue needs half a second; a queue that the flush no longer reaches needs up to two.
 const SETTLE: Duration = Duration::from_millis(2500);
 
-/// Damaged positions cost their lines once, at the start. Health says so for this long.
+/// How long health reports corrupt positions, which only affect startup.
 const DAMAGE_SHOWN: Duration = Duration::from_secs(3600);
 
-/// The component.
+/// The component's state.
 pub struct File(Reading);
 
-/// Everything that reading needs. It goes to a thread for each round, as disks take their time.
+/// The reader's state. It moves to a blocking thread for each round of file I/O.
 struct Reading {
     files: Files,
     arguments: Arguments,
@@ -48,28 +47,28 @@ struct Reading {
     folder: PathBuf,
     told: Told,
     health: HealthCell,
-    /// Files that are not read, and why, so that each is logged once.
+    /// Unreadable files and their errors, so that each is logged once.
     troubles: HashMap<Arc<str>, Trouble>,
     /// Files whose text cannot be decoded or split into lines, so that each is logged once.
     text_problems: HashMap<Arc<str>, TextProblem>,
-    /// What is wrong with targets or patterns.
+    /// Errors in targets or patterns.
     wrong: BTreeSet<String>,
-    /// What was wrong with the positions at the start, and until when health says so.
+    /// The positions error found at startup, and until when health reports it.
     damage: Option<(String, Instant)>,
     has_cut: bool,
     matched: Instant,
     reported: Option<Instant>,
 }
 
-/// How the files are doing.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
-    /// A file.
+    /// The status of a file.
     #[syntax(block)]
     targets_info: Vec<TargetInfo>,
 }
 
-/// A file.
+/// The status of a file.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct TargetInfo {
     path: String,
@@ -177,7 +176,7 @@ impl Reading {
         }
     }
 
-    /// Finds out which files to follow.
+    /// Resolves the targets to the set of files to follow.
     fn find(&mut self) {
         self.matched = Instant::now();
         self.reported = None;
@@ -203,7 +202,7 @@ impl Reading {
         pause
     }
 
-    /// Says how it is going, and what is new about that in the log.
+    /// Updates health and metrics, and logs new problems.
     fn report(&mut self) {
         self.reported = Some(Instant::now());
         let (mut active, mut faults, mut missing) = (0, Vec::new(), Vec::new());
@@ -287,7 +286,7 @@ impl Reading {
         DebugInfo { targets_info }
     }
 
-    /// Waits until what was handed on is safe, so that it does not come again.
+    /// Waits until the forwarded lines are durable, so that they are not read again.
     async fn stop(mut self) {
         let until = Instant::now() + SETTLE;
         self.next.each((), |queue| queue.flush());
@@ -297,7 +296,7 @@ impl Reading {
     }
 }
 
-/// Names the files of a target, with the labels of their lines. Says what is wrong.
+/// Calls `want` with each file of a target and its labels. Returns error messages.
 fn paths(target: &Labels, arguments: &Arguments, want: &mut dyn FnMut(&str, &Labels)) -> Vec<String> {
     let path = target.get("__path__").unwrap_or_default();
     if path.is_empty() {
@@ -319,13 +318,14 @@ fn paths(target: &Labels, arguments: &Arguments, want: &mut dyn FnMut(&str, &Lab
     }
 }
 
-/// A quarter of the process' descriptors is for connections, queues and the configuration.
+/// The limit on open files. A quarter of the process's descriptors is reserved for connections, queues and
+/// configuration.
 fn max_files() -> usize {
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     limit.map_or(usize::MAX, |limit| usize::try_from(limit / 4 * 3).unwrap_or(usize::MAX))
 }
 
-/// How files are read, with the positions of other programs if there are none of ours.
+/// Builds the tailing options. Imported positions apply to files without a saved position.
 fn options(arguments: &Arguments, before: Before) -> Result<Options, String> {
     let otherwise = match arguments.on_positions_file_error {
         PositionError::RestartFromBeginning => tail::Start::At(0),
@@ -349,7 +349,7 @@ fn options(arguments: &Arguments, before: Before) -> Result<Options, String> {
     })
 }
 
-/// What is said of paths that lead nowhere. A file may come later, so that this is no fault.
+/// Formats the health suffix for missing files. They are not errors, because they may appear later.
 fn without(missing: &[String]) -> String {
     match missing {
         [] => String::new(),

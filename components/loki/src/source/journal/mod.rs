@@ -1,4 +1,4 @@
-//! `loki.source.journal`: the journals of systemd.
+//! `loki.source.journal`: reads the systemd journal.
 
 #[cfg(test)]
 mod fixture;
@@ -21,40 +21,40 @@ use super::remote::{Batch, Cursor, Log, Remote, Wanted};
 use crate::LogsReceiver;
 use reader::{Matches, Reader};
 
-/// Batches that are read ahead.
+/// The number of batches to read ahead.
 const AHEAD: usize = 2;
 
-/// Follows the journals of systemd.
+/// Reads entries from the systemd journal.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Whether a line has all fields of its entry, as JSON, rather than the message.
+    /// Whether to forward all fields of an entry as JSON, instead of only the message.
     pub format_as_json: bool,
-    /// How old entries may be that are read first, if it is not known where to go on.
+    /// Maximum age of the entries to read when there is no saved position.
     #[syntax(default = Duration::from_secs(7 * 3600))]
     pub max_age: Duration,
-    /// The folder of the journals; by default, `/var/log/journal` and `/run/log/journal`.
+    /// Directory of the journal files. Defaults to `/var/log/journal` and `/run/log/journal`.
     pub path: String,
-    /// Relabelling rules, such as the export `rules` of `loki.relabel`. They see the fields of the entry as
-    /// `__journal__systemd_unit` and the like, and `__journal_priority_keyword`.
+    /// Relabeling rules, such as the `rules` export of `loki.relabel`. They can use the entry's fields, such
+    /// as `__journal__systemd_unit`, and `__journal_priority_keyword`.
     pub relabel_rules: Option<RelabelRules>,
-    /// Which entries are read: fields with their values, as `_SYSTEMD_UNIT=ssh.service PRIORITY=3`. Several
-    /// values of one field are alternatives.
+    /// Space-separated filters that entries must match, such as `_SYSTEMD_UNIT=ssh.service PRIORITY=3`.
+    /// Several values for one field are alternatives.
     pub matches: String,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Labels that each line gets.
+    /// Labels to add to every line.
     pub labels: BTreeMap<String, String>,
-    /// Where Promtail or Grafana Agent was, to go on from there.
+    /// A position of Promtail or Grafana Agent to resume from.
     #[syntax(block)]
     pub legacy_position: Option<LegacyPosition>,
 }
 
-/// A position of Promtail or Grafana Agent.
+/// A position of Promtail or Grafana Agent to resume from.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct LegacyPosition {
-    /// The file with its positions.
+    /// Path to the positions file.
     #[syntax(required)]
     pub file: String,
     /// The name of the job that read the journal.
@@ -70,7 +70,7 @@ impl Arguments {
     }
 }
 
-/// See the module.
+/// The component's state.
 pub struct Journal {
     id: String,
     errors: IntCounterVec,
@@ -129,7 +129,7 @@ impl Remote for Journal {
     }
 }
 
-/// The journals.
+/// All journal files, read as one log.
 #[derive(Clone)]
 pub struct JournalLog(Arc<Reader>);
 
@@ -139,11 +139,11 @@ impl Log for JournalLog {
     async fn open(&mut self, from: &Cursor) -> Result<Option<Self::Open>, String> {
         let (batches, open) = mpsc::channel(AHEAD);
         let (reader, from) = (self.0.clone(), from.clone());
-        // Of its own: it waits for what is written next, for as long as the component is there.
+        // A dedicated thread, because it polls for new entries for the component's lifetime.
         let thread = std::thread::Builder::new().name("journal".to_owned());
         let read = move || {
             if let Err(error) = reader.read(&from, &batches) {
-                let _ = batches.blocking_send(Err(error)); // unless nobody wants to know any more
+                let _ = batches.blocking_send(Err(error)); // the receiver may be gone
             }
         };
         thread.spawn(read).map_err(|error| format!("no thread for the journal: {error}"))?;

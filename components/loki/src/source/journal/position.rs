@@ -69,7 +69,7 @@ enum Start {
     Scanned(u64),
 }
 
-/// See the module.
+/// The read position in all files of a journal.
 #[derive(Debug)]
 pub(super) struct Position {
     files: BTreeMap<u64, Progress>,

@@ -1,4 +1,4 @@
-//! Reading journals: entries that are there, and then those that come.
+//! Reads existing journal entries, then polls for new ones.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -19,15 +19,15 @@ use super::{Arguments, Journal};
 use crate::labels::ruled;
 use crate::source::remote::{Batch, Cursor, Line};
 
-/// Where journald writes: what is kept, and what is gone with the next start of the machine.
+/// journald's volatile and persistent directories.
 const FOLDERS: [&str; 2] = ["/run/log/journal", "/var/log/journal"];
-/// Lines that are handed on at a time, and bytes after which no more are added.
+/// A batch is forwarded when it reaches this many lines or bytes.
 const LINES: usize = 1000;
 const BYTES: usize = 256 << 10;
 /// How often the files are checked for new entries.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Entries that are wanted: each field with its alternatives.
+/// The entry filter: the accepted values of each field.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Matches(BTreeMap<String, Vec<Vec<u8>>>);
 
@@ -55,7 +55,7 @@ impl Matches {
     }
 }
 
-/// How a journal is read.
+/// The settings for reading a journal.
 pub(super) struct Reader {
     pub folders: Vec<PathBuf>,
     matches: Matches,
@@ -86,12 +86,12 @@ impl Reader {
         })
     }
 
-    /// What every line has.
+    /// The labels that every line gets.
     pub fn labels(&self) -> &Labels {
         &self.labels
     }
 
-    /// Reads until nobody wants more.
+    /// Reads until the receiver is closed.
     pub fn read(&self, from: &Cursor, batches: &Sender<Result<Batch, String>>) -> Result<(), String> {
         self.left_out.lock().clear();
         let max_age = u64::try_from(self.max_age.as_micros()).unwrap_or(u64::MAX);
@@ -147,7 +147,7 @@ impl Reader {
         true
     }
 
-    /// A line with its labels; what is wrong with the entry if there is none.
+    /// Converts an entry to a line with labels, or returns the reason for dropping it.
     fn line(&self, entry: &Fields) -> Result<(String, Labels), &'static str> {
         let mut labels = self.labels.to_builder();
         if self.rules.is_some() {
@@ -206,7 +206,7 @@ impl Source {
     }
 }
 
-/// Lines that are to be handed on.
+/// The batch being built.
 struct Pending<'a> {
     reader: &'a Reader,
     batch: Batch,
@@ -264,12 +264,12 @@ impl Pending<'_> {
     }
 }
 
-/// In microseconds, as journals have times.
+/// The current time in microseconds, the journal's unit.
 fn now() -> u64 {
     (crate::now() / 1000).cast_unsigned()
 }
 
-/// As Alloy calls priorities (`makeJournalPriority` in `loki/source/journal/tailer.go`).
+/// Returns Alloy's name for a priority (`makeJournalPriority` in `loki/source/journal/tailer.go`).
 fn keyword(priority: &str) -> &str {
     const KEYWORDS: [&str; 8] = ["emerg", "alert", "crit", "error", "warning", "notice", "info", "debug"];
     priority.parse().ok().and_then(|number: usize| KEYWORDS.get(number).copied()).unwrap_or(priority)

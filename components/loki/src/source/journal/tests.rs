@@ -1,4 +1,4 @@
-//! Journals that systemd-journal-remote 252 wrote, before and after more entries came.
+//! Tests with journals written by systemd-journal-remote 252, before and after entries were appended.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -33,7 +33,7 @@ fn source(folder: &Path, more: &str) -> (Journal, JournalLog) {
     (journal, log)
 }
 
-/// Reads so many lines, and where to go on.
+/// Reads `count` lines, and returns them with the position after them.
 async fn read(log: &mut JournalLog, from: &Cursor, count: usize) -> (Vec<String>, Cursor) {
     let mut open = log.open(from).await.unwrap().unwrap();
     let (mut lines, mut mark) = (Vec::new(), Cursor::default());
@@ -99,7 +99,7 @@ async fn what_can_not_be_read_is_told_with_its_remedy() {
 
 #[tokio::test]
 async fn a_file_that_a_crash_has_damaged_does_not_stop_the_others() {
-    /// Where the last entry of that journal is.
+    /// The offset of that journal's last entry.
     const LAST: usize = 3_745_392;
     let folder = tempfile::tempdir().unwrap();
     write(folder.path(), BEFORE);

@@ -1,4 +1,4 @@
-//! Where to go on in a log that a server gives from a second on, but not from a line on.
+//! Resumes a log that the server can seek only by second, not by line.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -6,34 +6,34 @@ use super::Line;
 
 const NANOS: i64 = 1_000_000_000;
 
-/// How far a log was handed on. Time alone does not tell: what was written to the standard output and to the
-/// standard error at once may be out of order.
+/// The position up to which a log was forwarded. A timestamp is not enough, because stdout and stderr lines
+/// may be out of order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Cursor {
     /// The second of the newest line.
     second: i64,
-    /// Lines of the second before, and of this one.
+    /// The number of lines in the previous second and in this one.
     lines: [u32; 2],
     /// A hash of the last line.
     last: u64,
-    /// What the server calls the place, if it can go on from there. Then nothing else counts.
+    /// The server's own position token, if it supports one. It overrides the other fields.
     pub mark: Box<str>,
 }
 
 impl Cursor {
-    /// The second from which to ask.
+    /// The second from which to request the log.
     #[must_use]
     pub fn since(&self) -> i64 {
         if self.second == 0 { 0 } else { self.second - 1 }
     }
 
-    /// From the beginning of a second on, whatever was handed on of it.
+    /// Creates a cursor at the start of a second, without skipping any of its lines.
     #[must_use]
     pub fn at(second: i64) -> Self {
         Self { second: second + 1, ..Self::default() }
     }
 
-    /// A line was handed on.
+    /// Records a forwarded line.
     pub fn add(&mut self, line: &Line) {
         let second = line.time.div_euclid(NANOS);
         if second > self.second {
@@ -44,25 +44,25 @@ impl Cursor {
         match self.second - second {
             0 => self.lines[1] += 1,
             1 => self.lines[0] += 1,
-            _ => return, // one that is not asked for again
+            _ => return, // too old to be requested again
         }
         self.last = hash(line);
     }
 
-    /// A place that the server knows.
+    /// Creates a cursor from a server's position token.
     #[must_use]
     pub fn marked(mark: &str) -> Self {
         Self { mark: mark.into(), ..Self::default() }
     }
 
-    /// As it is kept and handed over.
+    /// Serializes the cursor for storage and handover.
     #[must_use]
     pub fn text(&self) -> String {
         let Self { second, lines: [before, now], last, mark } = self;
         format!("{second} {before} {now} {last:x} {mark}").trim_end().to_owned()
     }
 
-    /// From its text.
+    /// Parses a serialized cursor.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let mut words = text.splitn(5, ' ');
@@ -75,18 +75,18 @@ impl Cursor {
     }
 }
 
-/// The same in all versions: positions outlast the program.
+/// Hashes a line. The hash is persisted, so it must be stable across versions.
 fn hash(line: &Line) -> u64 {
     xxh3_64_with_seed(line.text.as_bytes(), line.time.cast_unsigned() ^ line.stream as u64)
 }
 
-/// Leaves out the lines that were handed on before, if they come again.
+/// Skips already forwarded lines after a log is reopened.
 #[derive(Debug)]
 pub(crate) struct Skipping {
-    /// How many there are.
+    /// The number of lines expected to repeat.
     known: usize,
     last: u64,
-    /// Those that have come again. None when it is decided.
+    /// The buffered lines, or `None` once skipping has finished.
     held: Option<Vec<Line>>,
 }
 
@@ -96,12 +96,12 @@ impl Skipping {
         Self { known, last: cursor.last, held: (known > 0).then(Vec::new) }
     }
 
-    /// Whether lines have come of which it is not clear yet whether they are known.
+    /// Whether buffered lines are still waiting to be classified as duplicate or new.
     pub fn is_open(&self) -> bool {
         self.held.as_ref().is_some_and(|held| !held.is_empty())
     }
 
-    /// What of these lines is new.
+    /// Adds lines, and returns those known to be new.
     pub fn take(&mut self, lines: Vec<Line>) -> Vec<Line> {
         let Some(held) = &mut self.held else { return lines };
         held.extend(lines);

@@ -1,4 +1,4 @@
-//! A log that is followed: opened again whenever the connection breaks, without a line lost or doubled.
+//! Follows one log, and reconnects after failures without losing or duplicating lines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,13 +16,13 @@ use super::share::Consent;
 use super::watchdog::Watchdog;
 use super::{Batch, Log, Shared};
 
-/// How soon to ask again for room.
+/// The interval between capacity checks under backpressure.
 const FULL: Duration = Duration::from_millis(50);
-/// Lines that come again come at once.
+/// How long to wait for repeated lines, which normally arrive immediately.
 const QUIET: Duration = Duration::from_secs(2);
 /// Attempts to read the last lines of a log that is no longer wanted.
 const FAREWELL: u32 = 4;
-/// Between two attempts, the first time and at most.
+/// The initial and maximum retry backoff.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// Follows one log.
@@ -35,24 +35,24 @@ pub(super) struct Follower<L> {
     pub error: Arc<Mutex<String>>,
     /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
     pub is_left: watch::Receiver<bool>,
-    /// In a cluster: whether this node may still hand on lines.
+    /// In a cluster, the permission to forward lines.
     pub consent: Option<Consent>,
-    /// Who followed it until now.
+    /// The previous follower's task.
     pub last: Option<JoinHandle<()>>,
 }
 
-/// Why a log is no longer read.
+/// Why reading stopped.
 enum End {
-    /// It is over, for now at least.
+    /// The log has ended, at least for now.
     Over,
-    /// The connection broke, or lines were lost on their way.
+    /// The connection broke, or lines were lost downstream.
     Again(String),
-    /// Nobody wants it any more.
+    /// The log is no longer wanted.
     Left,
 }
 
 impl<L: Log> Follower<L> {
-    /// Until the log is gone or not wanted any more. Nothing is wrong with it then.
+    /// Runs until the log is gone or no longer wanted, then clears its error.
     pub async fn run(mut self) {
         self.follow().await;
         self.error.lock().clear();
@@ -60,7 +60,7 @@ impl<L: Log> Follower<L> {
 
     async fn follow(&mut self) {
         if let Some(last) = self.last.take() {
-            let _ = last.await; // it was told to end
+            let _ = last.await; // it was aborted
         }
         let mut cursor = self.ledger.end();
         let (mut pause, mut farewell) = (PAUSES.0, FAREWELL);
@@ -124,7 +124,7 @@ impl<L: Log> Follower<L> {
             };
             let Some(read) = read else {
                 has_left = true;
-                // The last lines of a container that ended are wanted though the container is not.
+                // Read the last lines of a terminated container even if it is no longer a target.
                 if self.log.is_over().await { continue } else { return End::Left }
             };
             let (batch, is_over) = match read {
@@ -137,7 +137,7 @@ impl<L: Log> Follower<L> {
                     return End::Again(error);
                 }
                 Err(_) if !skipping.is_open() => {
-                    self.error.lock().clear(); // it works, and has nothing to tell
+                    self.error.lock().clear(); // the stream is healthy but idle
                     continue;
                 }
                 Err(_) => (skipping.give_up().into(), false),
@@ -163,8 +163,8 @@ impl<L: Log> Follower<L> {
         }
     }
 
-    /// Waits for this node's turn. If that has passed, another node goes on from where the last lines were
-    /// safe, and this task is ended.
+    /// Waits until this node may forward lines. If it has lost the lease, another node resumes from the last
+    /// durable position and this task is aborted.
     async fn may_hand_on(&mut self) -> bool {
         while self.consent.as_ref().is_some_and(|consent| !consent.is_given()) {
             if *self.is_left.borrow() {
@@ -181,7 +181,7 @@ impl<L: Log> Follower<L> {
         if batch.lines.is_empty() && batch.mark.is_none() {
             return;
         }
-        // Of a list that is told in parts, the place is known when it is complete.
+        // The position in a paginated list is known only after the last page.
         if batch.streams.is_empty() || batch.mark.is_some() {
             batch.lines.iter().for_each(|line| cursor.add(line));
             cursor.mark = batch.mark.clone().unwrap_or_default();
@@ -195,7 +195,7 @@ impl<L: Log> Follower<L> {
 
 /// Waits until the log is no longer wanted.
 async fn left(is_left: &mut watch::Receiver<bool>) {
-    // Without a sender nobody can want it.
+    // A dropped sender also means that the log is no longer wanted.
     let _ = is_left.wait_for(|left| *left).await;
 }
 

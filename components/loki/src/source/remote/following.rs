@@ -1,4 +1,4 @@
-//! A [`Remote`] as a component: which logs are followed here, and up to where each of them is safe.
+//! Runs a [`Remote`] as a component: tracks which logs this node follows and their durable positions.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,39 +25,39 @@ use crate::source::file::cursors;
 
 /// How often positions are saved.
 const SAVE: Duration = Duration::from_millis(250);
-/// How often positions are looked for that nobody has used for long.
+/// How often unused positions are cleaned up.
 const CLEAN: Duration = Duration::from_secs(3600);
-/// How many of those stay: that of a container that is stopped is needed when it starts again.
+/// The number of unused positions to keep. A stopped container needs its position when it restarts.
 const MAX_IDLE: usize = 10_000;
-/// At the end, lines that are under way have so long to become safe.
+/// How long shutdown waits for in-flight lines to become durable.
 const SETTLE: Duration = Duration::from_secs(1);
 /// The same before a handover, where the next owner would read these lines again. It covers the default
 /// `max_wait_time` of `stage.multiline` plus the time to reach the disk.
 const SETTLE_FOR_HANDOVER: Duration = Duration::from_secs(5);
 
-/// See the module.
+/// The component for a [`Remote`].
 pub struct Following<R: Remote> {
     remote: R,
     arguments: R::Arguments,
     shared: Arc<Shared>,
     positions: Positions,
-    /// Where the positions are, by what they are about.
+    /// The position slots by log key.
     slots: HashMap<Box<str>, Slot>,
-    /// What other programs noted.
+    /// Positions imported from other programs.
     noted: HashMap<String, String>,
     share: Share,
-    /// The logs that there are, also those that other nodes follow.
+    /// All discovered logs, including those that other nodes follow.
     wanted: HashMap<String, Wanted<R::Log>>,
     running: HashMap<String, Running>,
-    /// Those that are no longer wanted, but have lines to come or under way.
+    /// Logs that are no longer wanted but have unread or in-flight lines.
     leaving: HashMap<String, Running>,
-    /// What is wrong with targets that have no log.
+    /// The errors of invalid targets.
     refused: Vec<String>,
     told: Told,
     cleaned: Instant,
 }
 
-/// A log that is followed. One that is over for good stays, so that it is not begun again.
+/// A followed log. It stays after the log has ended for good, so that it is not restarted.
 struct Running {
     task: Option<JoinHandle<()>>,
     slot: Slot,
@@ -74,7 +74,7 @@ impl Running {
         self.task.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Ends it; the task is to be waited for.
+    /// Aborts the task and returns it to be awaited.
     fn end(&mut self) -> Option<JoinHandle<()>> {
         self.task.take().inspect(JoinHandle::abort)
     }
@@ -86,22 +86,22 @@ impl Drop for Running {
     }
 }
 
-/// Waits until everything that was handed on is safe.
+/// Waits until all forwarded lines are durable, or until the deadline.
 async fn settled(ledger: &Ledger<Cursor>, until: Instant) {
     while !ledger.is_settled() && Instant::now() < until {
         sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// How the logs are doing.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
-    /// A log.
+    /// The status of a log.
     #[syntax(block)]
     targets_info: Vec<TargetInfo>,
 }
 
-/// A log.
+/// The status of a log.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct TargetInfo {
     id: String,
@@ -187,8 +187,8 @@ impl<R: Remote> Following<R> {
         }
     }
 
-    /// Follows the logs that are wanted, and no others. `is_same`: those that were followed before go on as
-    /// they are.
+    /// Starts and stops followers to match the wanted logs. If `is_same` is set, existing followers keep
+    /// running.
     fn follow(&mut self, is_same: bool, setup: &Setup) {
         self.refused.clear();
         let wanted = match self.remote.logs(&self.arguments, &mut self.refused) {
@@ -218,13 +218,13 @@ impl<R: Remote> Following<R> {
         }
     }
 
-    /// Another node has or had a log until now.
+    /// Handles a change of a log's ownership.
     fn claim(&mut self, event: ClaimEvent) {
         match event {
             ClaimEvent::Start(start) => {
                 let Some(key) = self.share.take(&start) else { return };
                 if let Some(cursor) = self.share.cursor(&start, self.stored(&key)) {
-                    self.leaving.remove(&key); // what it knows is older
+                    self.leaving.remove(&key); // its position is older
                     self.set(&key, &cursor);
                 }
                 let last = self.running.remove(&key);
@@ -273,7 +273,7 @@ impl<R: Remote> Following<R> {
         Cursor::parse(&self.positions.get(*self.slots.get(key)?)?.value)
     }
 
-    /// Notes where a log is to be read from.
+    /// Stores the position of a log.
     fn set(&mut self, key: &str, cursor: &Cursor) -> Slot {
         match self.slots.get(key) {
             Some(slot) => {
@@ -288,7 +288,8 @@ impl<R: Remote> Following<R> {
         }
     }
 
-    /// Follows a log from where it was left. `last`: who followed it until now, with other labels for one.
+    /// Starts following a log from its last position. `last` is the follower to replace, for example after a
+    /// label change.
     fn start(&mut self, key: String, last: Option<Running>) {
         let Some(Wanted { streams, log, .. }) = self.wanted.get(&key) else { return };
         let (streams, revision, log) = (streams.clone(), log.revision().to_owned(), log.clone());
@@ -296,7 +297,7 @@ impl<R: Remote> Following<R> {
         let known = self.stored(&key);
         let cursor = known.or_else(|| R::before(&self.arguments, &key, &self.noted)).unwrap_or_default();
         let slot = self.set(&key, &cursor);
-        // What is under way stays in the same ledger, so that nothing is handed on twice.
+        // Reuse the ledger, so that in-flight lines are not forwarded twice.
         let ledger = last.as_ref().map(|last| last.ledger.clone());
         let ledger = ledger.unwrap_or_else(|| Arc::new(Ledger::new(cursor)));
         let (error, leave) = (Arc::default(), watch::Sender::new(false));
@@ -314,7 +315,7 @@ impl<R: Remote> Following<R> {
         self.running.insert(key, Running { task, slot, ledger, streams, revision, error, leave });
     }
 
-    /// Saves positions and says how it is going.
+    /// Saves positions and updates health.
     fn save(&mut self, setup: &Setup) {
         for running in self.leaving.values().chain(self.running.values()) {
             self.positions.set(running.slot, &running.ledger.safe().text());
@@ -354,7 +355,7 @@ impl<R: Remote> Following<R> {
         }
     }
 
-    /// Forgets the oldest positions that nobody uses.
+    /// Removes the oldest unused positions.
     fn clean(&mut self) {
         let is_used = |key: &str| self.running.contains_key(key) || self.leaving.contains_key(key);
         let mut idle: Vec<Slot> =
@@ -378,12 +379,12 @@ impl<R: Remote> Following<R> {
         DebugInfo { targets_info }
     }
 
-    /// Ends all, and waits until what was handed on is safe.
+    /// Stops all followers, and waits until the forwarded lines are durable.
     async fn stop(mut self, setup: &Setup) {
         let tasks: Vec<_> =
             self.running.values_mut().chain(self.leaving.values_mut()).filter_map(Running::end).collect();
         for task in tasks {
-            let _ = task.await; // it was told to end
+            let _ = task.await; // it was aborted
         }
         self.shared.next().each((), |queue| queue.flush());
         let until = Instant::now() + SETTLE;

@@ -1,5 +1,5 @@
-//! The shape of components that follow logs which servers keep, such as those of containers. A [`Remote`]
-//! says which logs, a [`Log`] how one is read; positions, reconnecting and receipts are done here.
+//! The base for components that follow logs stored on a server, such as container logs. A [`Remote`] lists
+//! the logs and a [`Log`] reads one. This module handles positions, reconnects and receipts.
 
 mod cursor;
 mod follower;
@@ -32,7 +32,7 @@ pub struct Line {
     pub time: i64,
     /// The text, without a line end.
     pub text: String,
-    /// Which of the log's streams it is in.
+    /// The index of the line's stream.
     pub stream: usize,
 }
 
@@ -47,9 +47,9 @@ impl Line {
 pub struct Batch {
     /// The lines.
     pub lines: Vec<Line>,
-    /// Their streams, if those are not the same for the whole log.
+    /// The streams of the lines, if they are not fixed for the whole log.
     pub streams: Vec<Labels>,
-    /// What the server calls the place behind the last line, if it can go on from there.
+    /// The server's position token after the last line, if it supports one.
     pub mark: Option<Box<str>>,
 }
 
@@ -60,7 +60,7 @@ impl From<Vec<Line>> for Batch {
 }
 
 impl Batch {
-    /// Hands on the lines. `streams`: those of the log, if the batch has none of its own.
+    /// Forwards the lines. `streams` is used if the batch has none of its own.
     pub(crate) fn send(&self, next: &Fanout<Logs>, streams: &[Labels], receipt: &Receipt) {
         if self.lines.is_empty() {
             return;
@@ -70,7 +70,7 @@ impl Batch {
         next.consume(Lines { entries: &entries, streams, metadata: &[], receipt });
     }
 
-    /// The place of a stream in the batch.
+    /// Returns the index of a stream, and adds the stream if it is new.
     pub fn stream(&mut self, labels: Labels) -> usize {
         self.streams.iter().rposition(|known| *known == labels).unwrap_or_else(|| {
             self.streams.push(labels);
@@ -79,16 +79,16 @@ impl Batch {
     }
 }
 
-/// A log that a server keeps.
+/// A log stored on a server.
 pub trait Log: Clone + Send + Sync + Sized + 'static {
-    /// The log while it is read.
+    /// An open stream of the log.
     type Open: Send;
 
-    /// Opens it where it was left, or at the beginning of that second; none if it is gone for good. An error
-    /// without a text says that it has not begun yet.
+    /// Opens the log at the cursor, or at the start of its second. Returns `None` if the log is gone for
+    /// good. An empty error means that the log has not started yet.
     fn open(&mut self, from: &Cursor) -> impl Future<Output = Result<Option<Self::Open>, String>> + Send;
 
-    /// Waits for lines; none at the end. Cancel-safe.
+    /// Waits for lines; `None` at the end. Cancel-safe.
     fn read(open: &mut Self::Open) -> impl Future<Output = Result<Option<Batch>, String>> + Send;
 
     /// Changes when discovery sees that the log may have become available. That ends a retry backoff.
@@ -107,20 +107,20 @@ pub trait Log: Clone + Send + Sync + Sized + 'static {
         ready(Ok(None))
     }
 
-    /// After its end: waits until there may be more; false if there never will be.
+    /// After the log has ended, waits until there may be more lines. Returns false if there never will be.
     fn goes_on(&mut self) -> impl Future<Output = bool> + Send {
         ready(true)
     }
 
-    /// Whether nothing will be written to it any more.
+    /// Whether the log has ended for good.
     fn is_over(&mut self) -> impl Future<Output = bool> + Send {
         ready(false)
     }
 }
 
-/// A log that is wanted.
+/// A log to follow.
 pub struct Wanted<L> {
-    /// What its position is known by. Alloy's word for it, so that its positions are found.
+    /// The key of its position. It matches Alloy's key, so that Alloy's positions can be imported.
     pub key: String,
     /// The labels of its streams.
     pub streams: Vec<Labels>,
@@ -132,16 +132,16 @@ pub struct Wanted<L> {
 pub trait Remote: Sized + Send + 'static {
     /// The component's name.
     const NAME: &'static str;
-    /// How far it may be relied upon.
+    /// The component's stability level.
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// The metric that counts the lines.
     const LINES: &'static str;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// A log.
+    /// The type of its logs.
     type Log: Log;
 
-    /// The rights that it needs in Kubernetes.
+    /// The Kubernetes permissions that the component needs.
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
@@ -151,51 +151,52 @@ pub trait Remote: Sized + Send + 'static {
         false
     }
 
-    /// Where the lines go.
+    /// Returns the receivers to forward lines to.
     fn outputs(arguments: &Self::Arguments) -> Vec<LogsReceiver>;
 
-    /// Prepares for work.
+    /// Creates the component's state.
     ///
     /// # Errors
-    /// The arguments can't work.
+    /// The arguments are invalid.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
-    /// The logs that are wanted. `refused` gets what is wrong with targets that are none.
+    /// Returns the logs to follow, and adds the errors of invalid targets to `refused`.
     ///
     /// # Errors
-    /// The arguments can't work.
+    /// The arguments are invalid.
     fn logs(
         &mut self,
         arguments: &Self::Arguments,
         refused: &mut Vec<String>,
     ) -> Result<Vec<Wanted<Self::Log>>, String>;
 
-    /// Whether logs go on as they are with these arguments, apart from which ones there are and their labels.
+    /// Whether running followers can continue with the new arguments. The set of logs and their labels are
+    /// compared separately.
     fn is_same(before: &Self::Arguments, now: &Self::Arguments) -> bool;
 
-    /// Waits until others may be wanted though the arguments are the same. Cancel-safe.
+    /// Waits until the set of logs may have changed without new arguments. Cancel-safe.
     fn changed(&mut self) -> impl Future<Output = ()> + Send {
         pending()
     }
 
-    /// Parts of its logs that can't be read while the others are.
+    /// Returns errors that affect only parts of a log.
     fn troubles(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// The positions file of Promtail from which to go on, if Alloy left none.
+    /// The Promtail positions file to import if Alloy's does not exist.
     fn legacy(_arguments: &Self::Arguments) -> &str {
         ""
     }
 
-    /// The place that another program noted of a log. For most of Alloy's, that is the time of the last line
-    /// in microseconds.
+    /// Converts an imported position to a cursor. Most Alloy sources store the last line's timestamp in
+    /// microseconds.
     fn before(_arguments: &Self::Arguments, key: &str, noted: &HashMap<String, String>) -> Option<Cursor> {
         noted.get(key)?.parse().ok().map(|micros: i64| Cursor::at(micros / 1_000_000))
     }
 }
 
-/// What the followers of a component have in common.
+/// State shared by the followers of a component.
 pub(crate) struct Shared {
     next: ArcSwap<Fanout<Logs>>,
     lines: IntCounter,

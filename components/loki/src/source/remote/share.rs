@@ -1,5 +1,5 @@
-//! Which logs this node follows, if it shares them with others. A log is a key of the cluster, and only the
-//! holder of its lease forwards lines. Slots of five seconds record until when a crashed node had it.
+//! Decides which logs this node follows in a cluster. Each log is a cluster key, and only the holder of its
+//! lease forwards lines. Five-second slots record until when a crashed node owned the log.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -13,9 +13,9 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Cursor;
 
 const SLOT_MS: u64 = 5_000;
-/// What a node that died may have handed on without anybody knowing.
+/// The period for which a crashed node's progress is unknown.
 const UNKNOWN_MS: u64 = SLOT_MS;
-/// How long it may take until the others are sure that a node is dead.
+/// The maximum time to detect that a node is dead.
 const DEATH_MS: u64 = 30_000;
 
 /// This node's share of the logs.
@@ -27,11 +27,11 @@ pub(super) struct Share {
     keys: HashMap<u64, String>,
     /// The log, its lease and its first slot on this node.
     leases: HashMap<u64, (String, Lease, u64)>,
-    /// When this node lost logs without handing them over.
+    /// When this node lost each log without a handover.
     lost: HashMap<u64, u64>,
 }
 
-/// Whether this node may hand on lines of a log.
+/// The permission to forward the lines of a log.
 pub(super) struct Consent {
     lease: Lease,
     first_slot: u64,
@@ -42,7 +42,7 @@ pub(super) struct Consent {
 impl Consent {
     pub fn is_given(&self) -> bool {
         let now = self.clock.now().wall_ms;
-        // The slot that has begun, not the next one.
+        // The current slot, not the next one.
         let slot = self.slots.next_after(now).saturating_sub(1);
         // The previous owner has stopped, so the lease suffices. Slots only record how long this node had
         // the log, and a short-lived pod may be deleted before the first one begins.
@@ -67,7 +67,7 @@ impl Share {
         }
     }
 
-    /// These logs are there. `is_shared`: other nodes know them too.
+    /// Sets the discovered logs. If `is_shared` is set, they are distributed across the cluster.
     pub fn set<'a>(&mut self, is_shared: bool, keys: impl Iterator<Item = &'a str>) {
         let Some(cluster) = self.cluster.as_ref().filter(|_| is_shared) else {
             self.claims = None;
@@ -85,7 +85,7 @@ impl Share {
         self.claims.is_none() || self.leases.contains_key(&spec(key).key)
     }
 
-    /// What changes. Cancel-safe.
+    /// Waits for the next ownership change. Cancel-safe.
     pub async fn next_event(&mut self) -> ClaimEvent {
         match &mut self.claims {
             Some(claims) => match claims.next_event().await {
@@ -96,14 +96,14 @@ impl Share {
         }
     }
 
-    /// The log that this node is to follow from now on.
+    /// Records a new lease, and returns the key of its log.
     pub fn take(&mut self, start: &StartEvent) -> Option<String> {
         let key = self.keys.get(&start.key)?.clone();
         self.leases.insert(start.key, (key.clone(), start.lease.clone(), start.first_slot));
         Some(key)
     }
 
-    /// The log that it is not to follow any more.
+    /// Removes a lease, and returns the key of its log.
     pub fn give(&mut self, stop: &StopEvent) -> Option<String> {
         let (key, ..) = self.leases.remove(&stop.key)?;
         match (&stop.handover, &self.claims) {
@@ -113,8 +113,8 @@ impl Share {
         Some(key)
     }
 
-    /// From where on to read, if that is not `known` here. Who hands a log over says how far it is. If its
-    /// node is gone, only the time is known up to which it had the log.
+    /// Returns where to start reading, or `None` to use the `known` local position. A handover includes the
+    /// exact position. After a crash, only the time until which the previous owner had the log is known.
     pub fn cursor(&self, start: &StartEvent, known: Option<Cursor>) -> Option<Cursor> {
         if let Some(state) = &start.state {
             return Cursor::parse(std::str::from_utf8(state).ok()?);
@@ -125,9 +125,9 @@ impl Share {
             (None, StartReason::Free { left: Some(_) }) => {
                 slots.instant(start.first_slot).saturating_sub(DEATH_MS)
             }
-            _ => return None, // nobody had it
+            _ => return None, // no previous owner
         };
-        // It was here, perhaps with lines of long ago: this node knows best.
+        // This node was the last owner and may have been lagging, so its own position is the most accurate.
         if self.lost.get(&start.key).is_some_and(|lost| had_until <= lost + SLOT_MS) {
             return None;
         }

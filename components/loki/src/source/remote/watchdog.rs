@@ -40,13 +40,13 @@ impl Default for Watchdog {
 }
 
 impl Watchdog {
-    /// A stream was opened at `from`.
+    /// Records that a stream was opened at `from`.
     pub fn opened(&mut self, from: &Cursor) {
         self.since = from.since().saturating_mul(1_000_000_000);
         self.expected = None;
     }
 
-    /// The stream has delivered lines.
+    /// Records that the stream has delivered lines.
     pub fn received(&mut self, lines: usize) {
         (self.expected, self.is_failing) = (None, false);
         self.interval = self.interval.mul_f64(0.9_f64.powi(lines.min(64) as i32)).max(MIN_INTERVAL);

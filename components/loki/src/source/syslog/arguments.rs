@@ -11,109 +11,111 @@ use syntax::Block;
 use crate::LogsReceiver;
 
 syntax::text_enum! {
-    /// How messages come.
+    /// The transport protocol.
     pub enum Protocol {
-        /// By connections, with TLS or without.
+        /// TCP, with or without TLS.
         Tcp = "tcp",
-        /// As datagrams.
+        /// UDP.
         Udp = "udp",
     }
 }
 
 syntax::text_enum! {
-    /// How messages are written.
+    /// The message format.
     pub enum Format {
-        /// As RFC 5424 has it, or RFC 3164: messages tell.
+        /// RFC 5424 or RFC 3164, detected per message.
         Rfc5424 = "rfc5424",
-        /// The same.
+        /// Behaves the same as `rfc5424`.
         Rfc3164 = "rfc3164",
-        /// Anyhow: all behind the priority is text.
+        /// Everything after the priority is the message text.
         Raw = "raw",
     }
 }
 
-/// Takes messages that others send by syslog.
+/// Receives syslog messages over TCP or UDP.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
-    /// Where to listen.
+    /// An address to listen on, and how to parse its messages.
     #[syntax(block)]
     pub listener: Vec<Listener>,
-    /// Where the lines go.
+    /// Receivers to forward log lines to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
-    /// Relabelling rules, such as the export `rules` of `loki.relabel`. They see `__syslog_message_hostname`
-    /// and the like. Labels that begin with `__` are removed afterwards.
+    /// Relabeling rules, such as the `rules` export of `loki.relabel`. They can use labels such as
+    /// `__syslog_message_hostname`. Labels that start with `__` are removed afterwards.
     pub relabel_rules: Option<RelabelRules>,
 }
 
-/// Where to listen, and for what.
+/// An address to listen on, and how to parse its messages.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Listener::check")]
 pub struct Listener {
-    /// Host and port; without a host, all addresses of this machine.
+    /// Host and port to listen on. Without a host, listens on all interfaces.
     #[syntax(required)]
     pub address: String,
-    /// `tcp` or `udp`.
+    /// Transport protocol: `tcp` or `udp`.
     #[syntax(default = Protocol::Tcp)]
     pub protocol: Protocol,
-    /// After so long without a message a connection is closed.
+    /// How long a TCP connection may be idle before it is closed.
     #[syntax(default = Duration::from_secs(120))]
     pub idle_timeout: Duration,
-    /// Whether structured data becomes labels: `__syslog_message_sd_` with the names of element and value.
+    /// Whether to expose structured data to the rules as `__syslog_message_sd_<id>_<name>` labels.
     pub label_structured_data: bool,
-    /// Labels that each line gets.
+    /// Labels to add to every line.
     pub labels: BTreeMap<String, String>,
-    /// Whether lines keep the time that they were sent with; else they get that of their arrival.
+    /// Whether to keep the sender's timestamp. Otherwise each line gets its time of arrival.
     pub use_incoming_timestamp: bool,
-    /// Whether a line is the whole message, with its header.
+    /// Whether to forward the whole RFC 5424 message, including its header.
     pub use_rfc5424_message: bool,
-    /// Accepted for compatibility: times without a year get the one that makes them the nearest.
+    /// Accepted for compatibility; has no effect. A timestamp without a year gets the year that is closest to
+    /// the current time.
     pub rfc3164_default_to_current_year: bool,
-    /// Whether messages of RFC 5424 without text become empty lines; else they are dropped.
+    /// Whether to forward messages without text as empty lines. Otherwise they are dropped.
     pub rfc5424_allow_empty_msg: bool,
-    /// Accepted for compatibility: messages of up to 1 MiB are taken as a whole.
+    /// Accepted for compatibility; has no effect. Messages are split only above 1 MiB.
     #[syntax(default = 8192_i64)]
     pub max_message_length: i64,
-    /// Who the listener is. With `ca_pem` or `ca_file`, clients have to show a certificate of that authority.
+    /// TLS certificate and key of the listener. With `ca_pem` or `ca_file`, clients must present a
+    /// certificate signed by that CA.
     #[syntax(block)]
     pub tls_config: TlsConfig,
-    /// How messages are written: `rfc5424` and `rfc3164` are told apart by themselves, with `raw` all behind
-    /// the priority is text.
+    /// Message format. `rfc5424` and `rfc3164` both detect the format per message. With `raw`, everything
+    /// after the priority is the message text.
     #[syntax(default = Format::Rfc5424)]
     pub syslog_format: Format,
-    /// For `syslog_format = "raw"`.
+    /// Options for `syslog_format = "raw"`.
     #[syntax(block)]
     pub raw_format_options: Option<RawFormat>,
-    /// Accepted for compatibility: what Cisco's devices add is always understood.
+    /// Accepted for compatibility; has no effect. Cisco extensions are always parsed.
     #[syntax(block)]
     pub rfc3164_cisco_components: Option<Cisco>,
-    /// Accepted for compatibility: all that has come is taken at once.
+    /// Accepted for compatibility; has no effect. All received datagrams are processed together.
     #[syntax(default = 10_i64)]
     pub udp_queue_size: i64,
-    /// Accepted for compatibility: names of up to 1000 senders are remembered.
+    /// Accepted for compatibility; has no effect. Up to 1000 sender host names are cached.
     #[syntax(default = 128_i64)]
     pub udp_host_cache_size: i64,
 }
 
-/// How raw messages end.
+/// Options for `syslog_format = "raw"`.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct RawFormat {
-    /// Whether that is a zero byte rather than a line end.
+    /// Whether messages end with a NUL byte instead of a newline.
     pub use_null_terminator_delimiter: bool,
 }
 
-/// What Cisco's devices add to messages.
+/// Cisco extensions to RFC 3164.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Cisco {
-    /// All of it.
+    /// Has no effect: all extensions are always parsed.
     pub enable_all: bool,
-    /// The message counter.
+    /// Has no effect: the message counter is always parsed.
     pub message_counter: bool,
-    /// The sequence number.
+    /// Has no effect: the sequence number is always parsed.
     pub sequence_number: bool,
-    /// The host's name.
+    /// Has no effect: the host name is always parsed.
     pub hostname: bool,
-    /// Fractions of seconds.
+    /// Has no effect: fractional seconds are always parsed.
     pub second_fractions: bool,
 }
 
@@ -129,18 +131,18 @@ impl Listener {
             .map_err(|error| format!("labels: {error}"))
     }
 
-    /// Whether messages may look like anything.
+    /// Whether the format is `raw`.
     pub fn is_raw(&self) -> bool {
         self.syslog_format == Format::Raw
     }
 
-    /// What messages end with that do not say how long they are.
+    /// The delimiter of messages without a length prefix.
     pub fn end(&self) -> u8 {
         let options = self.raw_format_options.as_ref();
         if options.is_some_and(|options| options.use_null_terminator_delimiter) { 0 } else { b'\n' }
     }
 
-    /// The same as a server's; none without TLS.
+    /// Converts `tls_config` to a server configuration. Returns `None` if TLS is disabled.
     pub fn tls(&self) -> Option<ServerTlsConfig> {
         let tls = &self.tls_config;
         if tls.cert_pem.is_empty() && tls.cert_file.is_empty() {

@@ -1,15 +1,15 @@
-//! Where a message ends in a stream (RFC 6587): after as many bytes as it says, or at the end of its line.
+//! Splits a stream into messages, by octet counting or by a delimiter (RFC 6587).
 
 use bytes::{Buf as _, Bytes, BytesMut};
 
-/// What is longer goes on as another message.
+/// Longer messages are split.
 pub(super) const MAX_MESSAGE: usize = 1 << 20;
 
-/// Takes the next message off what has come; none if it is not complete. `end` ends messages that do not say
-/// how long they are.
+/// Removes the next message from the buffer, or returns `None` if it is incomplete. `end` is the delimiter of
+/// messages without a length prefix.
 pub(super) fn next(come: &mut BytesMut, end: u8, is_raw: bool) -> Option<Bytes> {
     while come.first().is_some_and(|byte| byte.is_ascii_whitespace() || *byte == 0) {
-        come.advance(1); // what is left of the last end
+        come.advance(1); // left over from the last delimiter
     }
     if let Some((header, length)) = counted(come, is_raw) {
         let length = length.min(MAX_MESSAGE);
@@ -23,8 +23,8 @@ pub(super) fn next(come: &mut BytesMut, end: u8, is_raw: bool) -> Option<Bytes> 
     Some(come.split_to(line).freeze())
 }
 
-/// The messages of a datagram. There should be one, and some senders put several lines into it, each with its
-/// priority.
+/// Splits a datagram into messages. It should hold one, but some senders include several lines, each with its
+/// own priority.
 pub(super) fn messages(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
     let begins = |at: &usize| {
         let digits = datagram[at + 1..].iter().skip(1).take_while(|byte| byte.is_ascii_digit()).count();
@@ -41,8 +41,8 @@ pub(super) fn messages(datagram: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// The length that a message begins with, and the length of that. Only a priority may follow unless messages
-/// are raw: those of some devices begin with other numbers.
+/// Parses a length prefix, and returns its size and value. Unless the format is raw, a priority must follow,
+/// because some devices start messages with other numbers.
 fn counted(come: &[u8], is_raw: bool) -> Option<(usize, usize)> {
     let digits = come.iter().take(9).take_while(|byte| byte.is_ascii_digit()).count();
     let next: &[u8] = if is_raw { b" " } else { b" <" };

@@ -1,4 +1,4 @@
-//! From messages to lines.
+//! Converts syslog messages to log lines.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -23,12 +23,12 @@ use super::message::Message;
 use crate::labels::ruled;
 use crate::source::remote::{Batch, Line};
 
-/// How soon to ask again for room.
+/// The interval between capacity checks under backpressure.
 const FULL: Duration = Duration::from_millis(50);
-/// How long a sender's name may take, and when it is looked up again.
+/// The timeout of a reverse DNS lookup, and how long its result is cached.
 const LOOKUP: Duration = Duration::from_millis(500);
 const REMEMBERED: Duration = Duration::from_secs(600);
-/// How many names are remembered.
+/// The capacity of the host name cache.
 const SENDERS: usize = 1000;
 /// Lines at which a batch is forwarded. Finding the stream of a line takes time in proportion to the batch.
 const BATCH_LINES: usize = 1000;
@@ -36,7 +36,7 @@ const BATCH_LINES: usize = 1000;
 /// element, so the size is quadratic in that of the message.
 const MAX_DATA_LABEL_BYTES: usize = 64 << 10;
 
-/// Labels that tell who sends.
+/// The labels that identify a sender.
 pub(super) type Sender = Vec<(&'static str, String)>;
 
 /// What all listeners of a component share.
@@ -46,7 +46,7 @@ pub(super) struct Intake {
     pub entries: IntCounter,
     pub errors: IntCounter,
     pub empty: IntCounter,
-    /// Datagrams that came while there was no room.
+    /// Datagrams dropped under backpressure.
     pub dropped: Warning,
     pub too_long: Warning,
     pub too_much_data: Warning,
@@ -55,7 +55,7 @@ pub(super) struct Intake {
 }
 
 impl Intake {
-    /// Whether there is room further down.
+    /// Whether the pipeline has capacity.
     pub fn has_room(&self) -> bool {
         self.outputs.load().room(()) == Room::Free
     }
@@ -79,7 +79,7 @@ impl Intake {
     /// The labels of a sender's connection.
     pub async fn sender(self: &Arc<Self>, from: IpAddr) -> Sender {
         if self.rules.load().is_none() {
-            return Vec::new(); // nobody sees them
+            return Vec::new(); // only rules can use them
         }
         vec![
             ("__syslog_connection_ip_address", from.to_string()),
@@ -87,8 +87,8 @@ impl Intake {
         ]
     }
 
-    /// The name of an address as DNS has it, empty if it has none. One that is known is looked up again
-    /// aside.
+    /// Returns the reverse DNS name of an address, or an empty string. An expired cache entry is returned and
+    /// refreshed in the background.
     async fn name(self: &Arc<Self>, from: IpAddr) -> String {
         let known = self.names.lock().get_mut(&from).map(|(since, name)| {
             let is_old = since.elapsed() >= REMEMBERED;
@@ -127,11 +127,11 @@ impl Intake {
         name
     }
 
-    /// Makes a line of a message.
+    /// Parses a message and adds its line to the batch.
     pub fn add(&self, listener: &Listener, sender: &[(&str, String)], bytes: &[u8], batch: &mut Batch) {
         let text = String::from_utf8_lossy(bytes);
         let whole = text.trim_end_matches(['\r', '\n', '\0']);
-        // Equal lines of one time are one line for Loki.
+        // Loki merges equal lines with the same timestamp.
         let now = crate::now() + batch.lines.len() as i64;
         let message = match listener.syslog_format {
             Format::Raw => Message::raw(whole),
@@ -193,7 +193,7 @@ impl Intake {
         ruled(labels, Some(rules)).map(|labels| labels.build())
     }
 
-    /// Hands on what has come. Nobody can be asked to send it again.
+    /// Forwards a batch. Syslog has no acknowledgements, so lost lines cannot be resent.
     pub fn hand_on(&self, batch: &Batch, throttle: Option<&Throttle>) {
         let receipt = throttle.map(|throttle| Receipt::new(drop).throttled_by(throttle)).unwrap_or_default();
         batch.send(&self.outputs.load(), &[], &receipt);

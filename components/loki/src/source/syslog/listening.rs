@@ -1,4 +1,4 @@
-//! Listening for connections and datagrams.
+//! The TCP and UDP listeners.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -19,14 +19,14 @@ use super::framing;
 use super::intake::Intake;
 use crate::source::remote::Batch;
 
-/// Connections at a time: as for other servers (`net::server`).
+/// The maximum number of concurrent connections, as in `net::server`.
 const MAX_CONNECTIONS: usize = 16_384;
 /// Bytes that are read at a time.
 const READ: usize = 64 << 10;
-/// How long a handshake may take.
+/// The TLS handshake timeout.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// A listener that listens. It ends with this.
+/// A running listener. Dropping it stops the listener.
 pub(super) struct Listening {
     pub listener: Listener,
     pub address: SocketAddr,
@@ -63,10 +63,10 @@ impl Listening {
         Ok(Self { listener: listener.clone(), address: address.map_err(failed)?, task })
     }
 
-    /// Ends, and waits until the address is free.
+    /// Stops the listener, and waits until its address is released.
     pub async fn end(mut self) {
         self.task.abort();
-        let _ = (&mut self.task).await; // it was told to end
+        let _ = (&mut self.task).await; // it was aborted
     }
 }
 
@@ -112,7 +112,7 @@ async fn read(mut stream: impl AsyncRead + Unpin, from: IpAddr, (listener, intak
             intake.hand_on_full(&mut batch, Some(&throttle));
         }
         if is_over && !come.is_empty() {
-            intake.add(&listener, &sender, &come, &mut batch); // the last one may lack its end
+            intake.add(&listener, &sender, &come, &mut batch); // may lack a delimiter
         }
         intake.hand_on(&batch, Some(&throttle));
         if is_over {

@@ -1,5 +1,5 @@
-//! Messages of RFC 5424 and RFC 3164, and of devices that keep to neither. Whatever comes is a message: what
-//! can't be understood is its text.
+//! Parses RFC 5424, RFC 3164 and nonconforming messages. Parsing never fails: anything unrecognized becomes
+//! the message text.
 
 use std::borrow::Cow;
 
@@ -8,8 +8,7 @@ use jiff::tz::TimeZone;
 
 use stages::rfc3339;
 
-/// Names of severities and facilities as Alloy has them in labels (go-syslog, `severityLevels` and
-/// `FacilityKeywords`).
+/// Alloy's severity and facility names (go-syslog, `severityLevels` and `FacilityKeywords`).
 const SEVERITIES: [&str; 8] =
     ["emergency", "alert", "critical", "error", "warning", "notice", "informational", "debug"];
 const FACILITIES: [&str; 24] = [
@@ -21,12 +20,12 @@ const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 const SECOND: i64 = 1_000_000_000;
 
-/// A message. What it does not have is empty.
+/// A parsed message. Missing fields are empty.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Message<'a> {
-    /// Whether it says how urgent it is, as all messages should.
+    /// Whether the message has the required priority.
     pub has_priority: bool,
-    /// Whether it is one of RFC 5424.
+    /// Whether the format is RFC 5424.
     pub is_newer: bool,
     pub severity: &'a str,
     pub facility: &'a str,
@@ -36,7 +35,7 @@ pub(super) struct Message<'a> {
     pub app: &'a str,
     pub process: &'a str,
     pub id: &'a str,
-    /// Numbers that Cisco's devices give to messages.
+    /// The message counter and sequence number of Cisco devices.
     pub counter: &'a str,
     pub sequence: &'a str,
     /// Structured data: element, name and value.
@@ -45,7 +44,7 @@ pub(super) struct Message<'a> {
 }
 
 impl<'a> Message<'a> {
-    /// `now` tells the year of times that have none.
+    /// Parses a message. `now` determines the year of timestamps that have none.
     pub fn read(text: &'a str, now: i64) -> Self {
         let mut message = Self::raw(text);
         let rest = message.text;
@@ -60,7 +59,7 @@ impl<'a> Message<'a> {
         message
     }
 
-    /// Only the priority is taken off.
+    /// Parses only the priority.
     pub fn raw(text: &'a str) -> Self {
         let priority = text.strip_prefix('<').and_then(|rest| rest.split_once('>'));
         let priority = priority.and_then(|(number, rest)| Some((number.parse::<usize>().ok()?, rest)));
@@ -76,7 +75,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// RFC 5424 from the time on; none if it is something else.
+    /// Parses an RFC 5424 message from the timestamp on. Returns `None` for other formats.
     fn read_header(&mut self, text: &'a str) -> Option<()> {
         let mut words = text.splitn(6, ' ');
         let mut word = || words.next().map(|word| if word == "-" { "" } else { word });
@@ -92,7 +91,7 @@ impl<'a> Message<'a> {
         Some(())
     }
 
-    /// RFC 3164, and what Cisco's devices send: `17: 000123: host: *Apr 11 10:02:08.123 UTC: %SYS-5-X: text`.
+    /// Parses RFC 3164 and Cisco's variant: `17: 000123: host: *Apr 11 10:02:08.123 UTC: %SYS-5-X: text`.
     fn read_older(&mut self, text: &'a str, now: i64) {
         let (counter, rest) = numbered(text);
         let (sequence, rest) = numbered(rest);
@@ -105,7 +104,7 @@ impl<'a> Message<'a> {
             Some(found) => found,
             None if counter.is_empty() => return self.read_tag(text),
             None => {
-                // Devices that don't know the time say how long they have been running.
+                // Devices without a clock send their uptime.
                 self.counter = counter;
                 self.text =
                     rest.split_once(": ").filter(|(time, _)| is_uptime(time)).map_or(rest, |(_, rest)| rest);
@@ -122,7 +121,7 @@ impl<'a> Message<'a> {
         {
             self.host = host;
             match rest.strip_prefix(": ") {
-                // A firewall's host has a colon of its own, and no tag follows it.
+                // Firewalls send a separate colon after the host, and no tag.
                 Some(rest) => self.text = rest,
                 None => self.read_tag(rest),
             }
@@ -146,7 +145,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// `app:` or `app[12]:`, where a host should be. An address may end with two colons.
+/// Whether the word in the host position is a tag, such as `app:` or `app[12]:`. An IPv6 address may end with
+/// two colons.
 fn is_tag(word: &str) -> bool {
     word.ends_with(':') && !word.ends_with("::")
 }
@@ -157,7 +157,7 @@ fn is_uptime(text: &str) -> bool {
         && text.bytes().all(|byte| b"0123456789:.ywdhm".contains(&byte))
 }
 
-/// A number with a colon in front of the rest.
+/// Splits off a leading number followed by a colon.
 fn numbered(text: &str) -> (&str, &str) {
     match text.split_once(": ") {
         Some((number, rest)) if !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()) => {
@@ -167,7 +167,7 @@ fn numbered(text: &str) -> (&str, &str) {
     }
 }
 
-/// `Apr 11 10:02:08`, perhaps with a fraction, or a time of RFC 3339; and what follows it and a space.
+/// Splits off a timestamp and the space after it: `Apr 11 10:02:08` with an optional fraction, or RFC 3339.
 fn stamp(text: &str, now: i64) -> Option<(i64, &str)> {
     if let Some((time, rest)) = text.split_once(' ')
         && let Some(time) = rfc3339(time)
@@ -188,7 +188,7 @@ fn stamp(text: &str, now: i64) -> Option<(i64, &str)> {
     let mut parts = clock.split(':').map(|part| part.parse::<i8>().ok());
     let [hour, minute, second] = [parts.next()??, parts.next()??, parts.next()??];
     let nanos = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
-    // The year is the one that makes it the nearest: logs of December may come in January.
+    // Use the year closest to now, because December's logs may arrive in January.
     let this_year = jiff::Timestamp::from_nanosecond(now.into()).ok()?.to_zoned(TimeZone::UTC).year();
     let years = year.map_or(this_year - 1..=this_year + 1, |year| year..=year);
     let times = years.filter_map(|year| {
@@ -202,7 +202,7 @@ fn stamp(text: &str, now: i64) -> Option<(i64, &str)> {
 
 type Elements<'a> = Vec<(&'a str, &'a str, Cow<'a, str>)>;
 
-/// Structured data, `-` if there is none, and the text behind it.
+/// Parses structured data (`-` if absent), and returns it with the remaining text.
 fn elements(mut text: &str) -> Option<(Elements<'_>, &str)> {
     let mut elements = Vec::new();
     if let Some(rest) = text.strip_prefix('-') {
@@ -223,7 +223,7 @@ fn elements(mut text: &str) -> Option<(Elements<'_>, &str)> {
     (text.is_empty() || text.starts_with(' ')).then(|| (elements, text.get(1..).unwrap_or("")))
 }
 
-/// A value up to its quote. Only `"`, `\` and `]` are escaped (RFC 5424, section 6.3.3).
+/// Parses a value up to its closing quote. Only `"`, `\` and `]` are escaped (RFC 5424, section 6.3.3).
 fn value_of(text: &str) -> Option<(Cow<'_, str>, &str)> {
     let mut is_escaped = false;
     let end = text.bytes().position(|byte| {

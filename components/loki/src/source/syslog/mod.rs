@@ -1,4 +1,4 @@
-//! `loki.source.syslog`: takes what others send by syslog.
+//! `loki.source.syslog`: receives syslog messages.
 
 mod arguments;
 mod framing;
@@ -20,27 +20,27 @@ use arguments::Protocol;
 use intake::Intake;
 use listening::Listening;
 
-/// How often the component says how it is.
+/// How often health is updated.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The component.
+/// The component's state.
 pub struct Syslog {
     arguments: Arguments,
     intake: Arc<Intake>,
     listening: Vec<Listening>,
-    /// Why the last arguments are not in force.
+    /// Why the last arguments were rejected.
     refused: Option<String>,
 }
 
-/// What listens.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
-    /// A listener.
+    /// The status of a listener.
     #[syntax(block)]
     listeners_info: Vec<ListenerInfo>,
 }
 
-/// A listener.
+/// The status of a listener.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct ListenerInfo {
     ready: bool,
@@ -146,7 +146,7 @@ impl Syslog {
         Err(error)
     }
 
-    /// Listeners that stay as they are go on, with their connections.
+    /// Starts and stops listeners. Unchanged listeners keep their connections.
     async fn listen(&mut self, arguments: &Arguments) -> Result<(), String> {
         let (stay, go): (Vec<_>, Vec<_>) = std::mem::take(&mut self.listening)
             .into_iter()

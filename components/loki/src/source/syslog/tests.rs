@@ -1,4 +1,4 @@
-//! The component over real sockets on loopback, its receiver in memory.
+//! Tests the component over loopback sockets, with an in-memory receiver.
 
 use std::path::Path;
 
@@ -63,7 +63,7 @@ async fn messages_come_by_connection_and_as_datagrams() {
     );
     UdpSocket::bind("127.0.0.1:0").await.unwrap().send_to(b"<13>1 - - - - - - three\n", udp).await.unwrap();
     assert_eq!(stage.lines(1).await[0].text, "three");
-    // The connection outlasts new arguments, and a listener that can't be had leaves the last good one.
+    // The connection survives an update, and a listener that fails to bind leaves the old ones running.
     let with_third = format!("{BOTH}\nlistener {{\naddress = \"203.0.113.1:5\"\n}}");
     let error = stage.syslog.update(arguments(&stage.lines, &with_third), &stage.setup).await.unwrap_err();
     assert!(error.contains("can't listen on 203.0.113.1:5"), "{error}");
