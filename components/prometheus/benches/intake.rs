@@ -1,7 +1,7 @@
-//! What a sample costs on its way from a pushed request into a batch: series that came before, series that
-//! are new, and requests that begin elsewhere every time. A request is what a collector pushes: 2000 series
-//! of two targets. Compare the `fastest` column: the machine may be shared.
-#![allow(clippy::unwrap_used)] // a benchmark stops at the first surprise
+//! Benchmarks decoding remote-write requests into batches: known series, new series, and requests with
+//! shifting boundaries. Each request has 2000 series of two targets, like a collector's. Compare the
+//! `fastest` column, because the machine may be shared.
+#![allow(clippy::unwrap_used)] // benchmarks may panic
 
 use divan::Bencher;
 use divan::counter::ItemsCount;
@@ -11,11 +11,11 @@ use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 use proto::write_v2;
 
 const NOW: i64 = 1_763_637_480_000;
-/// What `prometheus.remote_write` sends at most.
+/// The maximum number of series that `prometheus.remote_write` sends in a request.
 const PER_REQUEST: usize = 2000;
 
 fn main() {
-    // Whoever asks for one benchmark, as under a profiler, wants only that.
+    // Skip this if a single benchmark is selected, for example under a profiler.
     if std::env::args().skip(1).all(|argument| argument.starts_with("--")) {
         shifting();
     }
@@ -89,8 +89,8 @@ fn take(intake: &RequestDecoder, body: &[u8], version: Version) -> usize {
     taken.batches.iter().map(model::Batch::len).sum()
 }
 
-/// How many series are recognised when a stream of 200 targets of 847 series is cut every 2000, beginning
-/// elsewhere in each round.
+/// Prints the cache hit rate when 200 targets of 847 series are split into requests of 2000 series, at
+/// different offsets in each round.
 fn shifting() {
     let intake = intake();
     let all: Vec<TimeSeries> =
@@ -115,7 +115,7 @@ fn shifting() {
     }
 }
 
-/// Unpacking alone, which all others have in them.
+/// Decompression alone, which the other benchmarks include.
 #[divan::bench]
 fn unpack_v1(bencher: Bencher<'_, '_>) {
     let body = packed(&v1(0, PER_REQUEST));
@@ -134,7 +134,7 @@ fn unpack_v2(bencher: Bencher<'_, '_>) {
         .bench_local(|| snap::raw::Decoder::new().decompress(divan::black_box(&body), &mut buffer).unwrap());
 }
 
-/// The usual way: generated types. Without unpacking, and without making anything of them.
+/// Baseline: decoding into generated types, without decompression or conversion.
 #[divan::bench]
 fn generated_types_v1(bencher: Bencher<'_, '_>) {
     let request = v1(0, PER_REQUEST);

@@ -1,4 +1,4 @@
-//! `prometheus.echo`: writes what it receives to standard output, for people who want to see what flows.
+//! `prometheus.echo`: writes the metrics it receives to standard output, for debugging.
 
 mod open_metrics;
 
@@ -13,14 +13,14 @@ use model::relabel::{NameScheme, is_valid_label_name};
 use syntax::Block;
 use tokio::sync::mpsc;
 
-/// Batches that may wait for a slow terminal or pipe; then further ones are refused.
+/// The number of batches buffered for a slow terminal or pipe. Further batches are rejected.
 const WAITING: usize = 64;
 
 /// Writes metrics to standard output.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The format: `text`, or `openmetrics`, in which each batch ends with `# EOF`.
+    /// Output format: `text`, or `openmetrics`, in which each batch ends with `# EOF`.
     #[syntax(default = "text".to_owned())]
     pub format: String,
 }
@@ -38,18 +38,18 @@ impl Arguments {
     }
 }
 
-/// Makes text of a batch.
+/// Formats a batch.
 type Writer = fn(&Batch) -> String;
 
 /// Exports of `prometheus.echo`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the metrics to write.
+    /// Receiver for the metrics to write.
     #[syntax(required)]
     pub receiver: MetricsReceiver,
 }
 
-/// The component.
+/// The component's state.
 pub struct Echo {
     receiver: MetricsReceiver,
     batches: mpsc::Receiver<Batch>,
@@ -103,7 +103,7 @@ impl Consume<Samples> for Entrance {
     }
 }
 
-/// Writes a batch; standard output may block, so not on a worker thread.
+/// Writes a batch on a blocking thread, because standard output may block.
 async fn print(batch: Batch, writer: Writer) -> Result<(), RunError> {
     let write = move || std::io::stdout().lock().write_all(writer(&batch).as_bytes());
     tokio::task::spawn_blocking(write).await.map_err(RunError::new)?.map_err(RunError::new)
@@ -113,12 +113,12 @@ fn lines(batch: &Batch) -> String {
     let mut text = String::new();
     for (series, timestamp, value) in batch.iter() {
         write_series(&mut text, series.metric_name(), series.iter().filter(|(name, _)| *name != METRIC_NAME));
-        let _ = writeln!(text, " {} {timestamp}", number(value)); // writing to a string never fails
+        let _ = writeln!(text, " {} {timestamp}", number(value)); // writing to a string cannot fail
     }
     text
 }
 
-/// Writes a name with labels, or labels alone. Names that are not plain stand quoted within the braces.
+/// Writes a name with labels, or labels alone. Names that need quoting go inside the braces.
 fn write_series<'a>(text: &mut String, name: &str, labels: impl Iterator<Item = (&'a str, &'a str)>) {
     let mut open = '{';
     if is_plain(name) || name.is_empty() {

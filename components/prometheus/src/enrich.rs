@@ -1,5 +1,4 @@
-//! `prometheus.enrich`: copies labels of discovered targets to the series that match them. Done once per
-//! chunk of series, not per sample.
+//! `prometheus.enrich`: copies labels from discovered targets to matching series, once per chunk of series.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,14 +10,14 @@ use syntax::Block;
 
 use crate::oddities::Reporter;
 
-/// Separates values in a key: it can't occur in UTF-8, so no two lists of values run together.
+/// Separates the values in a key. It cannot occur in UTF-8, so keys are unambiguous.
 const SEPARATOR: u8 = 0xff;
 
 /// Adds labels of discovered targets to metrics.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Where the metrics should be forwarded to, after enrichment.
+    /// Receivers to forward the enriched metrics to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
     /// List of targets from a discovery component.
@@ -38,7 +37,7 @@ pub struct Arguments {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         if !self.target_to_metric_match.is_empty() {
-            return Ok(()); // it takes precedence over the older ones
+            return Ok(()); // overrides the deprecated arguments
         }
         if self.target_match_label.is_empty() && self.metrics_match_label.is_empty() {
             return Err("at least one match mechanism must be specified: set target_match_label or target_to_metric_match".to_owned());
@@ -70,12 +69,12 @@ impl Arguments {
 /// Exports of `prometheus.enrich`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// The input receiver where samples are sent to be enriched.
+    /// Receiver for the metrics to enrich.
     #[syntax(required)]
     pub receiver: MetricsReceiver,
 }
 
-/// One generation of targets.
+/// The lookup table for one set of arguments.
 pub struct Enrich {
     lookup: Lookup,
     cache: LayoutMapper,
@@ -94,7 +93,7 @@ impl Transform for Enrich {
         let lookup = Lookup::new(arguments);
         let size = setup.metrics().gauge("alloy_prometheus_target_cache_size", "Total size of targets cache");
         size.map_err(BuildError::new)?.set(lookup.targets.len() as i64);
-        // The edits of all series that exist are remembered, as in `prometheus.relabel`.
+        // Cache the result for all live series, as `prometheus.relabel` does.
         Ok(Self { lookup, cache: LayoutMapper::new(usize::MAX), reporter: Reporter::new(setup) })
     }
 
@@ -126,9 +125,9 @@ impl Transform for Enrich {
 
 /// Finds the target of a series.
 struct Lookup {
-    /// Labels of series whose values make the key.
+    /// The series labels whose values form the key.
     metric_labels: Vec<String>,
-    /// What is copied, by key.
+    /// The labels to copy, by key.
     targets: HashMap<Box<[u8]>, Labels>,
 }
 
@@ -142,7 +141,7 @@ impl Lookup {
                 arguments.labels_to_copy.is_empty()
                     || arguments.labels_to_copy.iter().any(|copied| copied == name)
             };
-            // Of several targets with the same values, the last one counts.
+            // If several targets have the same key, the last one wins.
             targets.insert(key.into(), target.iter().filter(|(name, _)| wanted(name)).collect());
         }
         Self { metric_labels: pairs.into_iter().map(|(_, metric)| metric.to_owned()).collect(), targets }
@@ -157,7 +156,7 @@ impl Lookup {
     }
 }
 
-/// The key of these values; none if one is missing.
+/// Joins values into a key. Returns `None` if one is missing.
 fn key<'a>(values: impl Iterator<Item = Option<&'a str>>) -> Option<Vec<u8>> {
     let mut key = Vec::new();
     for value in values {
@@ -206,7 +205,7 @@ mod tests {
     }
 
     impl Stage {
-        /// What a series with these labels (and a name) becomes.
+        /// Returns the enriched form of a series with these labels and a name.
         fn enriched(&self, labels: &[(&str, &str)]) -> String {
             let mut layout = LayoutBuilder::default();
             layout.push([("__name__", "up")].into_iter().chain(labels.iter().copied())).unwrap();

@@ -1,5 +1,5 @@
-//! The family `prometheus.*`. Each component is a file or folder and one line in [`COMPONENTS`]; the engines
-//! behind them are the crates `scrape` and `delivery`.
+//! The `prometheus.*` components. Each is a module with one entry in [`COMPONENTS`]. The `scrape` and
+//! `delivery` crates provide the engines.
 
 #[cfg(feature = "all")]
 pub mod echo;

@@ -1,5 +1,5 @@
-//! What edits of labels did to series that nobody can have meant: series that became equal, labels that could
-//! not be written. It is told once for each generation of rules, in the log and in the component's health.
+//! Reports unintended effects of relabeling: series that collide, and invalid label names. Each is reported
+//! once per set of rules, in the log and in the component's health.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -7,7 +7,7 @@ use component::{HealthCell, Setup};
 use model::relabel::Rules;
 use model::transform::LayoutMapper;
 
-/// Tells it for one generation of rules.
+/// Reports the problems of one set of rules.
 pub(crate) struct Reporter {
     component_id: Box<str>,
     health: HealthCell,
@@ -25,7 +25,7 @@ impl Reporter {
         }
     }
 
-    /// Looks whether there is anything new to tell; to be asked after each batch.
+    /// Reports new problems. Call it after each batch.
     pub(crate) fn look(&self, cache: &LayoutMapper, rules: Option<&Rules>) {
         if let Some(labels) = cache.merged()
             && !self.merged.swap(true, Ordering::Relaxed)

@@ -1,5 +1,5 @@
-//! `prometheus.relabel`: edits or drops series on their way. Rules are applied once per chunk of series, not
-//! per sample.
+//! `prometheus.relabel`: rewrites or drops series. Rules are applied once per chunk of series, not per
+//! sample.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,30 +14,29 @@ use syntax::Block;
 
 use crate::oddities::Reporter;
 
-/// The default of `max_cache_size`. Unless another is given, edits are remembered for as long as their series
-/// exist, however many there are: forgetting some of a cluster's series on every round would make the cache
-/// useless.
+/// The default of `max_cache_size`. With this value the cache is unbounded and holds all live series, because
+/// evicting some of them in every round would make it useless.
 const DEFAULT_CACHE: usize = 100_000;
 
-/// The least `cache_ttl` that Alloy takes (`minCacheTTL` in
+/// The minimum `cache_ttl` that Alloy accepts (`minCacheTTL` in
 /// `internal/component/prometheus/relabel/relabel.go`).
 const MIN_TTL: Duration = Duration::from_secs(60);
 
-/// Edits, keeps or drops series by relabelling rules.
+/// Rewrites the labels of series, or drops series, according to relabeling rules.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Where the metrics go after relabelling.
+    /// Receivers to forward the relabeled metrics to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
-    /// How many series the edits are remembered of. At the default, and at 0 with `cache_ttl`, those of all
-    /// series that exist.
+    /// Maximum number of series in the relabeling cache. With the default value, or with 0 and `cache_ttl`
+    /// set, all live series are cached.
     #[syntax(default = DEFAULT_CACHE)]
     pub max_cache_size: usize,
-    /// Accepted for compatibility: edits are remembered exactly as long as their series exist. With
-    /// `max_cache_size = 0` at least `"1m"`.
+    /// Accepted for compatibility: entries are cached as long as their series exist. Must be at least `"1m"`
+    /// if `max_cache_size = 0`.
     pub cache_ttl: Duration,
-    /// A relabelling rule.
+    /// A relabeling rule. Rules are applied in order.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
 }
@@ -57,7 +56,7 @@ impl Arguments {
         self.rules().map(drop)
     }
 
-    /// Alloy lets this component write names of the legacy scheme only.
+    /// Compiles the rules. As in Alloy, they may write only legacy label names.
     fn rules(&self) -> Result<Rules, String> {
         RuleBlock::compile_for(&self.rule, NameScheme::Legacy)
     }
@@ -74,15 +73,15 @@ impl Arguments {
 /// Exports of `prometheus.relabel`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the metrics to relabel.
+    /// Receiver for the metrics to relabel.
     #[syntax(required)]
     pub receiver: MetricsReceiver,
-    /// The rules of this component.
+    /// The configured rules, for use by other components.
     #[syntax(required)]
     pub rules: RelabelRules,
 }
 
-/// One generation of rules.
+/// The compiled rules and cache for one set of arguments.
 pub struct Relabel {
     rules: Arc<Rules>,
     cache: Arc<LayoutMapper>,
@@ -138,7 +137,7 @@ impl Transform for Relabel {
     }
 }
 
-/// The cache's own counters, read when somebody looks.
+/// Registers metrics that read the cache's statistics at collection time.
 fn show(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), metrics::Error> {
     let counter = |name, help, read: fn(&MapperStats) -> u64| {
         let cache = cache.clone();

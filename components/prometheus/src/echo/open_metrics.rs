@@ -1,5 +1,5 @@
-//! A batch as an exposition in OpenMetrics 1.0: samples stand by families, names have the suffixes that their
-//! types want, and exemplars are where the format has a place for them
+//! Formats a batch as OpenMetrics 1.0: samples are grouped by family, names have the suffixes that their
+//! types require, and exemplars appear only where the format allows them
 //! (<https://prometheus.io/docs/specs/om/open_metrics_spec/>).
 
 use std::collections::{HashMap, HashSet};
@@ -23,7 +23,7 @@ pub(super) fn exposition(batch: &Batch) -> String {
     let mut text = String::new();
     for family in families(batch) {
         let name = if is_plain(family.name) { family.name.to_owned() } else { format!("{:?}", family.name) };
-        let _ = writeln!(text, "# TYPE {name} {}", family.kind.name()); // writing to a string never fails
+        let _ = writeln!(text, "# TYPE {name} {}", family.kind.name()); // writing to a string cannot fail
         if let Some(said) = family.said {
             if !said.unit.is_empty() && family.name.ends_with(&format!("_{}", said.unit)) {
                 let _ = writeln!(text, "# UNIT {name} {}", said.unit);
@@ -40,7 +40,7 @@ pub(super) fn exposition(batch: &Batch) -> String {
     text
 }
 
-/// All samples by family, in the order in which the families begin.
+/// Groups the samples by family, in order of first appearance.
 fn families(batch: &Batch) -> Vec<Family<'_>> {
     let is_bucket = |series: &SeriesRef<'_>| series.get("le").is_some();
     let buckets = batch
@@ -56,7 +56,7 @@ fn families(batch: &Batch) -> Vec<Family<'_>> {
         let own = series.metric_name();
         let (name, kind) =
             if is_native { (own, MetricType::Histogram) } else { family_of(series, &histograms) };
-        // The time at which counting began stands with what was counted.
+        // A `_created` series belongs to the family that it describes.
         let counted = own.strip_suffix("_created").and_then(|stem| by_name.get(stem));
         let counted = counted
             .filter(|at| !matches!(families[**at].kind, MetricType::Gauge | MetricType::Unknown))
@@ -73,8 +73,8 @@ fn families(batch: &Batch) -> Vec<Family<'_>> {
     families
 }
 
-/// The family of a series and its type. Where the name has not the suffix that the type wants, the type is
-/// unknown, as in Prometheus' encoder; of series of which nothing is said, the name tells.
+/// Returns the family name and type of a series. If the name lacks the suffix that its type requires, the
+/// type is unknown, as in Prometheus' encoder. Without metadata, the type is inferred from the name.
 fn family_of<'a>(series: SeriesRef<'a>, histograms: &HashSet<&str>) -> (&'a str, MetricType) {
     let name = series.metric_name();
     let stem = |suffixes: &[&str]| {
@@ -108,8 +108,7 @@ fn write_row(text: &mut String, batch: &Batch, family: &Family<'_>, row: u32, se
     let exemplar = details.and_then(|details| details.exemplars(row).last()).map(|(_, exemplar)| exemplar);
     let (name, labels) = (series.metric_name(), || series.iter().filter(|(name, _)| *name != METRIC_NAME));
     if let Some(histogram) = details.and_then(|details| details.histogram(row)) {
-        // The format has no native histograms: as in Prometheus' encoder they are shown without their
-        // buckets.
+        // The format has no native histograms. As in Prometheus' encoder, their buckets are omitted.
         let count = number(count(histogram));
         write_sample(
             text,
@@ -173,7 +172,7 @@ fn count(histogram: &Histogram) -> f64 {
     }
 }
 
-/// Milliseconds as the seconds that OpenMetrics wants.
+/// Formats milliseconds as seconds.
 fn seconds(milliseconds: i64) -> String {
     let sign = if milliseconds < 0 { "-" } else { "" };
     let absolute = milliseconds.unsigned_abs();
@@ -203,7 +202,7 @@ mod tests {
         Batch::new(1, Arc::new(layout.finish()), 1500, values)
     }
 
-    /// Reads what was written: names with values and times.
+    /// Parses the output into names, values and timestamps.
     #[derive(Default)]
     struct Read(Vec<String>);
 

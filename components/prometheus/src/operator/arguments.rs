@@ -1,4 +1,4 @@
-//! What the components of the Prometheus operator take, with Alloy's defaults.
+//! The arguments of the `prometheus.operator.*` components, with Alloy's defaults.
 
 use std::time::Duration;
 
@@ -8,69 +8,71 @@ use syntax::Block;
 
 use crate::scrape::Clustering;
 
-/// Where to look for monitors, how to scrape what they name, and where the metrics go.
+/// Discovers Prometheus Operator resources (monitors) in Kubernetes and scrapes the targets that they select.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::check")]
 pub struct Arguments {
-    /// Where the scraped metrics go.
+    /// Receivers to forward scraped metrics to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
-    /// The namespaces to look for monitors in; without it, all of them. Where their targets are, monitors
-    /// say.
+    /// Namespaces to search for monitors. If empty, all namespaces are searched. Each monitor selects the
+    /// namespaces of its own targets.
     pub namespaces: Vec<String>,
-    /// Accepted for compatibility. The component waits for the API server for as long as it takes.
+    /// Accepted for compatibility; has no effect. The component waits for the API server indefinitely.
     #[syntax(default = Duration::from_secs(60))]
     pub informer_sync_timeout: Duration,
-    /// What the targets of ServiceMonitors are made of: `endpoints` or `endpointslice`.
+    /// Resource used to discover the targets of ServiceMonitors: `endpoints` or `endpointslice`.
     #[syntax(default = "endpoints".to_owned())]
     pub kubernetes_role: String,
-    /// Whether ServiceMonitors may name files of this machine: `bearerTokenFile`, and `caFile`, `certFile`
-    /// and `keyFile` of `tlsConfig`. Who may create one can then read them.
+    /// Whether ServiceMonitors may refer to local files in `bearerTokenFile`, and in `caFile`, `certFile` and
+    /// `keyFile` of `tlsConfig`. Anyone who can create a ServiceMonitor can then read such files.
     pub allow_arbitrary_file_access: bool,
     /// Which API server to use. A change of a referenced Secret or ConfigMap applies within about 5 s if the
     /// account may `list` and `watch` that object, and within about 35 s if it may only `get` it.
     #[syntax(block)]
     pub client: ClientArguments,
-    /// Which monitors count, by their labels.
+    /// Selects monitors by their labels.
     #[syntax(block)]
     pub selector: Selector,
-    /// Sharing of the targets with the other nodes of the cluster.
+    /// Distributes the targets across the nodes of the cluster.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
-    /// A relabelling rule for all targets, before those that monitors bring.
+    /// A relabeling rule for all targets, applied before the monitors' own rules.
     #[syntax(block)]
     pub rule: Vec<RuleBlock>,
-    /// What counts where a monitor says nothing.
+    /// Default scrape settings, used where a monitor does not specify them.
     #[syntax(block)]
     pub scrape: Defaults,
 }
 
-/// How to scrape what monitors don't say more of.
+/// Default scrape settings, used where a monitor does not specify them.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Defaults {
-    /// How often to scrape.
+    /// Default interval between scrapes. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub default_scrape_interval: Duration,
-    /// How long a scrape may take; never longer than the interval.
+    /// Default scrape timeout, capped at the interval. Must be greater than 0.
     #[syntax(default = Duration::from_secs(10))]
     pub default_scrape_timeout: Duration,
-    /// Most samples in a scrape; 0 for no limit.
+    /// Default maximum number of samples per scrape. 0 means no limit.
     pub default_sample_limit: u64,
-    /// Whether native histograms are taken.
+    /// Whether to scrape native histograms.
     pub scrape_native_histograms: bool,
-    /// Whether classic histograms are taken too where a target exposes native ones.
+    /// Whether to also scrape the classic form of a histogram that is exposed as a native histogram.
     pub scrape_classic_histograms: bool,
-    /// Whether classic histograms become native ones with custom buckets.
+    /// Whether to convert classic histograms to native histograms with custom buckets.
     pub convert_classic_histograms_to_nhcb: bool,
-    /// Native histograms with more buckets are made coarser. 0 for no limit.
+    /// Maximum number of buckets in a native histogram. The resolution of larger ones is reduced. 0 means no
+    /// limit.
     pub native_histogram_bucket_limit: u64,
-    /// Native histograms whose buckets grow by less than this factor are made coarser. 0 for no limit.
+    /// Minimum growth factor between native histogram buckets. The resolution of finer histograms is reduced.
+    /// 0 means no limit.
     pub native_histogram_min_bucket_factor: f64,
-    /// Experimental: whether series keep what targets say about them (type, help, unit).
+    /// Experimental: whether to forward metric metadata (type, help and unit).
     pub honor_metadata: bool,
-    /// Experimental: whether series get their type and unit as labels `__type__` and `__unit__`.
+    /// Experimental: whether to add the `__type__` and `__unit__` labels to series.
     pub enable_type_and_unit_labels: bool,
-    /// Experimental: whether a sample of zero is written at the time at which the counting of a series began.
+    /// Experimental: whether to insert a zero sample at the start timestamp of a series.
     pub start_timestamp_zero_ingestion: bool,
 }
 

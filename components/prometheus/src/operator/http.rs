@@ -1,4 +1,4 @@
-//! How a monitor's targets are reached.
+//! The HTTP client settings for a monitor's targets.
 
 use net::{Authorization, BasicAuth, HttpClientConfig, OAuth2Config};
 use syntax::Secret;
@@ -6,7 +6,7 @@ use syntax::Secret;
 use super::secrets::{Holder, Secrets};
 use super::spec::{Http, KeyOf, SecretOrConfigMap, Tls};
 
-/// The client's arguments, with what Secrets and ConfigMaps of the monitor's namespace hold.
+/// Builds the client configuration, resolving Secrets and ConfigMaps in the monitor's namespace.
 pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<HttpClientConfig, String> {
     let secret = |key: &KeyOf| secrets.value(Holder::Secret, namespace, key);
     let either = |either: &SecretOrConfigMap| match (&*either.secret.name, &*either.config_map.name) {
@@ -64,7 +64,7 @@ pub(super) fn client(http: &Http, namespace: &str, secrets: &Secrets) -> Result<
     Ok(config)
 }
 
-/// Whoever may create a monitor could read files of this machine by them.
+/// Rejects file references, which would let a monitor's author read local files.
 pub(super) fn refuse_files(http: &Http) -> Result<(), String> {
     let Tls { ca_file, cert_file, key_file, .. } = &http.tls_config;
     for (field, value, instead) in [

@@ -1,4 +1,4 @@
-//! A scrape job that a monitor asks for.
+//! Scrape jobs generated from monitors.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,25 +20,25 @@ use super::secrets::Secrets;
 use super::spec::{Common, LabelSelector, NamespaceSelector, Scraping};
 use crate::scrape::{self, Operated};
 
-/// What is scraped, and how.
+/// A scrape job: its targets and settings.
 pub struct Job {
     /// The arguments of `prometheus.scrape`, without targets and receivers.
     pub arguments: scrape::Arguments,
-    /// What a target has before the rules, unless it was found with it. They may read and change it.
+    /// Default target labels, added before relabeling unless discovery has set them.
     given: Vec<(String, String)>,
-    /// Makes targets of what was found.
+    /// Converts discovered labels to targets.
     rules: Rules,
-    /// Where the targets are.
+    /// The source of a job's targets.
     pub source: Source,
 }
 
 impl Job {
-    /// Whether another job makes the same of what is found.
+    /// Whether another job produces the same targets from the same discovered labels.
     pub fn makes_the_same_targets(&self, other: &Self) -> bool {
         (&self.given, &self.rules) == (&other.given, &other.rules)
     }
 
-    /// What the rules make of something that was found; none if they drop it.
+    /// Relabels a discovered target. Returns `None` if the rules drop it.
     pub fn target(&self, found: &Labels) -> Option<Target> {
         let mut labels = found.to_builder();
         for (name, value) in self.given.iter().filter(|(name, _)| found.get(name).is_none()) {
@@ -47,7 +47,7 @@ impl Job {
         if !self.rules.apply(&mut labels) {
             return None;
         }
-        // The scrape has these anyway; each label of a target costs memory.
+        // Remove unchanged defaults: the scraper adds them again, and each label uses memory.
         for (name, value) in self.given.iter().filter(|(name, _)| name.starts_with("__")) {
             if labels.get(name) == Some(value) && found.get(name).is_none() {
                 labels.set(name, "");
@@ -57,8 +57,7 @@ impl Job {
     }
 }
 
-/// What Prometheus gives to targets before their rules run (`PopulateDiscoveredLabels` in
-/// `scrape/target.go`).
+/// The labels that Prometheus adds before relabeling (`PopulateDiscoveredLabels` in `scrape/target.go`).
 fn given(arguments: &scrape::Arguments) -> Vec<(String, String)> {
     let parameters = arguments.params.iter();
     let parameters =
@@ -73,19 +72,19 @@ fn given(arguments: &scrape::Arguments) -> Vec<(String, String)> {
     own.into_iter().map(|(name, value)| (name.to_owned(), value)).chain(parameters).collect()
 }
 
-/// Where targets are.
+/// The source of a job's targets.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Source {
-    /// Behind objects of Kubernetes.
+    /// Kubernetes objects.
     Objects(Chosen),
-    /// Here.
+    /// A static list.
     Static(Vec<Labels>),
-    /// In a list on a server.
+    /// HTTP service discovery.
     Listed(Box<Listed>),
 }
 
 impl Source {
-    /// The objects, if it is some.
+    /// Returns the object selection of a Kubernetes source.
     pub fn objects(&self) -> Option<&Chosen> {
         match self {
             Self::Objects(chosen) => Some(chosen),
@@ -93,7 +92,7 @@ impl Source {
         }
     }
 
-    /// The list, if it is one.
+    /// Returns the settings of an HTTP source.
     pub fn list(&self) -> Option<&Listed> {
         match self {
             Self::Listed(listed) => Some(listed),
@@ -102,21 +101,21 @@ impl Source {
     }
 }
 
-/// Which objects.
+/// A selection of Kubernetes objects.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Chosen {
     /// The monitor's own namespace.
     pub home: String,
     /// Empty for all.
     pub namespaces: Vec<String>,
-    /// Their labels, or those of their service.
+    /// Matches the labels of the objects, or of their service.
     pub selector: Vec<Requirement>,
     /// Whether targets get the labels of their node.
     pub has_nodes: bool,
 }
 
 impl Chosen {
-    /// As a monitor in a namespace says it.
+    /// Converts the selectors of a monitor in the namespace `home`.
     pub fn new(selector: &LabelSelector, namespaces: &NamespaceSelector, home: &str) -> Result<Self, String> {
         let namespaces = match (namespaces.any, &namespaces.match_names[..]) {
             (true, _) => Vec::new(),
@@ -127,13 +126,13 @@ impl Chosen {
     }
 }
 
-/// What jobs are made of besides their monitor.
+/// The context for building jobs from monitors.
 pub struct Workshop<'a> {
     pub options: &'a Arguments,
-    /// What a `prometheus.scrape` without arguments has.
+    /// The default arguments of `prometheus.scrape`.
     pub template: &'a scrape::Arguments,
     pub secrets: &'a Secrets,
-    /// Whether monitors may name files of this machine.
+    /// Whether monitors may refer to local files.
     pub may_name_files: bool,
 }
 
@@ -146,7 +145,7 @@ impl Workshop<'_> {
         Ok(rules)
     }
 
-    /// Puts a job together.
+    /// Builds and validates a job.
     pub fn job(
         &self,
         name: &str,
@@ -164,7 +163,7 @@ impl Workshop<'_> {
         arguments.http_client = client(&scraping.http, namespace, self.secrets)?;
         arguments.validate()?;
         if arguments.http_client.tls_config != TlsConfig::default() {
-            // Whether certificates are some shows only here, and is the monitor's fault.
+            // Build a client now, so that an invalid certificate is reported as the monitor's error.
             Client::new(&arguments.http_client, ClientOptions::default())
                 .map_err(|error| error.to_string())?;
         }
@@ -178,7 +177,7 @@ impl Workshop<'_> {
     fn arguments(&self, scraping: &Scraping, common: &Common) -> Result<scrape::Arguments, String> {
         let defaults = &self.options.scrape;
         let interval = time("interval", &scraping.interval)?.unwrap_or(defaults.default_scrape_interval);
-        // Only a timeout that somebody wrote can be wrong.
+        // Only an explicit timeout may exceed the interval and fail validation.
         let timeout = time("scrapeTimeout", &scraping.scrape_timeout)?
             .unwrap_or(defaults.default_scrape_timeout.min(interval));
         let mut arguments = scrape::Arguments {
@@ -223,7 +222,7 @@ impl Workshop<'_> {
         }
         if !common.scrape_protocols.is_empty() {
             arguments.scrape_protocols.clone_from(&common.scrape_protocols);
-            // Native histograms come by no other protocol, which is no error of a monitor.
+            // Native histograms require protobuf. A monitor that omits it is still valid.
             arguments.scrape_native_histograms &=
                 common.scrape_protocols.iter().any(|protocol| protocol == "PrometheusProto");
         }
@@ -239,7 +238,7 @@ fn or(given: u64, default: u64) -> u64 {
     if given == 0 { default } else { given }
 }
 
-/// None if nothing is written.
+/// Parses a duration. Returns `None` for an empty string.
 pub(super) fn time(field: &str, text: &str) -> Result<Option<Duration>, String> {
     if text.is_empty() {
         return Ok(None);
@@ -249,7 +248,7 @@ pub(super) fn time(field: &str, text: &str) -> Result<Option<Duration>, String> 
         .ok_or_else(|| format!("{field} {text:?} is no duration; write 30s or 1m30s"))
 }
 
-/// Reads a part of a monitor. The error names the field's place as far as that is known.
+/// Deserializes part of a monitor. The error includes the field's location if it is known.
 pub(super) fn read<T: DeserializeOwned>(part: &Value) -> Result<T, String> {
     serde_json::from_value(part.clone()).map_err(|error| error.to_string())
 }

@@ -1,4 +1,4 @@
-//! Lists of targets that ScrapeConfigs name by their URLs.
+//! HTTP service discovery for ScrapeConfigs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,16 +12,16 @@ use target_lists::HttpList;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-/// Where a list is.
+/// The settings of an HTTP target list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Listed {
     pub url: HttpUrl,
-    /// How often to ask for it.
+    /// The polling interval.
     pub interval: Duration,
     pub client: HttpClientConfig,
 }
 
-/// Those that are followed, by the names of their jobs.
+/// The polled lists, by job name.
 #[derive(Default)]
 pub(super) struct Lists {
     followed: BTreeMap<String, Followed>,
@@ -31,20 +31,21 @@ pub(super) struct Lists {
 struct Followed {
     listed: Listed,
     known: Arc<Mutex<Known>>,
-    /// Ends with it.
+    /// Aborts the polling task on drop.
     _task: JoinSet<()>,
 }
 
 #[derive(Clone, Default)]
 struct Known {
-    /// None as long as there was no answer.
+    /// `None` until the first successful response.
     targets: Option<Arc<Vec<Labels>>>,
-    /// Why the last question had none.
+    /// The error of the last request.
     error: Option<String>,
 }
 
 impl Lists {
-    /// Follows these and no others. Where nothing else has changed than how to ask, the targets stay.
+    /// Polls exactly these lists. A job whose settings have changed keeps its targets until the next
+    /// response.
     pub fn follow<'a>(&mut self, wanted: impl Iterator<Item = (&'a String, &'a Listed)>) {
         let mut before = std::mem::take(&mut self.followed);
         for (name, listed) in wanted {
@@ -59,12 +60,12 @@ impl Lists {
         }
     }
 
-    /// The targets of a job; none as long as there was no answer.
+    /// Returns a job's targets, or `None` before the first successful response.
     pub fn of(&self, name: &str) -> Option<Arc<Vec<Labels>>> {
         self.followed.get(name)?.known.lock().targets.clone()
     }
 
-    /// Why the last question for a job's targets had no answer.
+    /// Returns the error of the last request for a job's targets.
     pub fn error(&self, name: &str) -> Option<String> {
         self.followed.get(name)?.known.lock().error.clone()
     }
@@ -74,7 +75,7 @@ impl Lists {
         self.followed.values().any(|list| matches!(*list.known.lock(), Known { targets: None, error: None }))
     }
 
-    /// Waits until a list is another one. Cancel-safe.
+    /// Waits until a list changes. Cancel-safe.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }
@@ -89,7 +90,7 @@ impl Followed {
     }
 }
 
-/// Asks for ever. The last answer counts until there is another one.
+/// Polls a list forever. A failed request keeps the previous targets.
 async fn ask(listed: Listed, known: Arc<Mutex<Known>>, changed: Arc<Notify>) {
     let Listed { url, interval, client } = listed;
     let list = HttpList::new(url, interval, &client);

@@ -1,5 +1,5 @@
-//! `prometheus.operator.*`: scrapes what the Prometheus operator's monitors name. Each endpoint of a monitor
-//! is a `prometheus.scrape` of its own; this finds monitors and targets, and brings the two together.
+//! `prometheus.operator.*`: discovers Prometheus Operator monitors and their targets. Each endpoint of a
+//! monitor runs as a separate `prometheus.scrape`.
 
 mod arguments;
 mod http;
@@ -47,34 +47,34 @@ use targets::Targets;
 
 use crate::scrape;
 
-/// Changes of 5 seconds count together.
+/// The minimum interval between reconciliations, which batches changes.
 const MIN_GAP: Duration = Duration::from_secs(5);
-/// The same while something is being read for the first time.
+/// The minimum interval during an initial sync.
 const MIN_GAP_AT_FIRST: Duration = Duration::from_millis(50);
 /// How often the health of jobs and watches is checked.
 const TICK: Duration = Duration::from_secs(10);
 
-/// A job by its name, or what is wrong with it.
+/// A job's name, with the job or its error.
 pub type Named = (String, Result<Job, String>);
 
-/// A kind of monitors.
+/// A kind of monitor.
 pub trait Kind: Object {
-    /// The component.
+    /// The component's name.
     const COMPONENT: &'static str;
-    /// What targets are made of: API groups and plurals.
+    /// The API groups and plural names of the resources that provide targets.
     const TARGETS: &'static [(&'static str, &'static str)];
     /// Whether targets can have the labels of their nodes.
     const HAS_NODES: bool = false;
 
-    /// The jobs that a monitor asks for, each by itself: one that is wrong costs no other.
+    /// Builds the monitor's jobs independently, so that an invalid job does not affect the others.
     fn jobs(&self, workshop: &Workshop<'_>) -> Result<Vec<Named>, String>;
 
-    /// Whether its objects may name files of this machine.
+    /// Whether monitors may refer to local files.
     fn may_name_files(_options: &Arguments) -> bool {
         false
     }
 
-    /// What finds the targets.
+    /// Creates the target discovery for this kind.
     fn finder(access: &Access, options: &Arguments, wanted: Wanted) -> Box<dyn Find>;
 
     /// Namespace and name.
@@ -93,27 +93,27 @@ pub struct Operator<K: Kind> {
     lists: Lists,
     secrets: Secrets,
     jobs: BTreeMap<String, Running>,
-    /// Those that are taking their leave.
+    /// Removed jobs that are shutting down.
     removed: JoinSet<()>,
-    /// How each monitor was understood.
+    /// The status of each monitor.
     read: Vec<MonitorInfo>,
-    /// Whether nothing is being read for the first time.
+    /// Whether all initial syncs have finished.
     is_settled: bool,
-    /// Whether all monitors are to be understood anew, as the arguments are others.
+    /// Whether the arguments have changed, so that all monitors must be parsed again.
     is_changed: bool,
-    /// Whether something has changed since the jobs were looked at: that costs as much as there are monitors
-    /// and objects together.
+    /// Whether anything has changed since the last reconciliation, whose cost grows with the number of
+    /// monitors and objects.
     has_news: bool,
-    /// The errors that the log has.
+    /// The errors that have been logged.
     logged: BTreeSet<(String, String, String)>,
     told: Told,
-    /// How many monitors can't be followed in full.
+    /// The number of monitors with errors.
     broken: IntGauge,
-    /// Keeps a starting node from taking targets until they are all known.
+    /// Keeps a starting node from being assigned targets until discovery is complete.
     discovery: Option<DiscoveryStatus>,
 }
 
-/// How the component is doing.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
     /// The monitors that were found.
@@ -126,11 +126,11 @@ struct DebugInfo {
 struct MonitorInfo {
     namespace: String,
     name: String,
-    /// When it was looked at last.
+    /// Time of the last reconciliation.
     last_reconcile: String,
-    /// What is wrong with it; the rest of it works.
+    /// The monitor's errors. Its valid endpoints are still scraped.
     reconcile_error: String,
-    /// How many targets it has.
+    /// Number of targets.
     targets: usize,
 }
 
@@ -147,7 +147,7 @@ impl<K: Kind> Component for Operator<K> {
         let monitors =
             places.into_iter().map(|place| Permission::watch(K::RESOURCE.group, K::RESOURCE.plural, place));
         let role = arguments.map_or("", |arguments| &arguments.kubernetes_role);
-        // Of the two kinds of endpoints only one is watched, if that is known.
+        // If the role is known, only one of Endpoints and EndpointSlices is watched.
         let is_used = |plural: &str| {
             let is_other = plural == if role == "endpointslice" { "endpoints" } else { "endpointslices" };
             role.is_empty() || !is_other
@@ -210,13 +210,13 @@ impl<K: Kind> Component for Operator<K> {
 }
 
 impl<K: Kind> Operator<K> {
-    /// Waits until there is something to do; a stop, if that is what comes.
+    /// Waits until a reconciliation is due. Returns the stop event if one arrives.
     async fn wait(&mut self, context: &mut Context<Self>, looked_at: Instant) -> Option<Stop> {
         let tick = looked_at + TICK;
         let next = looked_at + if self.is_settled { MIN_GAP } else { MIN_GAP_AT_FIRST };
         loop {
             let changed = async {
-                // Once, also if somebody asks for debug info in between.
+                // Remember the change, because a debug request restarts this future.
                 if !self.has_news {
                     tokio::select! {
                         () = self.monitors.changed() => {}
@@ -255,12 +255,12 @@ impl<K: Kind> Operator<K> {
         self.arguments = arguments;
     }
 
-    /// Makes the jobs what the monitors say, with the targets that there are. What can't be understood stays
-    /// as it was.
+    /// Updates the jobs to match the monitors and discovered targets. A job that has become invalid keeps its
+    /// previous configuration.
     fn reconcile(&mut self, setup: &Setup) {
         let news: Vec<News> = self.monitors.news().into_iter().chain(self.targets.news()).collect();
         while self.removed.try_join_next().is_some() {}
-        // They count as seen from here on.
+        // Reading the events has marked them as seen.
         self.has_news |=
             !self.is_settled || news.iter().any(|news| news.failures > 0 || news.events != Events::default());
         let is_known = self.monitors.are_known();
@@ -321,7 +321,7 @@ impl<K: Kind> Operator<K> {
         }
     }
 
-    /// Starts or changes a job. None if its targets are not known yet.
+    /// Starts or updates a job. Returns `None` if a new job's targets are not known yet.
     fn run_job(
         &self,
         name: &str,
@@ -335,7 +335,7 @@ impl<K: Kind> Operator<K> {
             Source::Objects(chosen) => self.targets.of(chosen),
             Source::Listed(_) => listed.as_ref().map(|targets| vec![&targets[..]]),
         };
-        // Those of before stay while others are being read.
+        // Keep the previous targets while the new ones are loading.
         let Some(found) = found else { return Ok(running) };
         let Some(mut running) = running else {
             return Running::start(name, job, &found, &self.arguments, setup, &self.services).map(Some);

@@ -1,4 +1,4 @@
-//! The monitors that there are, and the jobs that each of them asks for.
+//! Watches monitors and converts them to jobs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::job::{Job, Workshop};
 use super::secrets::Reference;
 use super::{Arguments, Kind};
 
-/// What is said of a monitor that was edited wrongly.
+/// The error suffix for a monitor that an edit made invalid.
 const STAYS: &str = "; what it said before goes on until the next start";
 
 pub(super) struct Monitors<K> {
@@ -19,17 +19,17 @@ pub(super) struct Monitors<K> {
     known: BTreeMap<Box<str>, Understood<K>>,
 }
 
-/// What a monitor asks for.
+/// A parsed monitor.
 pub(super) struct Understood<K> {
     pub monitor: Arc<K>,
-    /// By name. A job that can't be understood any more is as it was when it could.
+    /// The jobs by name. A job that has become invalid keeps its last valid configuration.
     pub jobs: BTreeMap<String, Arc<Job>>,
-    /// What is wrong with it.
+    /// The monitor's errors.
     pub errors: Vec<String>,
-    /// What it refers to, and how old that is.
+    /// The Secrets and ConfigMaps that it refers to, and the generation at which they were read.
     references: Vec<Reference>,
     generation: u64,
-    /// How many jobs it asks for, those included that can't be understood.
+    /// The number of jobs that it defines, including invalid ones.
     wanted: usize,
 }
 
@@ -46,17 +46,18 @@ impl<K: Kind> Monitors<K> {
         Self { views: namespaces.iter().map(view).collect(), known: BTreeMap::new() }
     }
 
-    /// Goes on from what was understood with other arguments: what can't be understood now stays as it was.
+    /// Takes over the monitors parsed with the previous arguments, so that invalid jobs keep their last valid
+    /// configuration.
     pub fn inherit(&mut self, before: Self) {
         self.known = before.known;
     }
 
-    /// Whether they have been read, or can't be.
+    /// Whether every watch has synced or failed.
     pub fn are_known(&self) -> bool {
         self.views.iter().all(|view| view.is_complete() || view.trouble().is_some())
     }
 
-    /// Reads what has changed; everything, if that was made with other arguments.
+    /// Parses the changed monitors, or all monitors if `is_anew` is set.
     pub fn read(&mut self, workshop: &Workshop<'_>, is_anew: bool) {
         let generation = workshop.secrets.generation();
         let mut before = std::mem::take(&mut self.known);
@@ -70,7 +71,7 @@ impl<K: Kind> Monitors<K> {
             let understood = match known {
                 Some(known) if is_same(&known) => known,
                 known => {
-                    // Who edits a monitor may have changed a secret of it before.
+                    // A monitor's secrets may have been edited just before the monitor.
                     let edited = known.as_ref().filter(|known| !Arc::ptr_eq(&known.monitor, &monitor));
                     workshop.secrets.expire(edited.iter().flat_map(|known| &known.references));
                     Understood::new(&monitor, workshop, known)
@@ -78,12 +79,12 @@ impl<K: Kind> Monitors<K> {
             };
             self.known.insert(key.into(), understood);
         }
-        // What can't be seen for a while is not gone.
+        // Keep monitors whose watch is temporarily unavailable.
         before.retain(|_, known| self.is_unseen(known.monitor.place().0));
         self.known.extend(before);
     }
 
-    /// Whether the monitors of a namespace have not all been read, though they may be seen.
+    /// Whether a watch of the namespace has neither synced nor failed permanently.
     fn is_unseen(&self, namespace: &str) -> bool {
         let is_final = |view: &View<K>| {
             let refused = view.trouble().and_then(|(_, refusal)| refusal.status);
@@ -114,14 +115,14 @@ impl<K: Kind> Monitors<K> {
 }
 
 impl<K: Kind> Understood<K> {
-    /// Goes on from how it was understood before.
+    /// Parses a monitor. Invalid jobs fall back to `before`.
     fn new(monitor: &Arc<K>, workshop: &Workshop<'_>, before: Option<Self>) -> Self {
         let generation = workshop.secrets.generation();
         let (mut wanted, mut before) = before.map(|before| (before.wanted, before.jobs)).unwrap_or_default();
         let (mut jobs, mut errors) = (BTreeMap::new(), Vec::new());
         match monitor.jobs(workshop) {
             Ok(read) => {
-                // Jobs have numbers: after one was taken out, those behind it are others.
+                // Jobs are named by index, so removing one changes the identity of those after it.
                 if read.len() != wanted {
                     before.clear();
                 }

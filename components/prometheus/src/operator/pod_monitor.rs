@@ -1,4 +1,4 @@
-//! PodMonitors: ports of the pods that a selector chooses.
+//! PodMonitors, which scrape ports of selected pods.
 
 use kubernetes::Access;
 use kubernetes::object::Pod;
@@ -13,7 +13,7 @@ use super::service_monitor::{container_port, promoted, running_only, text};
 use super::spec::{Common, PodMonitor, Scraping};
 use super::{Arguments, Kind, Named};
 
-/// What a PodMonitor says.
+/// The spec of a PodMonitor.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Spec {

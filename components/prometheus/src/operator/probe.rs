@@ -1,4 +1,4 @@
-//! Probes: what a prober such as the blackbox exporter is to look at.
+//! Probes, which define targets for a prober such as the blackbox exporter.
 
 use kubernetes::Access;
 use kubernetes::object::Ingress;
@@ -31,7 +31,7 @@ impl Kind for Probe {
 fn job(workshop: &Workshop<'_>, name: &str, namespace: &str, said: &Value) -> Result<Job, String> {
     let spec: ProbeSpec = read(said)?;
     let common: Common = read(said)?;
-    // A Probe's parameters are a list, where others have an object.
+    // A Probe's `params` is a list, whereas other monitors use a map.
     let mut said = said.clone();
     said.as_object_mut().and_then(|fields| fields.remove("params"));
     let mut scraping: Scraping = read(&said)?;

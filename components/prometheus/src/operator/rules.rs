@@ -1,10 +1,10 @@
-//! Relabelling rules as monitors bring them, and as the operator makes them of a monitor's other fields.
+//! Relabeling rules: those written in monitors, and those that the operator generates from other fields.
 
 pub(super) use kubernetes::written::written;
 pub(super) use model::labels::sanitized;
 use model::relabel::{Action, Config};
 
-/// Copies a label's value. Where there is none, the target goes too.
+/// Builds a rule that copies label values. An empty result removes the target label.
 pub(super) fn copy(from: &[&str], to: &str, regex: &str) -> Config {
     Config {
         source_labels: from.iter().map(|name| (*name).to_owned()).collect(),
@@ -14,17 +14,17 @@ pub(super) fn copy(from: &[&str], to: &str, regex: &str) -> Config {
     }
 }
 
-/// What a label gets whatever there is.
+/// Matches any value, including an empty one.
 pub(super) const ANY: &str = "(.*)";
-/// What a label gets only if there is something.
+/// Matches a non-empty value.
 pub(super) const SOME: &str = "(.+)";
 
-/// Sets a label to a text; `$1` in it stands for nothing.
+/// Builds a rule that sets a label. `$1` in `text` expands to an empty string.
 pub(super) fn set(to: &str, text: &str) -> Config {
     Config { replacement: text.to_owned(), target_label: to.to_owned(), ..Config::default() }
 }
 
-/// The same with `$` as it is.
+/// Builds a rule that sets a label without expanding `$`.
 pub(super) fn set_literally(to: &str, text: &str) -> Config {
     set(to, &text.replace('$', "$$"))
 }

@@ -1,4 +1,4 @@
-//! A job that runs: a `prometheus.scrape` of its own.
+//! Runs a job as a separate `prometheus.scrape` instance.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use super::Arguments;
 use super::job::Job;
 use crate::scrape::{self, Scrape};
 
-/// See the module.
+/// A running job.
 pub(super) struct Running {
     control: InstanceControl,
     task: JoinHandle<Result<(), component::RunError>>,
     job: Arc<Job>,
     arguments: scrape::Arguments,
-    /// What the rules made of each of the present targets, as targets change one by one.
+    /// Caches the relabeling result of each current target, because few targets change at a time.
     targets: HashMap<Labels, Option<Target>>,
 }
 
@@ -38,7 +38,7 @@ impl Running {
         Ok(Self { control: instance.control, task, job: job.clone(), arguments, targets })
     }
 
-    /// Goes by what the monitor and the component say now, and by the targets that there are.
+    /// Applies the current job, component arguments and targets.
     pub fn update(&mut self, job: &Arc<Job>, found: &[&[Labels]], options: &Arguments) {
         if !job.makes_the_same_targets(&self.job) {
             self.targets.clear();
@@ -55,26 +55,26 @@ impl Running {
         }
     }
 
-    /// How the scrape is doing.
+    /// Returns the health of the scrape instance.
     pub fn health(&self) -> Health {
         self.control.health()
     }
 
-    /// How many targets the job has.
+    /// Returns the number of targets.
     pub fn targets(&self) -> usize {
         self.arguments.targets.len()
     }
 
-    /// Ends the job and waits until it has ended.
+    /// Stops the job and waits for it to finish.
     pub async fn end(self, stop: Stop) {
         self.control.stop(stop);
-        // A panic was logged where it happened.
+        // A panic has already been logged.
         let _ = self.task.await;
     }
 }
 
-/// Those of the job; but where samples go and who scrapes is the component's to say, also for a job that is
-/// as it was when it could last be understood.
+/// Builds the scrape arguments. `forward_to` and `clustering` always come from the component, even for a job
+/// that keeps its last valid configuration.
 fn arguments(job: &Job, targets: Vec<Target>, options: &Arguments) -> scrape::Arguments {
     scrape::Arguments {
         targets,

@@ -1,4 +1,4 @@
-//! ScrapeConfigs: targets that are named.
+//! ScrapeConfigs, which list targets statically or through HTTP service discovery.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,19 +17,19 @@ use super::rules::{set_literally, written};
 use super::spec::{Common, Http, ScrapeConfig, Scraping, Static};
 use super::{Arguments, Kind, Named};
 
-/// What is here to be scraped.
+/// The target sources of a ScrapeConfig.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Sources {
     static_configs: Vec<Value>,
     #[serde(rename = "httpSDConfigs", deserialize_with = "nullable")]
     http_sd_configs: Vec<Value>,
-    /// Other discoveries, and what does not matter here.
+    /// All other fields, including unsupported discovery mechanisms.
     #[serde(flatten)]
     others: BTreeMap<String, Value>,
 }
 
-/// A list of targets on a server.
+/// An HTTP service discovery configuration.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct HttpSd {
@@ -41,9 +41,9 @@ struct HttpSd {
     http: Http,
 }
 
-/// How often lists are asked for, as in Alloy.
+/// The default refresh interval, as in Alloy.
 const REFRESH: Duration = Duration::from_secs(30);
-/// More often would serve nobody.
+/// The minimum refresh interval.
 const SHORTEST: Duration = Duration::from_secs(1);
 
 impl Kind for ScrapeConfig {
@@ -76,7 +76,7 @@ impl Kind for ScrapeConfig {
         Ok(jobs)
     }
 
-    /// Never asked for: no target is behind an object.
+    /// Never called, because these targets do not come from Kubernetes objects.
     fn finder(access: &Access, _: &Arguments, wanted: Wanted) -> Box<dyn Find> {
         Box::new(Finder::<Pod>::new(access, &wanted))
     }
@@ -89,7 +89,7 @@ impl ScrapeConfig {
         let mut rules = workshop.first_rules()?;
         rules.push(set_literally("__meta_kubernetes_scrapeconfig_namespace", namespace));
         rules.push(set_literally("__meta_kubernetes_scrapeconfig_name", name));
-        // `instance` is the address where nothing else is said, as for every target.
+        // `instance` defaults to the address, as for every target.
         rules.extend(written("relabelings", &scraping.relabelings)?);
         workshop.job(job_name, namespace, &scraping, &common, rules, source)
     }

@@ -14,25 +14,25 @@ use tokio::task::JoinSet;
 
 use super::spec::KeyOf;
 
-/// Said of a value that is not there yet, but will be in a moment.
+/// The error text for a value whose first read is in progress.
 pub const BEING_READ: &str = "is being read";
 
 /// Kind, namespace and name.
 pub type Reference = (Holder, String, String);
 
-/// See the module.
+/// A cache of the referenced objects.
 pub struct Secrets {
     access: Access,
     known: Mutex<HashMap<Reference, Known>>,
     changed: Arc<Notify>,
-    /// Grows with each change.
+    /// Incremented on each change.
     generation: Arc<AtomicU64>,
-    /// What was asked for since that was last taken.
+    /// The references requested since the last `take_asked`.
     asked: Mutex<Vec<Reference>>,
 }
 
 struct Known {
-    /// None as long as nothing has come.
+    /// `None` until the first read completes.
     values: Arc<Mutex<Option<Data>>>,
     /// Triggers a read.
     expired: Arc<Notify>,
@@ -51,7 +51,7 @@ impl Secrets {
         }
     }
 
-    /// The value of a key; empty if none is named.
+    /// Returns the value of a key, or an empty secret if the reference has no name.
     pub fn value(&self, holder: Holder, namespace: &str, key: &KeyOf) -> Result<Secret, String> {
         let KeyOf { name, key } = key;
         if name.is_empty() {
@@ -72,17 +72,17 @@ impl Secrets {
         }
     }
 
-    /// What was asked for since this was last called.
+    /// Returns the references requested since the last call.
     pub fn take_asked(&self) -> Vec<Reference> {
         std::mem::take(&mut self.asked.lock())
     }
 
-    /// Another number than before if a value has come or changed.
+    /// Returns a counter that changes whenever a value is loaded or modified.
     pub fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Has these read again at once.
+    /// Triggers an immediate read of these objects.
     pub fn expire<'a>(&self, references: impl Iterator<Item = &'a Reference>) {
         let all = self.known.lock();
         references.filter_map(|reference| all.get(reference)).for_each(|known| known.expired.notify_one());
@@ -94,12 +94,12 @@ impl Secrets {
         self.known.lock().retain(|reference, _| used.contains(reference));
     }
 
-    /// Whether something is being read for the first time.
+    /// Whether any first read is in progress.
     pub fn are_being_read(&self) -> bool {
         self.known.lock().values().any(|known| known.values.lock().is_none())
     }
 
-    /// Waits until a value has come or changed. Cancel-safe.
+    /// Waits until a value is loaded or modified. Cancel-safe.
     pub async fn changed(&self) {
         self.changed.notified().await;
     }

@@ -1,4 +1,4 @@
-//! ServiceMonitors: the targets behind services that a selector chooses.
+//! ServiceMonitors, which scrape the endpoints of selected services.
 
 use kubernetes::Access;
 use kubernetes::object::{EndpointSlice, Endpoints};
@@ -12,7 +12,7 @@ use super::rules::{ANY, SOME, copy, filter, sanitized, set, written};
 use super::spec::{Common, Scraping, ServiceMonitor};
 use super::{Arguments, Kind, Named};
 
-/// What a ServiceMonitor says.
+/// The spec of a ServiceMonitor.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Spec {
@@ -65,7 +65,7 @@ fn job(
     workshop.job(name, namespace, endpoint, common, rules, Source::Objects(chosen))
 }
 
-/// The operator's rules in their order; `role` is how the labels of addresses begin.
+/// Appends the operator's rules in order. `role` is the infix of the discovered endpoint labels.
 fn rules(
     mut rules: Vec<Config>,
     endpoint: &Scraping,
@@ -101,18 +101,18 @@ fn rules(
     Ok(rules)
 }
 
-/// A label of a service or pod becomes one of the target, if it is there.
+/// Builds a rule that copies a service or pod label to the target, if it is set.
 pub(super) fn promoted(kind: &str, label: &str, to: &str) -> Config {
     copy(&[&format!("__meta_kubernetes_{kind}_label_{}", sanitized(label))], to, SOME)
 }
 
-/// Leaves out pods that have ended, unless the endpoint wants them.
+/// Builds a rule that drops terminated pods, unless `filterRunning` is false.
 pub(super) fn running_only(endpoint: &Scraping) -> Option<Config> {
     let wanted = endpoint.filter_running.unwrap_or(true);
     wanted.then(|| filter(Action::Drop, "__meta_kubernetes_pod_phase", "(Failed|Succeeded)"))
 }
 
-/// A number is the port's, a text its name, also if it is a number in quotes. 0 stands for all.
+/// Builds a rule that selects a container port by number, or by name for any string. 0 selects all ports.
 pub(super) fn container_port(port: &Value) -> Option<Config> {
     match port {
         Value::String(name) if !name.is_empty() => {
@@ -125,7 +125,7 @@ pub(super) fn container_port(port: &Value) -> Option<Config> {
     }
 }
 
-/// A port as the label `endpoint` has it.
+/// Formats a port for the `endpoint` label.
 pub(super) fn text(port: &Value) -> String {
     port.as_str()
         .map_or_else(|| port.as_u64().map(|port| port.to_string()).unwrap_or_default(), str::to_owned)

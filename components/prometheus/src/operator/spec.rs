@@ -1,5 +1,5 @@
-//! Monitors as the Prometheus operator defines them (`monitoring.coreos.com`, version 0.91 of the operator),
-//! as far as they are used here. A field that is missing, null or empty says nothing.
+//! The supported subset of the Prometheus Operator resources (`monitoring.coreos.com`, operator version
+//! 0.91). Missing, null and empty fields are all treated as unset.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,8 @@ pub use kubernetes::written::{LabelSelector, Relabeling};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// A kind of monitors. What it says is read part by part, so that one that is wrong costs no other.
+/// Defines kinds of monitors. The spec stays untyped and is parsed in parts, so that an invalid part does not
+/// affect the others.
 macro_rules! monitors {
     ($($(#[$doc:meta])* $name:ident = $version:literal $plural:literal;)+) => {$(
         $(#[$doc])*
@@ -33,18 +34,18 @@ macro_rules! monitors {
 }
 
 monitors! {
-    /// Targets behind services.
+    /// Selects the endpoints of services.
     ServiceMonitor = "v1" "servicemonitors";
-    /// Ports of pods.
+    /// Selects ports of pods.
     PodMonitor = "v1" "podmonitors";
-    /// What a prober is to look at.
+    /// Defines targets for a prober.
     Probe = "v1" "probes";
-    /// Targets that are named.
+    /// Lists targets directly.
     ScrapeConfig = "v1alpha1" "scrapeconfigs";
 }
 
-/// How targets are scraped: an endpoint of a monitor, a probe, or a ScrapeConfig, which has other names for
-/// some.
+/// The scrape settings of a monitor's endpoint, a Probe or a ScrapeConfig. ScrapeConfigs use different names
+/// for some fields.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Scraping {
@@ -76,7 +77,7 @@ pub struct Scraping {
     pub http: Http,
 }
 
-/// How targets are reached.
+/// HTTP client settings.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Http {
@@ -110,7 +111,7 @@ pub struct KeyOf {
     pub key: String,
 }
 
-/// One or the other.
+/// A key of either a Secret or a ConfigMap.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SecretOrConfigMap {
@@ -174,7 +175,7 @@ pub struct OAuth2 {
     pub endpoint_params: BTreeMap<String, String>,
 }
 
-/// What a monitor says of all of its endpoints.
+/// The settings that apply to all endpoints of a monitor.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Common {
@@ -229,7 +230,7 @@ pub struct NamespaceSelector {
     pub match_names: Vec<String>,
 }
 
-/// What a probe looks at, and through whom.
+/// The targets and the prober of a Probe.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ProbeSpec {
@@ -285,7 +286,7 @@ pub struct ProbeIngress {
     pub relabeling_configs: Vec<Relabeling>,
 }
 
-/// Targets by name, of a Probe or ScrapeConfig.
+/// The static targets of a Probe or ScrapeConfig.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Static {

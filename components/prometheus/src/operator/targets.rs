@@ -1,5 +1,5 @@
-//! The targets behind the objects that monitors choose. One watch of a kind serves all monitors; without the
-//! right to see all namespaces, one for each namespace that is in use.
+//! Discovers the targets of the objects that monitors select. All monitors share one watch per kind, or one
+//! per used namespace if cluster-wide access is forbidden.
 
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
@@ -14,14 +14,14 @@ use super::{Arguments, Kind};
 
 pub(super) struct Targets<K> {
     options: Arguments,
-    /// With the labels of nodes, and without; none as long as no monitor wants it.
+    /// Discovery without and with node labels. Each is `None` until a monitor needs it.
     finders: [Option<Finding>; 2],
     kind: PhantomData<fn() -> K>,
 }
 
 struct Finding {
     finder: Box<dyn Find>,
-    /// What is watched; none for all namespaces.
+    /// The watched namespaces, or `None` for all.
     namespaces: Option<BTreeSet<String>>,
     is_complete: bool,
 }
@@ -31,7 +31,7 @@ impl<K: Kind> Targets<K> {
         Self { options: options.clone(), finders: [None, None], kind: PhantomData }
     }
 
-    /// Watches what these monitors choose.
+    /// Updates the watches to cover these selections.
     pub fn watch<'a>(&mut self, chosen: impl Iterator<Item = &'a Chosen>) {
         let mut wanted: [Option<BTreeSet<String>>; 2] = [None, None];
         for chosen in chosen {
@@ -49,21 +49,21 @@ impl<K: Kind> Targets<K> {
                 self.finders[at].get_or_insert_with(|| Finding::new::<K>(&self.options, None, has_nodes));
             let is_narrow = finding.namespaces.is_some();
             let may_not_see_all = !is_narrow && !finding.is_complete && finding.is_forbidden();
-            // What one monitor wants and nobody may see costs no other.
+            // Use one watch per namespace, so that a forbidden namespace does not affect other monitors.
             if may_not_see_all || (is_narrow && finding.namespaces.as_ref() != Some(&namespaces)) {
                 *finding = Finding::new::<K>(&self.options, Some(namespaces), has_nodes);
             }
         }
     }
 
-    /// Finds the targets of what has changed.
+    /// Recomputes the targets of changed objects.
     pub fn refresh(&mut self) {
         for finding in self.finders.iter_mut().flatten() {
             finding.is_complete = finding.finder.refresh();
         }
     }
 
-    /// What is said of a monitor that wants all namespaces where not all may be seen.
+    /// Returns an error for a monitor that selects all namespaces while cluster-wide access is forbidden.
     pub fn unseen(&self, chosen: &Chosen) -> Option<String> {
         let finding = self.finders[usize::from(chosen.has_nodes)].as_ref()?;
         let seen = finding.namespaces.as_ref().filter(|_| chosen.namespaces.is_empty())?;
@@ -71,12 +71,12 @@ impl<K: Kind> Targets<K> {
         Some(format!("the account may not see all namespaces, so only {} count", seen.join(", ")))
     }
 
-    /// What is wrong with objects behind which targets are.
+    /// Returns warnings about the watched objects.
     pub fn remarks(&self) -> Vec<String> {
         self.finders.iter().flatten().flat_map(|finding| finding.finder.remarks()).collect()
     }
 
-    /// The targets that a monitor chooses, object by object; none as long as they are being read.
+    /// Returns a selection's targets grouped by object, or `None` during the initial sync.
     pub fn of(&self, chosen: &Chosen) -> Option<Vec<&[Labels]>> {
         let finding =
             self.finders[usize::from(chosen.has_nodes)].as_ref().filter(|finding| finding.is_complete)?;
@@ -96,7 +96,7 @@ impl<K: Kind> Targets<K> {
         self.finders.iter().flatten().all(|finding| finding.is_complete)
     }
 
-    /// What happened to the watches since this was last asked.
+    /// Returns the watches' status and events since the last call.
     pub fn news(&mut self) -> Vec<News> {
         let finders = self.finders.iter_mut().flatten();
         finders.flat_map(|finding| finding.finder.watched()).map(|watched| watched.news()).collect()

@@ -1,4 +1,4 @@
-//! Monitors of each kind against the stand-in for an API server, up to the samples.
+//! End-to-end tests of each kind of monitor against a mock API server.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-/// A component that runs alone.
+/// A component running in isolation.
 struct World {
     control: InstanceControl,
     task: JoinHandle<Result<(), RunError>>,
@@ -86,7 +86,7 @@ impl World {
     }
 }
 
-/// A server with a service of two pods, one of which has ended.
+/// Starts a server with a service of two pods, one of which has terminated.
 async fn shop(port: u16) -> ApiServer {
     let server = ApiServer::start().await;
     for (plural, kind) in [
@@ -138,13 +138,13 @@ fn monitor(kind: &str, name: &str, spec: Value) -> Value {
     })
 }
 
-/// A target that wants a password.
+/// Starts a target that requires a password.
 async fn target() -> u16 {
     // me:hunter2
     server("text/plain", "Basic bWU6aHVudGVyMg==", "keep 1\ndrop 2\n".to_owned()).await
 }
 
-/// Answers requests that contain `password` with `body`.
+/// Responds with `body` to requests that contain `password`.
 async fn server(kind: &'static str, password: &'static str, body: String) -> u16 {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -246,7 +246,7 @@ async fn a_pod_monitor_finds_ports_and_one_wrong_endpoint_costs_no_other() {
         message.contains("podMonitor/shop/web/2: scrape_timeout (6s) greater than scrape_interval (5s)"),
         "{message}"
     );
-    // What was good stays while the monitor makes no sense at all.
+    // The last valid jobs keep running while the whole monitor is invalid.
     server.apply(monitor("PodMonitor", "web", json!({"podMetricsEndpoints": "none"})));
     world.told("expected a sequence").await;
     assert_eq!(world.targets().len(), 1);

@@ -1,4 +1,4 @@
-//! What `prometheus.receive_http` takes, with Alloy's defaults.
+//! The arguments of `prometheus.receive_http`, with Alloy's defaults.
 
 use component::{MetricsReceiver, Unsettled};
 use net::server::ServerConfig;
@@ -11,22 +11,22 @@ pub(super) const MESSAGE_1: &str = "prometheus.WriteRequest";
 /// The message of remote write 2.0.
 pub(super) const MESSAGE_2: &str = "io.prometheus.write.v2.Request";
 
-/// Takes metrics that others push by Prometheus' remote write, at `/api/v1/metrics/write`.
+/// Receives metrics through the Prometheus remote-write protocol at `/api/v1/metrics/write`.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// List of receivers to send metrics to. A request is acknowledged when all of them have taken it.
+    /// Receivers to forward metrics to. A request is acknowledged when all of them have accepted it.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
     /// Accepted remote write protobuf message types: `prometheus.WriteRequest`, and as an experimental
     /// feature `io.prometheus.write.v2.Request`.
     #[syntax(default = vec![MESSAGE_1.to_owned()])]
     pub accepted_remote_write_protobuf_messages: Vec<String>,
-    /// Pass metric metadata to downstream components. Experimental; only remote write 2.0 brings any.
+    /// Experimental: whether to forward metric metadata. Applies to remote write 2.0 only.
     pub append_metadata: bool,
-    /// Add the metric type and unit as labels to the metric. Experimental; only remote write 2.0 brings them.
+    /// Experimental: whether to add the metric type and unit as labels. Applies to remote write 2.0 only.
     pub enable_type_and_unit_labels: bool,
-    /// The server.
+    /// Server settings.
     #[syntax(squash)]
     pub server: ServerConfig,
 }
@@ -48,7 +48,7 @@ impl Arguments {
         Ok(())
     }
 
-    /// What is experimental of it.
+    /// Returns the experimental features in use.
     pub(super) fn unsettled(&self) -> Vec<Unsettled> {
         let accepts = format!("{MESSAGE_2:?} in accepted_remote_write_protobuf_messages");
         let features = [

@@ -1,16 +1,15 @@
-//! Requests that come again. A sender that got no answer sends the same bytes once more; what was handed on
-//! before must not be handed on twice. Requests are remembered by a hash of their bodies, so many as fit into
-//! a bound; the oldest are forgotten first.
+//! Detects retried requests. A sender that got no response resends the same bytes, which must not be
+//! forwarded twice. A bounded FIFO cache holds the hashes of accepted bodies.
 
 use std::collections::{HashMap, VecDeque};
 
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-/// Requests that are remembered: those of some minutes for a few senders, in about a megabyte.
+/// The cache's capacity: several minutes of requests from a few senders, in about a megabyte.
 const MAX_KNOWN: usize = 8192;
 
-/// How many samples of a request were written, as remote write 2.0 tells its sender.
+/// The written counts of a request, as reported to remote write 2.0 senders.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Written {
     pub samples: u64,
@@ -20,7 +19,7 @@ pub(super) struct Written {
     pub rejected: Option<u64>,
 }
 
-/// See the module.
+/// The cache of accepted requests.
 pub(super) struct Deduplication {
     seed: u64,
     known: Mutex<Known>,
@@ -37,17 +36,17 @@ impl Deduplication {
         Self { seed: rand::random(), known: Mutex::default() }
     }
 
-    /// The name of a request among others.
+    /// Hashes a request body.
     pub fn key(&self, body: &[u8]) -> u128 {
         xxh3_128_with_seed(body, self.seed)
     }
 
-    /// What was written of a request, if it was taken before.
+    /// Returns the written counts of a request that was accepted before.
     pub fn taken(&self, key: u128) -> Option<Written> {
         self.known.lock().written.get(&key).copied()
     }
 
-    /// A request was handed on.
+    /// Records a forwarded request.
     pub fn note_taken(&self, key: u128, written: Written) {
         let mut known = self.known.lock();
         if known.written.insert(key, written).is_none() {

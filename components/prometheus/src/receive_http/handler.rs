@@ -1,5 +1,4 @@
-//! A request from its head to its answer: what is accepted, what it is answered, and who gets what is in it.
-//! The verdicts are those of Prometheus' handler (client_golang `exp/api/remote`, prometheus
+//! The request handler. Status codes match Prometheus (client_golang `exp/api/remote`, prometheus
 //! `storage/remote/write_handler.go`).
 
 use std::sync::Arc;
@@ -18,23 +17,23 @@ use super::arguments::{MESSAGE_1, MESSAGE_2};
 use super::decoder::{MAX_REQUEST, Packing, Refusals, Taken, Version};
 use super::deduplication::Written;
 
-/// Where requests go to.
+/// The path of the write endpoint.
 pub(super) const PATH: &str = "/api/v1/metrics/write";
 /// That path as dskit names it in metrics.
 pub(super) const ROUTE: &str = "api_v1_metrics_write";
-/// Refused series are logged this often at most.
+/// The minimum interval between log messages about rejected series.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 /// Why exemplars are dropped. As in Prometheus, they do not fail their request.
 const INVALID_EXEMPLAR: &str =
     "exemplar labels exceed 128 characters or are not UTF-8, or the timestamp is in the future";
 
-/// Told by senders that send a request again (remote write 2.0, "Retries & Backoff").
+/// The header that senders add to retries (remote write 2.0, "Retries & Backoff").
 const RETRY_ATTEMPT: HeaderName = HeaderName::from_static("retry-attempt");
 const SAMPLES: HeaderName = HeaderName::from_static("x-prometheus-remote-write-samples-written");
 const HISTOGRAMS: HeaderName = HeaderName::from_static("x-prometheus-remote-write-histograms-written");
 const EXEMPLARS: HeaderName = HeaderName::from_static("x-prometheus-remote-write-exemplars-written");
 
-/// Answers a request.
+/// Handles a request.
 pub(super) async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     if request.uri().path() != PATH {
         return endpoints::text(StatusCode::NOT_FOUND, &format!("only {PATH} is here"));
@@ -59,7 +58,7 @@ async fn write(intake: &Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>)
         )));
     }
     let packing = packing(request.headers())?;
-    intake.ask_for_room(())?; // before the body costs memory
+    intake.ask_for_room(())?; // before buffering the body
     let (head, body) = intake.read(request, MAX_REQUEST).await?;
     let key = component.deduplication.key(&body);
     if head.headers.contains_key(RETRY_ATTEMPT)
@@ -87,7 +86,7 @@ fn take(
         taken.map_err(|rejected| Refusal::Malformed(rejected.0))?;
     intake.ask_for_room(())?;
     let next = intake.next();
-    // Lost data must not be recorded as taken, or the retry would be discarded as a duplicate.
+    // Lost data must not be recorded as accepted, or the retry would be discarded as a duplicate.
     intake.forward(|| batches.into_iter().for_each(|batch| next.consume(batch)))?;
     component.metrics.invalid_samples.inc_by(refusals.invalid_samples);
     component.metrics.dropped_exemplars.inc_by(dropped_exemplars);
@@ -121,8 +120,8 @@ fn log(intake: &Intake<ReceiveHttp>, refusals: &Refusals, dropped_exemplars: u64
     }
 }
 
-/// How a request is compressed: in snappy's block format if it does not say. Prometheus takes nothing else;
-/// zstd is for our own senders and VictoriaMetrics'.
+/// Returns the compression of a request, by default Snappy. Prometheus accepts only Snappy; zstd is for this
+/// collector and VictoriaMetrics senders.
 fn packing(headers: &HeaderMap) -> Result<Packing, Refusal> {
     let mut given = headers.get_all(CONTENT_ENCODING).iter().map(|value| value.to_str().unwrap_or("?"));
     match (given.next().unwrap_or_default(), given.next()) {
@@ -134,7 +133,7 @@ fn packing(headers: &HeaderMap) -> Result<Packing, Refusal> {
     }
 }
 
-/// The message that a request's content type names; remote write 1.0 if it names none.
+/// Returns the protocol version from the content type, by default remote write 1.0.
 fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
     let Some(value) = headers.get(CONTENT_TYPE).filter(|value| !value.is_empty()) else {
         return Ok(Version::V1);
@@ -155,7 +154,7 @@ fn version(headers: &HeaderMap) -> Result<Version, Refusal> {
                     "expected parameters to be key-values, got {part:?} in {value:?} content-type"
                 ))
             })?;
-        // Senders put a space behind the semicolon or not.
+        // The space after the semicolon is optional.
         match (name.trim(), named.trim()) {
             ("proto", MESSAGE_1) => return Ok(Version::V1),
             ("proto", MESSAGE_2) => return Ok(Version::V2),
@@ -175,8 +174,8 @@ fn message(version: Version) -> &'static str {
     }
 }
 
-/// The answer to a request that was taken, at least in part. Only senders of 2.0 are told how much was
-/// written: those of 1.0 would take such headers for a receiver of 2.0.
+/// Builds the response to a fully or partly accepted request. Only 2.0 requests get the written-count
+/// headers, because a 1.0 sender would infer support for 2.0 from them.
 ///
 /// If a part was rejected, the status is 400 and the body lists the `reasons`. `prometheus.remote_write`
 /// parses the first line of the body, so that it does not resend the accepted samples.

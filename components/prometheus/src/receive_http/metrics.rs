@@ -1,4 +1,4 @@
-//! What the component counts beside its server and its fan-out.
+//! The component's metrics, in addition to those of its server and fan-out.
 
 use std::sync::Arc;
 
@@ -10,15 +10,15 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts, Registry};
 
 use super::decoder::RequestDecoder;
 
-/// Counters of requests and what was in them.
+/// Counters of requests and their contents.
 pub(super) struct Metrics {
-    /// Samples whose series' labels can't be; Prometheus' own name.
+    /// Samples with invalid labels, under Prometheus' metric name.
     pub invalid_samples: IntCounter,
     /// Samples and histograms that were rejected for any reason while the rest of their request was accepted.
     pub rejected_samples: IntCounter,
-    /// Requests that were not taken, by reason.
+    /// Rejected requests, by reason.
     pub rejected: IntCounterVec,
-    /// Requests that had been taken before.
+    /// Retries of requests that were already accepted.
     pub repeated: IntCounter,
     pub dropped_exemplars: IntCounter,
 }
@@ -59,13 +59,12 @@ impl Metrics {
     }
 }
 
-/// The decoder's own counters, read when somebody looks.
+/// Reads the decoder's statistics at collection time.
 pub(super) struct DecoderMetrics {
     decoder: Arc<ArcSwap<RequestDecoder>>,
     series: IntCounterVec,
     bytes: IntGauge,
-    /// What was read last: other options bring another decoder that counts from zero, while counters never go
-    /// back.
+    /// The previous readings. They keep the counters monotonic when new options replace the decoder.
     last: Mutex<[u64; 2]>,
 }
 

@@ -1,5 +1,5 @@
-//! `prometheus.receive_http`: takes what others push by remote write. The server is that of every [`Push`],
-//! reading requests is `decoder`'s.
+//! `prometheus.receive_http`: receives metrics through remote write. [`Push`] provides the server, and
+//! `decoder` decodes the requests.
 
 mod arguments;
 pub mod decoder;
@@ -27,21 +27,21 @@ use decoder::{RequestDecoder, Version};
 use deduplication::Deduplication;
 use metrics::{DecoderMetrics, Metrics};
 
-/// The component.
+/// The component's state.
 pub struct ReceiveHttp {
     decoder: Arc<ArcSwap<RequestDecoder>>,
-    /// Which messages are taken, by version.
+    /// Whether each protocol version is accepted.
     accepts: ArcSwap<[bool; 2]>,
     metrics: Metrics,
     deduplication: Deduplication,
-    /// When refused series were last logged, milliseconds since the epoch.
+    /// When rejected series were last logged, in milliseconds since the epoch.
     logged: AtomicU64,
 }
 
 impl Push for ReceiveHttp {
     const NAME: &'static str = "prometheus.receive_http";
     const METRICS: &'static str = "prometheus_receive_http";
-    /// The answer says that all have it: what one of them missed, no sender would send again.
+    /// Every receiver must accept the data, because the sender does not retry after a successful response.
     const WAITS_FOR_ALL: bool = true;
     type Arguments = Arguments;
     type Debug = DebugInfo;
@@ -88,7 +88,7 @@ impl Push for ReceiveHttp {
         Box::pin(handler::answer(intake, request))
     }
 
-    /// Looks for known series that did not come.
+    /// Evicts idle series from the decoder's cache.
     fn tick(&self) {
         self.decoder.load().tick();
     }
@@ -103,7 +103,7 @@ fn accepts(arguments: &Arguments) -> [bool; 2] {
     [Version::V1, Version::V2].map(|version| arguments.accepts(version))
 }
 
-/// What the UI shows of a running component.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     listening_on: String,

@@ -1,4 +1,4 @@
-//! The component over real sockets on loopback, its receivers in memory.
+//! Tests the component over loopback sockets, with in-memory receivers.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -252,7 +252,7 @@ async fn a_request_whose_answer_was_lost_is_not_handed_on_again() {
     assert_eq!(again.status, 204);
     assert_eq!(stage.collected(0).samples(), 5);
     assert!(stage.metric("collector_receive_http_repeated_requests_total 1"));
-    // Whoever does not say that it is a repetition may mean it.
+    // A request without the retry header is not deduplicated.
     assert_eq!(stage.push(&message).await.status, 204);
     assert_eq!(stage.collected(0).samples(), 10);
 }

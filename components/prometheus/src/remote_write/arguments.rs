@@ -1,5 +1,4 @@
-//! What `prometheus.remote_write` takes, with Alloy's defaults, and what of it is refused because its feature
-//! is not there yet.
+//! The arguments of `prometheus.remote_write`, with Alloy's defaults, and their validation.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,113 +17,112 @@ const MESSAGE_1_0: &str = "prometheus.WriteRequest";
 /// The remote-write message of version 2.0.
 const MESSAGE_2_0: &str = "io.prometheus.write.v2.Request";
 
-/// Sends metrics to receivers of Prometheus' remote write.
+/// Sends metrics to endpoints that implement the Prometheus remote-write protocol.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// Labels that series get that do not have them.
+    /// Labels to add to series that do not already have them.
     pub external_labels: BTreeMap<String, String>,
-    /// A receiver; each has its own queue.
+    /// A destination for metrics. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
-    /// What Alloy keeps of unsent samples. Accepted for compatibility: here each endpoint keeps what it has
-    /// not sent.
+    /// Accepted for compatibility; has no effect. Each endpoint stores unsent samples in its `disk_queue`.
     #[syntax(block)]
     pub wal: Wal,
 }
 
-/// A receiver of remote write.
+/// A destination for metrics. Each endpoint has its own queue.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Endpoint {
-    /// The name in metrics and logs, and of the queue on disk; by default made of the URL. Several endpoints
-    /// with the same URL need one each, or a change of their order swaps their queues.
+    /// Name of the endpoint in metrics and logs, and of its disk queue. By default it is derived from the
+    /// URL. Name endpoints that share a URL, or reordering them swaps their queues.
     pub name: String,
-    /// Where to send to.
+    /// URL to send metrics to.
     #[syntax(required)]
     pub url: HttpUrl,
-    /// How long a request may take.
+    /// Timeout of each request.
     #[syntax(default = Duration::from_secs(30))]
     pub remote_timeout: Duration,
-    /// Headers of every request. Their values are not shown, as some are keys.
+    /// Headers to add to every request. Their values are treated as secrets.
     pub headers: BTreeMap<String, Secret>,
     /// Whether exemplars are sent.
     #[syntax(default = true)]
     pub send_exemplars: bool,
     /// Whether native histograms are sent.
     pub send_native_histograms: bool,
-    /// The message: `prometheus.WriteRequest` (remote write 1.0) or `io.prometheus.write.v2.Request` (2.0). A
-    /// receiver that does not understand 2.0 gets 1.0, and 2.0 again an hour later. 2.0 is experimental.
+    /// Protocol version: `prometheus.WriteRequest` (remote write 1.0) or the experimental
+    /// `io.prometheus.write.v2.Request` (2.0). If the server does not support 2.0, the endpoint falls back to
+    /// 1.0 and tries 2.0 again after an hour.
     #[syntax(default = MESSAGE_1_0.to_owned())]
     pub protobuf_message: String,
-    /// How requests are compressed: `snappy`, or `zstd` for less than half of the bytes, if the receiver
-    /// takes it; one that does not gets snappy. Not in Alloy.
+    /// Request compression: `snappy`, or `zstd`, which needs less than half of the bytes. Falls back to
+    /// `snappy` if the server does not accept `zstd`. Not available in Alloy.
     #[syntax(default = "snappy".to_owned())]
     pub compression: String,
-    /// HTTP/2 is off by default here, as in Alloy.
+    /// HTTP client settings. HTTP/2 is off by default, as in Alloy.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// Queue and shards.
+    /// In-memory queue, batching and retry settings of the endpoint.
     #[syntax(block)]
     pub queue_config: QueueConfig,
-    /// What targets say about their metrics (type, help, unit), sent beside the samples of remote write 1.0;
-    /// 2.0 has it with each series.
+    /// Settings for sending metric metadata (type, help and unit) separately in remote write 1.0. In 2.0,
+    /// each series includes its metadata.
     #[syntax(block)]
     pub metadata_config: MetadataConfig,
-    /// A relabelling rule for this receiver.
+    /// A relabeling rule that applies only to this endpoint.
     #[syntax(block)]
     pub write_relabel_config: Vec<RuleBlock>,
-    /// The clouds' ways to authenticate.
+    /// Cloud provider authentication.
     #[syntax(squash)]
     pub cloud_auth: CloudAuthConfig,
-    /// Whether each connection goes to one of the receiver's addresses by chance, rather than to the first
-    /// that answers.
+    /// Whether each connection uses a random address of the host, instead of the first that responds.
     pub round_robin_dns: bool,
-    /// What waits on disk while the receiver can't be reached. Not in Alloy.
+    /// Disk buffer for samples while the endpoint is unreachable. Not available in Alloy.
     #[syntax(block)]
     pub disk_queue: DiskQueue,
 }
 
-/// Queue and shards of a receiver.
+/// In-memory queue, batching and retry settings of the endpoint.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct QueueConfig {
-    /// Samples that a shard may hold in memory.
+    /// Number of samples that each shard can buffer in memory.
     #[syntax(default = 10_000_usize)]
     pub capacity: usize,
-    /// Most requests at a time.
+    /// Maximum number of shards, and so of concurrent requests.
     #[syntax(default = 50_usize)]
     pub max_shards: usize,
-    /// Requests at a time to begin with.
+    /// Initial and minimum number of shards.
     #[syntax(default = 1_usize)]
     pub min_shards: usize,
-    /// Most samples in a request.
+    /// Maximum number of samples per request.
     #[syntax(default = 2_000_usize)]
     pub max_samples_per_send: usize,
-    /// How long samples wait for a request to fill.
+    /// Maximum time to wait for a request to fill before sending it.
     #[syntax(default = Duration::from_secs(5))]
     pub batch_send_deadline: Duration,
-    /// First pause before a request is sent again.
+    /// Initial backoff before a retry.
     #[syntax(default = Duration::from_millis(30))]
     pub min_backoff: Duration,
-    /// Longest pause.
+    /// Maximum backoff between retries.
     #[syntax(default = Duration::from_secs(5))]
     pub max_backoff: Duration,
-    /// Whether a request that was answered with 429 is sent again.
+    /// Whether to retry requests that fail with status 429.
     #[syntax(default = true)]
     pub retry_on_http_429: bool,
-    /// Samples older than this are dropped; 0 for never.
+    /// Maximum age of a sample. Older samples are dropped. 0 means no limit.
     pub sample_age_limit: Duration,
 }
 
-/// Metadata of a receiver.
+/// Settings for sending metric metadata.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct MetadataConfig {
     /// Whether metadata is sent.
     #[syntax(default = true)]
     pub send: bool,
-    /// How often.
+    /// Interval between metadata sends.
     #[syntax(default = Duration::from_secs(60))]
     pub send_interval: Duration,
-    /// Most entries in a request.
+    /// Maximum number of metadata entries per request.
     #[syntax(default = 2_000_usize)]
     pub max_samples_per_send: usize,
 }
@@ -132,13 +130,13 @@ pub struct MetadataConfig {
 /// Alloy's write-ahead log.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Wal {
-    /// How often Alloy drops what is old.
+    /// Has no effect. In Alloy, the interval between WAL truncations.
     #[syntax(default = Duration::from_secs(2 * 3600))]
     pub truncate_frequency: Duration,
-    /// What Alloy keeps at least.
+    /// Has no effect. In Alloy, the minimum retention of the WAL.
     #[syntax(default = Duration::from_secs(5 * 60))]
     pub min_keepalive_time: Duration,
-    /// What Alloy keeps at most.
+    /// Has no effect. In Alloy, the maximum retention of the WAL.
     #[syntax(default = Duration::from_secs(8 * 3600))]
     pub max_keepalive_time: Duration,
 }
@@ -149,7 +147,7 @@ impl Arguments {
         endpoints::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), check)
     }
 
-    /// Everything that would keep the endpoint from starting on any machine.
+    /// Runs the checks that do not depend on the host.
     fn validate_endpoint(&self, endpoint: &Endpoint) -> Result<(), String> {
         endpoint.cloud_auth.check_with(&endpoint.http_client)?;
         endpoint.http_client.check_tls()?;
@@ -161,10 +159,10 @@ impl Arguments {
 }
 
 impl Endpoint {
-    /// The message and its compression.
+    /// Returns the protocol version and compression.
     ///
     /// # Errors
-    /// A name that is none of those known.
+    /// `protobuf_message` or `compression` is unknown.
     pub fn dialect(&self) -> Result<Encoding, String> {
         let message = match self.protobuf_message.as_str() {
             MESSAGE_1_0 => Message::V1,
@@ -183,7 +181,7 @@ impl Endpoint {
         Ok(Encoding { message, compression })
     }
 
-    /// What the process has to permit for this endpoint.
+    /// Returns the experimental feature that the endpoint uses, if any.
     pub(super) fn unsettled(&self) -> Option<Unsettled> {
         (self.protobuf_message == MESSAGE_2_0)
             .then(|| Unsettled::experimental(format!("protobuf_message {:?}", self.protobuf_message)))

@@ -1,5 +1,6 @@
-//! What an endpoint has not delivered when its node leaves the cluster, between nodes: whom it goes to, and
-//! taking it. What goes in which order is `delivery`'s, how nodes reach each other the cluster's.
+//! Transfers an endpoint's undelivered data to other nodes when its node leaves the cluster. This module
+//! picks the recipients and receives transfers. `delivery` decides the order, and the cluster provides the
+//! transport.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,25 +14,25 @@ use remote_write::{BacklogReceiver, Delivery, NotTaken, Shipped, Successors, Tak
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-/// Answers to a frame.
+/// The responses to a frame.
 const TAKEN: &[u8] = &[0];
 const LATER: &[u8] = &[1];
 
-/// What endpoints may take for sending as the process ends if other nodes take over what is left: the rest is
-/// for giving it to them.
+/// How long endpoints keep sending at exit if other nodes can take their backlog. The remaining time is for
+/// the transfer.
 const SENDING_DEADLINE: Duration = Duration::from_secs(6);
 
-/// A component's part in it.
+/// The backlog transfer state of a component.
 pub(super) struct BacklogTransfer {
     cluster: Cluster,
-    /// The message: `Parcel`.
+    /// The kind of its cluster requests.
     kind: String,
-    /// Where endpoints take what those of the same name on other nodes have left.
+    /// The receivers of transferred data, by endpoint name.
     places: Mutex<HashMap<String, BacklogReceiver>>,
 }
 
 impl BacklogTransfer {
-    /// The part of the component `id`, which takes what others give from now on.
+    /// Starts accepting transfers for the component `id`.
     pub(super) fn new(cluster: Cluster, id: &str) -> Arc<Self> {
         let kind = format!("remote_write.backlog {id}");
         Arc::new_cyclic(|own: &Weak<Self>| {
@@ -44,13 +45,13 @@ impl BacklogTransfer {
         })
     }
 
-    /// The endpoint `name` takes over what others have left for as long as this is kept.
+    /// Registers the endpoint `name` to receive transfers until the result is dropped.
     pub(super) fn place(self: &Arc<Self>, name: &str, receiver: BacklogReceiver) -> Place {
         self.places.lock().insert(name.to_owned(), receiver);
         Place { transfer: self.clone(), name: name.to_owned() }
     }
 
-    /// Those who take over as this node leaves; `None` if nobody is there.
+    /// Returns the other participating nodes, or `None` if there are none.
     fn remaining(&self) -> Option<Remaining> {
         let peers = self.cluster.peers();
         let others = peers.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
@@ -67,14 +68,14 @@ impl BacklogTransfer {
     }
 }
 
-/// An endpoint's place in it.
+/// An endpoint's registration for transfers.
 pub(super) struct Place {
     transfer: Arc<BacklogTransfer>,
     name: String,
 }
 
 impl Place {
-    /// The process ends: gives the endpoint's backlog to other nodes, if there are any.
+    /// Unregisters the endpoint at exit. Returns `None` if no other node can take its backlog.
     pub(super) fn leave(self) -> Option<Leaving> {
         self.transfer.remaining().map(|remaining| Leaving { remaining, name: self.name.clone() })
     }
@@ -93,7 +94,8 @@ pub(super) struct Leaving {
 }
 
 impl Leaving {
-    /// Sends what there is to send, and gives away the rest. What nobody takes stays on disk; that is said.
+    /// Sends as much as the deadline allows, and transfers the rest. Data that no node accepts stays on disk
+    /// and is logged.
     pub(super) async fn hand_over(self, delivery: Delivery) -> Shipped {
         let until = Instant::now() + endpoints::EXIT_DEADLINE;
         let backlog = delivery.shutdown_for_others(SENDING_DEADLINE).await;
@@ -109,7 +111,7 @@ struct Remaining {
     next_owners: Arc<HashMap<u64, NextOwner>>,
 }
 
-/// The same for one endpoint.
+/// The remaining nodes, as recipients for one endpoint.
 struct OfEndpoint<'a> {
     remaining: &'a Remaining,
     endpoint: &'a str,
@@ -140,8 +142,8 @@ impl Successors for OfEndpoint<'_> {
     }
 }
 
-/// Who gets what came from `source`: the node that took the target, or else the one that should have it now;
-/// what is nobody's in particular goes to any.
+/// Picks the recipient for data from `source`: the target's new owner, else its proposed owner, else a node
+/// chosen by hash.
 fn successor(
     nodes: &BTreeSet<Arc<str>>,
     next_owner: Option<&NextOwner>,
@@ -158,17 +160,17 @@ fn successor(
     known.or_else(|| nodes.iter().filter(fits).max_by_key(rank)).cloned()
 }
 
-/// A frame with the endpoint that it is for: length u16 │ name │ frame.
+/// Prefixes a frame with its endpoint's name: length u16 │ name │ frame.
 fn wrap(endpoint: &str, frame: &[u8]) -> Bytes {
     let mut parcel = Vec::with_capacity(2 + endpoint.len() + frame.len());
-    // An endpoint with a longer name is not found on the other side.
+    // A name that is too long is not found by the recipient.
     parcel.put_u16_le(u16::try_from(endpoint.len()).unwrap_or(0));
     parcel.extend_from_slice(endpoint.as_bytes());
     parcel.extend_from_slice(frame);
     parcel.into()
 }
 
-/// The endpoint and the frame.
+/// Splits a message into the endpoint's name and the frame.
 fn unwrap(mut parcel: Bytes) -> Option<(String, Bytes)> {
     let (len, _) = parcel.split_first_chunk()?;
     let end = 2 + usize::from(u16::from_le_bytes(*len));

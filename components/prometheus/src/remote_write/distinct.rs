@@ -1,5 +1,5 @@
-//! Before the queue of an endpoint whose write relabelling changes labels: what that makes equal reaches the
-//! receiver once. Receivers refuse whole requests that have two values of one series at one time.
+//! Deduplicates series that an endpoint's write relabeling makes identical. Servers reject whole requests
+//! that have two values for one series and timestamp.
 
 use std::sync::Arc;
 
@@ -9,13 +9,14 @@ use model::transform::LayoutMapper;
 use model::{Batch, Labels, LabelsBuilder};
 use remote_write::Relabel;
 
-/// Series whose labels after the rules are remembered, as `prometheus.relabel` does by default.
+/// The capacity of the relabeling cache in series, equal to the default `max_cache_size` of
+/// `prometheus.relabel`.
 const MAX_SERIES: usize = 100_000;
 /// Rules that keep or drop series and leave their labels alone.
 const FILTERS: [&str; 4] = ["keep", "drop", "keepequal", "dropequal"];
 
-/// Hands on what is different after the rules. The labels stay as they are: the queue applies the rules as it
-/// sends.
+/// Forwards the series that stay distinct after relabeling. Their labels are unchanged, because the queue
+/// applies the rules when it sends.
 struct Distinct {
     next: Arc<dyn Consume<Samples>>,
     external: Labels,
@@ -23,7 +24,7 @@ struct Distinct {
     mapper: LayoutMapper,
 }
 
-/// The way into `next`, an endpoint with these rules.
+/// Wraps the endpoint input `next` with deduplication if any rule can modify labels.
 pub(super) fn before(
     next: Arc<dyn Consume<Samples>>,
     rules: &[RuleBlock],

@@ -1,6 +1,6 @@
-//! `prometheus.remote_write`: sends metrics to receivers. Queue, shards, retries and encoding are those of
-//! the crate `remote_write`, the coming and going of endpoints that of every [`Writer`]; this is the block
-//! and what metrics need on their way in.
+//! `prometheus.remote_write`: sends metrics to remote-write endpoints. The `remote_write` crate provides
+//! queues, shards, retries and encoding, and [`Writer`] manages the endpoints' lifecycle. This module
+//! connects them to the arguments and the input.
 
 mod arguments;
 mod backlog_transfer;
@@ -37,7 +37,7 @@ use series::ActiveSeries;
 /// Exports of `prometheus.remote_write`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
-    /// Takes the metrics to send.
+    /// Receiver for the metrics to send.
     #[syntax(required)]
     pub receiver: MetricsReceiver,
 }
@@ -46,13 +46,13 @@ pub struct Exports {
 pub struct RemoteWrite {
     metrics: Metrics,
     series: Arc<ActiveSeries>,
-    /// In a cluster.
+    /// Set only in a cluster.
     backlog_transfer: Option<Arc<BacklogTransfer>>,
-    /// In a cluster.
+    /// Set only in a cluster.
     ordering: Option<Ordering>,
 }
 
-/// What an endpoint is made of.
+/// The configuration of an endpoint.
 #[derive(Clone, PartialEq)]
 pub struct Target {
     endpoint: Endpoint,
@@ -71,7 +71,7 @@ impl Addressed for Target {
 
 impl Writer for RemoteWrite {
     const NAME: &'static str = "prometheus.remote_write";
-    /// Samples: what a large node scrapes within some seconds.
+    /// In samples: what a large node scrapes in a few seconds.
     const GAP: usize = 5_000_000;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -149,10 +149,10 @@ impl Writer for RemoteWrite {
     }
 }
 
-/// An endpoint at work.
+/// A running endpoint.
 pub struct Running {
     delivery: Delivery,
-    /// Where it takes over what others have not sent, and gives away what it has not sent itself.
+    /// Its registration for sending and receiving backlog transfers.
     place: Option<Place>,
     ordering: Option<Registration>,
 }
@@ -231,7 +231,7 @@ fn config(
     })
 }
 
-/// Where batches come in.
+/// The component's input.
 struct Entrance {
     series: Arc<ActiveSeries>,
     outputs: Arc<Outputs<Samples>>,
@@ -250,7 +250,7 @@ impl Consume<Samples> for Entrance {
     }
 }
 
-/// What the UI shows of a running component.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DebugInfo {
     #[syntax(block)]

@@ -1,4 +1,4 @@
-//! How an endpoint's requests leave: by the HTTP client of all components, with the headers of remote write.
+//! Sends an endpoint's requests through the shared HTTP client, with remote-write headers.
 
 use bytes::Bytes;
 use component::{BuildError, Setup};
@@ -9,7 +9,7 @@ use remote_write::{Post, PostError, Response};
 
 use super::arguments::Endpoint;
 
-/// Headers that the protocol decides on (remote write 1.0, "Protocol").
+/// Headers that are reserved for the protocol (remote write 1.0, "Protocol").
 const OWN: [&str; 3] =
     ["retry-attempt", "x-prometheus-remote-write-version", "x-victoriametrics-remote-write-version"];
 
@@ -17,10 +17,10 @@ const OWN: [&str; 3] =
 pub(super) struct Poster(endpoints::Poster);
 
 impl Poster {
-    /// A client for the endpoint.
+    /// Creates a client for the endpoint.
     ///
     /// # Errors
-    /// An argument can't work; the message names it.
+    /// An argument is invalid. The message names it.
     pub(super) fn new(endpoint: &Endpoint, setup: &Setup) -> Result<Self, BuildError> {
         let address = Address {
             url: &endpoint.url,

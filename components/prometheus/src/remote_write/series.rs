@@ -1,4 +1,4 @@
-//! How many series come in, as Alloy's dashboards ask for it.
+//! Counts active series for Alloy's dashboards.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -7,11 +7,11 @@ use model::{Chunk, Layout};
 use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 
-/// The table is not swept for fewer chunks.
+/// The minimum table size that triggers a sweep on insert.
 const MIN_SWEEP: usize = 1024;
 
-/// The chunks of series that came, for as long as their source keeps them: the layout of a target that is
-/// scraped, what was pushed lately.
+/// Tracks received chunks for as long as their source holds them: the layouts of scraped targets, and
+/// recently pushed series.
 pub(super) struct ActiveSeries {
     gauge: IntGauge,
     table: Mutex<Table>,
@@ -27,7 +27,7 @@ impl ActiveSeries {
     /// Registers the metric.
     ///
     /// # Errors
-    /// The registry has it already.
+    /// The metric is already registered.
     pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
         let help = "Series that samples come for; in Alloy the number in its write-ahead log.";
         let gauge = IntGauge::new("prometheus_remote_write_wal_storage_active_series", help)?;
@@ -35,7 +35,7 @@ impl ActiveSeries {
         Ok(Self { gauge, table: Mutex::default() })
     }
 
-    /// Notes the series of a batch. Chunks that are known cost a look-up each.
+    /// Records the series of a batch. Each known chunk costs one lookup.
     pub(super) fn note(&self, layout: &Layout) {
         let mut table = self.table.lock();
         for chunk in layout.chunks() {
@@ -50,7 +50,7 @@ impl ActiveSeries {
         }
     }
 
-    /// Brings the metric up to date.
+    /// Updates the metric.
     pub(super) fn show(&self) {
         let series = self.table.lock().sweep();
         self.gauge.set(i64::try_from(series).unwrap_or(i64::MAX));
@@ -58,7 +58,7 @@ impl ActiveSeries {
 }
 
 impl Table {
-    /// Forgets chunks that are gone; how many series the others have.
+    /// Removes dropped chunks, and returns the number of series in the others.
     fn sweep(&mut self) -> usize {
         let mut series = 0;
         self.chunks.retain(|_, chunk| {

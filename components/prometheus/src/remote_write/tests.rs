@@ -40,8 +40,8 @@ fn remote_write_2_0_is_known_as_experimental() {
     assert!(matches!(found.as_slice(), [only] if only.what.contains("v2")), "{found:?}");
 }
 
-/// Builds a component, gives it samples that its receiver does not take, and updates it to `after`; says
-/// which samples wait then.
+/// Builds a component, queues samples that cannot be delivered, and updates it to `after`. Returns the
+/// samples left on disk.
 async fn after_an_update(folder: &Path, before: &str, after: &str) -> Vec<(String, u64)> {
     let setup = setup(folder);
     let (mut component, exports) = Writing::<RemoteWrite>::build(arguments(before), &setup).unwrap();
@@ -52,7 +52,7 @@ async fn after_an_update(folder: &Path, before: &str, after: &str) -> Vec<(Strin
     left(component).await
 }
 
-/// Ends a component at once: what waits on disk for each URL.
+/// Shuts a component down immediately, and returns the samples left on disk for each URL.
 async fn left(component: Writing<RemoteWrite>) -> Vec<(String, u64)> {
     let ended = component.shutdown(Duration::ZERO).await;
     ended.into_iter().map(|(url, drained)| (url, drained.on_disk)).collect()

@@ -1,4 +1,4 @@
-//! What `prometheus.scrape` takes, with Alloy's defaults. What may go with what is in `checks`.
+//! The arguments of `prometheus.scrape`, with Alloy's defaults. `checks` validates them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,10 +9,10 @@ use syntax::{Block, ByteSize};
 
 use super::operated::Operated;
 
-/// How long a scrape may take by default.
+/// The default scrape timeout.
 pub(super) const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Protocols that Alloy asks for by default, most wanted first.
+/// Alloy's default protocols, in order of preference.
 pub(super) const DEFAULT_PROTOCOLS: [&str; 4] =
     ["OpenMetricsText1.0.0", "OpenMetricsText0.0.1", "PrometheusText1.0.0", "PrometheusText0.0.4"];
 
@@ -23,128 +23,131 @@ pub struct Arguments {
     /// Targets to scrape.
     #[syntax(required)]
     pub targets: Vec<Target>,
-    /// Where the scraped metrics go.
+    /// Receivers to forward scraped metrics to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
-    /// The job of targets that have none; by default the component's ID.
+    /// Value of the `job` label for targets that have none. Defaults to the component's ID.
     pub job_name: String,
-    /// Whether labels that the target exposes win over those of the target.
+    /// Whether labels in the scraped data take precedence over conflicting target labels.
     pub honor_labels: bool,
     /// Whether timestamps that the target exposes are kept.
     #[syntax(default = true)]
     pub honor_timestamps: bool,
-    /// Whether series with timestamps of their own get staleness markers.
+    /// Whether to write staleness markers for series that have explicit timestamps.
     pub track_timestamps_staleness: bool,
-    /// URL parameters of the scrape.
+    /// Query parameters to add to the scrape URL.
     pub params: BTreeMap<String, Vec<String>>,
-    /// Whether native histograms are taken. The default of `scrape_protocols` then begins with
-    /// `PrometheusProto`, which has to be among them. A target may say otherwise in the label
-    /// `__scrape_native_histograms__`.
+    /// Whether to scrape native histograms. `scrape_protocols` must then include `PrometheusProto`, and
+    /// starts with it by default. The target label `__scrape_native_histograms__` overrides this setting.
     pub scrape_native_histograms: bool,
-    /// Whether classic histograms are taken too where a target exposes native ones. A target may say
-    /// otherwise in the label `__always_scrape_classic_histograms__`.
+    /// Whether to also scrape the classic form of a histogram that is exposed as a native histogram. The
+    /// target label `__always_scrape_classic_histograms__` overrides this setting.
     pub scrape_classic_histograms: bool,
-    /// Whether classic histograms become native ones with custom buckets. A target may say otherwise in the
-    /// label `__convert_classic_histograms_to_nhcb__`.
+    /// Whether to convert classic histograms to native histograms with custom buckets. The target label
+    /// `__convert_classic_histograms_to_nhcb__` overrides this setting.
     pub convert_classic_histograms_to_nhcb: bool,
-    /// How often to scrape.
+    /// Interval between scrapes of each target. Must be greater than 0.
     #[syntax(default = Duration::from_secs(60))]
     pub scrape_interval: Duration,
-    /// How long a scrape may take; at most the interval.
+    /// Timeout of each scrape. Must not exceed `scrape_interval`.
     #[syntax(default = DEFAULT_TIMEOUT)]
     pub scrape_timeout: Duration,
-    /// The file to which scrapes are written that get no body: an object in JSON per line, appended.
+    /// File to which scrapes that get no response body are appended, as one JSON object per line.
     pub scrape_failure_log_file: String,
-    /// Protocols to ask for, most wanted first: `PrometheusProto`, `OpenMetricsText1.0.0`,
+    /// Protocols to negotiate, in order of preference: `PrometheusProto`, `OpenMetricsText1.0.0`,
     /// `OpenMetricsText0.0.1`, `PrometheusText1.0.0`, `PrometheusText0.0.4`.
     #[syntax(default = DEFAULT_PROTOCOLS.map(str::to_owned).to_vec())]
     pub scrape_protocols: Vec<String>,
-    /// The protocol of bodies whose content type is missing, wrong or unknown; with `""` such scrapes fail.
+    /// Protocol to assume if a response's content type is missing, invalid or unknown. With `""`, such
+    /// scrapes fail.
     #[syntax(default = "PrometheusText0_0_4".to_owned())]
     pub scrape_fallback_protocol: String,
-    /// The path to scrape.
+    /// HTTP path to scrape.
     #[syntax(default = "/metrics".to_owned())]
     pub metrics_path: String,
-    /// The scheme to scrape with.
+    /// URL scheme: `http` or `https`.
     #[syntax(default = "http".to_owned())]
     pub scheme: String,
-    /// A body of so many bytes or more fails the scrape, before compression: a number, or a text like
-    /// `"10MB"`. 0 for the process's limit (`--scrape.max-body-size`).
+    /// Uncompressed body size at which a scrape fails: a number of bytes, or a string such as `"10MB"`. 0
+    /// uses the process-wide limit, `--scrape.max-body-size`.
     pub body_size_limit: ByteSize,
-    /// Most samples in a scrape; 0 for no limit.
+    /// Maximum number of samples per scrape. A scrape with more fails. 0 means no limit.
     pub sample_limit: u64,
     /// If this node has more targets to scrape than this, all of its scrapes fail. In a cluster, only the
     /// node's own share counts. 0 for no limit.
     pub target_limit: u64,
-    /// Most labels on a series; 0 for no limit.
+    /// Maximum number of labels per series. 0 means no limit.
     pub label_limit: u64,
-    /// Longest name of a label; 0 for no limit.
+    /// Maximum length of a label name. 0 means no limit.
     pub label_name_length_limit: u64,
-    /// Longest value of a label; 0 for no limit.
+    /// Maximum length of a label value. 0 means no limit.
     pub label_value_length_limit: u64,
-    /// Names that metrics and labels may have: `legacy` or `utf8`.
+    /// Validation scheme for metric and label names: `legacy` or `utf8`.
     #[syntax(default = "legacy".to_owned())]
     pub metric_name_validation_scheme: String,
-    /// How targets are asked to write names that are not valid in the legacy scheme: `underscores`, `dots`,
-    /// `values`, or `allow-utf-8`, which needs `metric_name_validation_scheme = "utf8"` and is its default.
+    /// Escaping to request from targets for names that are invalid in the legacy scheme: `underscores`,
+    /// `dots`, `values` or `allow-utf-8`. The last requires `metric_name_validation_scheme = "utf8"`, and is
+    /// then the default.
     pub metric_name_escaping_scheme: String,
-    /// Native histograms with more buckets are made coarser; if that can't be, the scrape fails. 0 for no
-    /// limit.
+    /// Maximum number of buckets in a native histogram. The resolution of larger ones is reduced, and the
+    /// scrape fails if that is impossible. 0 means no limit.
     pub native_histogram_bucket_limit: u64,
-    /// Native histograms whose buckets grow by less than this factor are made coarser. 0 for no limit.
+    /// Minimum growth factor between native histogram buckets. The resolution of finer histograms is reduced.
+    /// 0 means no limit.
     pub native_histogram_min_bucket_factor: f64,
-    /// Whether to ask for gzip.
+    /// Whether to request gzip-compressed responses.
     #[syntax(default = true)]
     pub enable_compression: bool,
-    /// Deprecated: as `scrape_native_histograms = true`. Not together with `scrape_protocols`.
+    /// Deprecated: equivalent to `scrape_native_histograms = true`. Cannot be combined with
+    /// `scrape_protocols`.
     pub enable_protobuf_negotiation: bool,
     /// Whether to write scrape_timeout_seconds, scrape_sample_limit and scrape_body_size_bytes too.
     pub extra_metrics: bool,
-    /// Experimental: whether series keep what targets say about them (type, help, unit), for components that
-    /// can send it on.
+    /// Experimental: whether to forward metric metadata (type, help and unit) to downstream components.
     pub honor_metadata: bool,
-    /// Experimental: whether series get their type and unit as labels `__type__` and `__unit__`.
+    /// Experimental: whether to add the `__type__` and `__unit__` labels to series.
     pub enable_type_and_unit_labels: bool,
-    /// Experimental: whether a sample of zero is written at the time at which a target says that the counting
-    /// of a series began.
+    /// Experimental: whether to insert a zero sample at the start timestamp that a target reports for a
+    /// series.
     pub start_timestamp_zero_ingestion: bool,
-    /// How the targets are reached.
+    /// HTTP client settings.
     #[syntax(squash)]
     pub http_client: HttpClientConfig,
-    /// Sharing of the targets with the other nodes of the cluster.
+    /// Distributes the targets across the nodes of the cluster.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
-    /// What only other components say.
+    /// Settings that only other components can set.
     #[syntax(squash)]
     pub operated: Operated,
 }
 
-/// Sharing of the targets with the other nodes of the cluster.
+/// Distributes the targets across the nodes of the cluster.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Clustering {
-    /// Whether this node scrapes only its share. Needs `--cluster.enabled`; without it, this node scrapes
-    /// everything.
+    /// Whether this node scrapes only the targets assigned to it. Requires `--cluster.enabled`; otherwise
+    /// this node scrapes all targets.
     #[syntax(required)]
     pub enabled: bool,
-    /// Labels that tell targets apart which have URL and job in common, as they are after relabelling.
-    /// Targets that are equal in URL, job and these labels go to the same node.
+    /// Additional labels, after relabeling, that distinguish targets with the same URL and job. Targets that
+    /// are equal in URL, job and these labels are assigned to the same node.
     pub included_labels: Vec<String>,
-    /// Labels that decide nothing though they are part of URL or job, such as `__param_sig` of a signed URL.
-    /// Of `__address__`, `__metrics_path__`, `__param_<name>`, `__scheme__` and `job`; other labels decide
-    /// nothing unless they are in `included_labels`.
+    /// URL or job labels to ignore when assigning targets, such as `__param_sig` of a signed URL. Applies to
+    /// `__address__`, `__metrics_path__`, `__param_<name>`, `__scheme__` and `job`. Other labels are ignored
+    /// unless they are in `included_labels`.
     pub excluded_labels: Vec<String>,
-    /// How many nodes scrape each target, each for a complete set of its series; at most 5. With fewer nodes,
-    /// the last sets are not scraped. Nodes with different `--cluster.zone` are preferred.
+    /// Number of nodes that scrape each target, from 1 to 5. Each produces a complete replica of the series.
+    /// With fewer nodes, the last replicas are not scraped. Nodes with different `--cluster.zone` are
+    /// preferred.
     #[syntax(default = 1)]
     pub replication_factor: u64,
-    /// The label that tells these sets apart, with the values `r0`, `r1`, …; empty for none. Without more
-    /// than one set there is no label.
+    /// Label that distinguishes replicas, with the values `r0`, `r1` and so on. It is not added if this is
+    /// empty or `replication_factor` is 1.
     #[syntax(default = "__replica__".to_owned())]
     pub replica_label: String,
 }
 
 impl Arguments {
-    /// The job of targets that have none.
+    /// Returns the default `job` label.
     pub(super) fn job(&self, id: &str) -> String {
         if self.job_name.is_empty() { id.to_owned() } else { self.job_name.clone() }
     }

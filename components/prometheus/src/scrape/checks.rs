@@ -1,5 +1,4 @@
-//! What may go with what in the arguments of `prometheus.scrape`, as Alloy judges it, and what follows from
-//! it.
+//! Validates the arguments of `prometheus.scrape` by Alloy's rules, and derives the effective settings.
 
 use scrape::{Escaping, ScrapeProtocol};
 
@@ -7,12 +6,12 @@ use super::Arguments;
 use super::arguments::DEFAULT_PROTOCOLS;
 
 impl Arguments {
-    /// Whether native histograms are taken.
+    /// Whether native histograms are scraped.
     pub(super) fn native_histograms(&self) -> bool {
         self.scrape_native_histograms || self.enable_protobuf_negotiation
     }
 
-    /// The protocols to ask for: those that are configured, or the default.
+    /// Returns the protocols to negotiate, in order of preference.
     pub(super) fn protocols(&self) -> Vec<&str> {
         let proto_first = self.native_histograms() && self.scrape_protocols == DEFAULT_PROTOCOLS;
         proto_first
@@ -22,7 +21,7 @@ impl Arguments {
             .collect()
     }
 
-    /// How targets are to write names that are not valid in the legacy scheme.
+    /// Returns the escaping to request for names that are invalid in the legacy scheme.
     pub(super) fn escaping(&self) -> Escaping {
         let named = |escaping: &Escaping| escaping.as_str() == self.metric_name_escaping_scheme;
         let default = if self.metric_name_validation_scheme == "utf8" {
@@ -33,16 +32,16 @@ impl Arguments {
         Escaping::ALL.into_iter().find(named).unwrap_or(default)
     }
 
-    /// Alloy's documentation spells the default of the fallback with underscores where the protocol's name
-    /// has dots; both are taken.
+    /// Returns the fallback protocol. Alloy's documentation writes its name with underscores instead of dots,
+    /// so both are accepted.
     pub(super) fn fallback(&self) -> String {
         self.scrape_fallback_protocol.replace('_', ".")
     }
 
-    /// Whether the arguments can work together.
+    /// Validates the combination of arguments.
     ///
     /// # Errors
-    /// A text that names the argument.
+    /// An argument is invalid. The message names it.
     pub(crate) fn validate(&self) -> Result<(), String> {
         self.validate_times()?;
         self.validate_protocols()?;
@@ -63,7 +62,7 @@ impl Arguments {
         }
         if timeout > interval {
             let [shown, interval] = [timeout, interval].map(syntax::format_duration);
-            // Whether it was written is not known here, and who has not written it wonders where it is from.
+            // The value may be the default, which a user who has not set it would not recognize.
             let is_usual = timeout == super::arguments::DEFAULT_TIMEOUT;
             let remedy =
                 if is_usual { "; set a shorter one: also without the argument it is 10s" } else { "" };
@@ -135,7 +134,7 @@ impl Arguments {
         }
     }
 
-    /// The arguments in use that are not settled yet.
+    /// Returns the experimental arguments in use.
     pub(super) fn experimental(&self) -> impl Iterator<Item = &'static str> {
         let experimental = [
             ("honor_metadata", self.honor_metadata),

@@ -1,4 +1,4 @@
-//! What the UI shows of a running `prometheus.scrape`.
+//! The debug information of `prometheus.scrape`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use scrape::Engine;
 use syntax::Block;
 
-/// Targets that are shown at most: the UI must stay usable with ten thousand of them.
+/// The maximum number of listed targets, which keeps the UI usable with ten thousand of them.
 const SHOWN: usize = 1000;
 
-/// The debug info.
+/// The component's debug information.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub(super) struct DebugInfo {
     #[syntax(block)]
@@ -27,7 +27,7 @@ struct TargetInfo {
     last_scrape_duration: Duration,
 }
 
-/// The targets that this node scrapes.
+/// Lists the targets that this node scrapes.
 pub(super) fn info<'a>(engines: impl Iterator<Item = &'a Engine>, job: &str) -> DebugInfo {
     let targets: Vec<_> = engines.flat_map(|engine| engine.targets().to_vec()).collect();
     let owned = targets.iter().map(|target| (target, target.status())).filter(|(_, status)| status.owned);

@@ -26,7 +26,7 @@ const MAX_KEYS: usize = 4_096;
 /// version responds that everything is delivered, because the endpoints of both nodes order their samples.
 const ORDERED_BY_ENDPOINTS: u64 = u64::from_le_bytes(*b"ordering");
 
-/// See the module.
+/// The handover ordering state of a replica.
 pub(super) struct HandoverOrder {
     cluster: Cluster,
     kind: String,

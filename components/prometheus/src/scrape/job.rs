@@ -1,4 +1,4 @@
-//! The block's arguments in the engine's terms.
+//! Converts the component's arguments to the scrape engine's configuration.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,7 +20,8 @@ pub(super) fn transport(arguments: &Arguments, setup: &Setup) -> Result<Arc<dyn 
     Ok(Arc::new(Client::new(&arguments.http_client, options).map_err(BuildError::new)?))
 }
 
-/// The scrape job of a replica. `assigned`: only what the cluster gives this node.
+/// Builds the engine configuration of a replica. If `assigned` is set, it scrapes only the targets that the
+/// cluster assigns to this node.
 pub(super) fn config(
     arguments: &Arguments,
     setup: &Setup,
@@ -63,7 +64,7 @@ fn key_labels(arguments: &Arguments) -> KeyLabels {
     KeyLabels { included: clustering.included_labels, excluded: clustering.excluded_labels }
 }
 
-/// The label that tells replicas apart, if there are several.
+/// Returns the label that distinguishes replicas, if there are several.
 fn replica_label(arguments: &Arguments, rank: u32) -> Option<(String, String)> {
     let clustering = arguments.clustering.as_ref()?;
     let told =

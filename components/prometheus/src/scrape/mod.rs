@@ -1,6 +1,5 @@
-//! `prometheus.scrape`: scrapes targets, all of them or, in a cluster, the share that this node holds.
-//! Scraping is the engine's (`scrape`), who holds what the cluster's; this is the block and what passes
-//! between the two.
+//! `prometheus.scrape`: scrapes all targets or, in a cluster, those assigned to this node. The `scrape` crate
+//! does the scraping and the cluster assigns ownership. This module connects the two.
 
 mod arguments;
 mod checks;
@@ -31,10 +30,10 @@ use local_exporters::LocalExporters;
 pub use operated::Operated;
 use replica::Replica;
 
-/// How often the targets' state is made the component's health.
+/// How often health is updated from the targets' state.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The component.
+/// The component's state.
 pub struct Scrape {
     arguments: Arguments,
     sink: Arc<Sink>,
@@ -42,11 +41,11 @@ pub struct Scrape {
     /// The component's registration in the claim directory; `None` outside a cluster.
     pool: Option<Arc<Pool>>,
     local_exporters: LocalExporters,
-    /// One without clustering, else as many as `replication_factor` says.
+    /// One replica without clustering, otherwise `replication_factor` replicas.
     replicas: Vec<Replica>,
-    /// Those that are taking their leave.
+    /// Removed replicas that are shutting down.
     removed: JoinSet<()>,
-    /// Why the newest arguments are not in use.
+    /// Why the latest arguments were rejected.
     refused: Option<String>,
 }
 
@@ -68,7 +67,7 @@ impl Component for Scrape {
         }
         let fanout = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let sink = Arc::new(Sink(ArcSwap::from_pointee(fanout)));
-        // Several that work for one component share its metrics.
+        // The instances of one parent component share its metrics.
         let metrics = match setup.services().get::<Metrics>() {
             Some(shared) => (*shared).clone(),
             None => Metrics::register(setup.registry()).map_err(BuildError::new)?,
@@ -110,7 +109,7 @@ impl Component for Scrape {
 }
 
 impl Scrape {
-    /// Starts the replicas that the arguments want and that are not there.
+    /// Starts the replicas that the arguments require and that are not running yet.
     fn start_missing(&mut self, setup: &Setup) -> Result<(), BuildError> {
         for rank in (self.replicas.len() as u32)..replica::wanted(&self.arguments, setup) {
             let replica =
@@ -120,7 +119,7 @@ impl Scrape {
         Ok(())
     }
 
-    /// Hands the targets to the engines and, in a cluster, their keys to the cluster.
+    /// Passes the targets to the engines and, in a cluster, claims their keys.
     fn claim(&mut self, setup: &Setup) {
         let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
         self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
@@ -134,7 +133,7 @@ impl Scrape {
         if let Err(error) = self.try_update(arguments, setup).await {
             setup.health().refused(error);
             self.refused = Some(setup.health().get().message);
-            // Targets come and go all the same.
+            // Target changes apply even if the other arguments were rejected.
             self.arguments.targets = targets;
             self.claim(setup);
         }
@@ -147,7 +146,7 @@ impl Scrape {
             let transport = (arguments.http_client != self.arguments.http_client)
                 .then(|| job::transport(&arguments, setup))
                 .transpose()?;
-            // One that goes takes its leave as it was: with other labels its series would be other ones.
+            // A surplus replica keeps its configuration, because new labels would change its series.
             let staying = (replica::wanted(&arguments, setup) as usize).min(self.replicas.len());
             for replica in &mut self.replicas[..staying] {
                 replica.reload(&arguments, transport.clone(), setup)?;
@@ -171,8 +170,8 @@ impl Scrape {
         debug::info(self.replicas.iter().map(|replica| &*replica.engine), &self.arguments.job(setup.id()))
     }
 
-    /// Healthy means working: if all scrapes fail, or receivers refuse, it shows. What is wrong with single
-    /// targets is told beside it, and in the log when it is new.
+    /// Updates health. The component is unhealthy if all scrapes fail or receivers reject samples. Problems
+    /// with single targets appear in the message, and are logged when they are new.
     fn report(&mut self, setup: &Setup) {
         if self.replicas.iter().any(|replica| replica.engine.has_crashed()) {
             setup.supervisor().fail("the scrape scheduler panicked");
@@ -190,8 +189,8 @@ impl Scrape {
         }
     }
 
-    /// Ends the scraping: what is under way is given up. A removed component's series end; when the process
-    /// ends, they go on elsewhere or after the restart.
+    /// Stops scraping and cancels scrapes in progress. A removed component's series are marked stale. At exit
+    /// they are not, because they continue on another node or after the restart.
     async fn end(mut self, stop: Stop) {
         match stop {
             Stop::Removed => {
@@ -225,7 +224,7 @@ fn trouble(overview: &Overview) -> Option<String> {
     None
 }
 
-/// What is wrong while most of the work is done.
+/// Describes the problems that affect only some targets.
 fn flaws(overview: &Overview) -> Option<String> {
     let down = overview.error.as_deref().zip(overview.down_url.as_deref());
     let down = down.map(|(error, url)| {
@@ -243,7 +242,7 @@ fn flaws(overview: &Overview) -> Option<String> {
     (!all.is_empty()).then(|| format!("scraping, but {}", all.join("; ")))
 }
 
-/// Where scraped batches go; replaced as a whole when `forward_to` changes.
+/// The destination of scraped batches. It is swapped when `forward_to` changes.
 struct Sink(ArcSwap<Fanout>);
 
 impl Consume<Samples> for Sink {

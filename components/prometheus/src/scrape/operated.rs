@@ -1,18 +1,18 @@
-//! What `prometheus.operator.*` wants of a scrape and no configuration can say.
+//! Scrape settings that `prometheus.operator.*` sets and users cannot configure.
 
 use model::relabel::Rules;
 use syntax::{Block, Decoder, Object, Schema, Statement};
 
-/// See the module.
+/// The operator's additional settings.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Operated {
-    /// Edits the labels of series as a target's `metric_relabel_configs` do in Prometheus.
+    /// Rules applied to scraped series, like `metric_relabel_configs` in Prometheus.
     pub relabelling: Rules,
-    /// The targets' rules had a `job` before them, so that one without it has none.
+    /// Whether `job` was set before target relabeling, so that a target without it gets no default.
     pub jobs_are_decided: bool,
 }
 
-/// A part of the arguments without fields.
+/// Exposes no configurable fields.
 impl Block for Operated {
     fn schema() -> &'static Schema {
         static SCHEMA: Schema = Schema { doc: "", fields: Vec::new(), map_of: None };

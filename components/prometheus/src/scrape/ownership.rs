@@ -1,4 +1,5 @@
-//! Which targets this node scrapes, and when: the cluster's leases and slots as the engine asks for them.
+//! Adapts the cluster's leases and slots to the scrape engine, to decide which targets this node scrapes and
+//! when.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,12 +19,12 @@ pub(super) struct Share {
     keys: Option<Arc<ReplicaKeys>>,
     clock: Clock,
     leases: RwLock<HashMap<u64, Lease>>,
-    /// Whether a target without a lease is somebody else's; else all targets are this node's.
+    /// Whether this node scrapes only targets with a lease, rather than all.
     assigned: AtomicBool,
 }
 
 impl Share {
-    /// No share yet.
+    /// Creates a share without leases.
     pub(super) fn new(cluster: Option<Cluster>) -> Self {
         let clock = cluster.as_ref().map_or_else(Clock::system, |cluster| cluster.clock().clone());
         Self { cluster, keys: None, clock, leases: RwLock::default(), assigned: AtomicBool::new(false) }
@@ -34,7 +35,7 @@ impl Share {
         Self { keys: keys.map(Arc::new), ..self }
     }
 
-    /// Whether the targets are shared with other nodes: the block wants it and the process is in a cluster.
+    /// Whether clustering is enabled in both the arguments and the process.
     pub(super) fn is_shared(&self, arguments: &Arguments) -> bool {
         arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled) && self.cluster.is_some()
     }
@@ -44,12 +45,12 @@ impl Share {
         Some(ReplicaClaims::new(self.keys.clone()?, engine.clone(), self.clone()))
     }
 
-    /// Says whether only targets with a lease are this node's.
+    /// Sets whether this node scrapes only targets with a lease.
     pub(super) fn set_assigned(&self, assigned: bool) {
         self.assigned.store(assigned, Ordering::Release);
     }
 
-    /// Whether only targets with a lease are this node's.
+    /// Whether this node scrapes only targets with a lease.
     pub(super) fn is_assigned(&self) -> bool {
         self.assigned.load(Ordering::Acquire)
     }
@@ -66,7 +67,7 @@ impl Share {
         self.leases.write().clear();
     }
 
-    /// Whether this node has any of the targets.
+    /// Whether this node holds any lease.
     pub(super) fn holds_any(&self) -> bool {
         !self.leases.read().is_empty()
     }
@@ -84,9 +85,9 @@ impl Slots for Share {
 
     fn begin(&self, key: u64, slot: u64) -> bool {
         match self.leases.read().get(&key) {
-            // A key may stand for several targets.
+            // Several targets may share a key.
             Some(lease) => lease.begin_shared(slot),
-            // The engine may ask once more after a lease was lost, before it hears of it.
+            // The engine may call this once more before it learns that a lease was lost.
             None => !self.assigned.load(Ordering::Acquire),
         }
     }
@@ -109,7 +110,8 @@ impl scrape::Clock for Share {
     }
 }
 
-/// What the held targets cost, by key. A target whose last scrape failed counts as before: it will be back.
+/// Returns a function that reports the cost of the owned targets by key. A target whose last scrape failed
+/// keeps its previous cost, since it is expected to recover.
 pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Send + Sync + 'static {
     let before: Mutex<HashMap<u64, u64>> = Mutex::default();
     move || {
@@ -129,10 +131,11 @@ pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(u64, u64)> + Sen
     }
 }
 
-/// Gives a key's targets to the node that takes it: waits for the scrapes that are under way, sends their
-/// samples on, and tells which series are alive, so that those that don't come again get their markers there.
+/// Hands a key's targets over to their next owner. Waits for scrapes in progress, flushes their samples, and
+/// passes on the live series, so that the next owner can mark those that disappear as stale.
 ///
-/// The order is given at once, so that one that comes after it is done after it; the future is what waits.
+/// The release is requested immediately, which orders it before later engine commands. The future only waits
+/// for it.
 pub(super) fn hand_over(
     engine: &Engine,
     sink: Arc<dyn Consume<Samples>>,

@@ -1,6 +1,6 @@
-//! One complete set of the component's series: an engine, and the keys that this node holds of it. Without
-//! clustering there is one; with a replication factor there are as many, each held by other nodes and told
-//! apart by a label.
+//! A replica: one complete copy of the component's series, with an engine and the keys that this node holds.
+//! Without clustering there is one. With replication, different nodes hold each target's replicas, and a
+//! label distinguishes them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,14 +19,14 @@ use super::identity::{Pool, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, Share};
 use super::{Arguments, Sink, job};
 
-/// How long a component that is removed waits for something to happen to its keys: 5 s for whoever still has
-/// the component, and as long as a handover may take.
+/// How long a removed component waits for the next event on its keys: 5 s for nodes that still have the
+/// component, plus the time of a handover.
 const FAREWELL: Duration = Duration::from_secs(8);
-/// How often it looks whether it is still needed, while nothing happens.
+/// How often an idle removed replica checks whether it is still needed.
 const LOOK: Duration = Duration::from_millis(100);
-/// See the module.
+/// One replica of the component on this node.
 pub(super) struct Replica {
-    /// Its name in the cluster: the component's ID, for further ones with a number.
+    /// The claim domain: the component's ID, with a numeric suffix for additional replicas.
     domain: String,
     rank: u32,
     pub(super) engine: Arc<Engine>,
@@ -37,18 +37,19 @@ pub(super) struct Replica {
     /// Keys that are being handed over.
     leaving: JoinSet<()>,
     place: Option<Place>,
-    /// What was told of its targets in the log.
+    /// The target states that have been logged.
     journal: Journal,
 }
 
-/// How many replicas this node takes part in: those of a cluster, and alone the first.
+/// Returns the number of replicas to run: `replication_factor` if clustered, otherwise 1.
 pub(super) fn wanted(arguments: &Arguments, setup: &Setup) -> u32 {
     let in_cluster = setup.services().get::<Cluster>().is_some();
     let factor = arguments.clustering.as_ref().filter(|clustering| clustering.enabled && in_cluster);
     factor.map_or(1, |clustering| clustering.replication_factor as u32)
 }
 
-/// What the cluster says next to one of the replicas, by its place in the list; never, without claims.
+/// Waits for the next claim event of any replica, and returns it with the replica's index. Never completes
+/// without claims.
 pub(super) async fn next_claim(replicas: &mut [Replica]) -> (usize, Option<ClaimEvent>) {
     if let [one] = replicas {
         return (0, one.next_claim().await);
@@ -101,7 +102,7 @@ impl Replica {
         })
     }
 
-    /// Goes by other arguments.
+    /// Applies new arguments.
     pub(super) fn reload(
         &mut self,
         arguments: &Arguments,
@@ -115,7 +116,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Hands the targets to the engine and, in a cluster, their keys to the cluster.
+    /// Passes the targets to the engine and, in a cluster, claims their keys.
     pub(super) fn claim(&mut self, targets: &[Target]) {
         let synced = self.engine.set_targets(targets.iter().map(|target| target.0.clone()).collect());
         match (self.share.is_assigned(), &self.claims) {
@@ -137,7 +138,7 @@ impl Replica {
         }
     }
 
-    /// Does what the cluster says of a key.
+    /// Applies a claim event.
     pub(super) fn follow(&mut self, event: Option<ClaimEvent>) {
         match event {
             Some(ClaimEvent::Start(start)) => {
@@ -168,12 +169,12 @@ impl Replica {
                     None => self.engine.disown(stop.key),
                 }
             }
-            // The node has left its cluster: nothing is held any more.
+            // The node has left the cluster and holds no keys.
             None => self.lose_all(),
         }
     }
 
-    /// Writes what is new of the targets into the log.
+    /// Logs changes in the targets' state.
     pub(super) fn log_news(&mut self, component_id: &str) {
         for news in self.engine.news(&mut self.journal) {
             match news {
@@ -183,20 +184,19 @@ impl Replica {
         }
     }
 
-    /// The board does not show its targets any more.
+    /// Removes the replica's targets from the target board.
     pub(super) fn leave_board(&mut self) {
         self.place = None;
     }
 
-    /// The component, or this set of it, is removed here, and other nodes may have it still, as
-    /// configurations change node by node: they take the targets with their series. Those that nobody wants
-    /// end.
+    /// Removes the replica from this node. Configurations change node by node, so other nodes may still have
+    /// it and take over its targets and series. The remaining series are marked stale.
     pub(super) async fn remove(mut self) {
         self.take_leave().await;
         self.end(Ending::Removed).await;
     }
 
-    /// Returns when each key has been taken by another node, or nobody wants it.
+    /// Waits until each key has moved to another node or is not wanted by any.
     async fn take_leave(&mut self) {
         self.claim(&[]);
         let mut heard = Instant::now();
@@ -216,27 +216,26 @@ impl Replica {
         }
     }
 
-    /// Whether other nodes may still want something: a key, or the state of one that they do not take after
-    /// all.
+    /// Whether other nodes may still need a key, or the state of a key whose handover is pending.
     async fn is_needed(&mut self) -> bool {
         while self.leaving.try_join_next().is_some() {}
         let Some(claims) = &self.claims else { return false };
         !self.leaving.is_empty() || self.share.holds_any() || claims.holds_any().await
     }
 
-    /// The process ends: nothing is told to be delivered any more.
+    /// Records that the process is exiting, so that no more keys are reported as delivered.
     pub(super) fn exits(&self) {
         self.handover_order.iter().for_each(|handover_order| handover_order.exits());
     }
 
-    /// Ends the scraping: what is under way is given up.
+    /// Stops scraping and cancels scrapes in progress.
     pub(super) async fn end(mut self, ending: Ending) {
         self.engine.stop(ending).await;
-        // No scrape is under way any more, so that nobody waits.
+        // No scrapes are in progress, so the handovers finish without waiting.
         while self.leaving.join_next().await.is_some() {}
     }
 
-    /// What the engine was given is void. If nothing is shared it scrapes all targets now.
+    /// Drops all claims and leases. Without clustering, the engine then scrapes all targets.
     fn lose_all(&mut self) {
         self.claims = None;
         self.share.lose_all();
@@ -244,7 +243,7 @@ impl Replica {
     }
 }
 
-/// What the board knows of this replica.
+/// Exposes the replica's targets to the target board.
 struct Known {
     domain: String,
     engine: Arc<Engine>,

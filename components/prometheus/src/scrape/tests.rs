@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use super::*;
 use ::scrape::TargetBoard;
 
-/// A target that answers every request on any path with `body`.
+/// Starts a target that responds to every request with `body`.
 async fn target(body: &'static str) -> String {
     typed_target("text/plain", body).await
 }
@@ -104,7 +104,7 @@ async fn a_removed_target_gets_its_markers_and_a_dead_one_shows_in_the_health() 
     let (mut scrape, _) = Scrape::build(good, &setup).unwrap();
     until(|| collected.value("m") == Some(1.0)).await;
 
-    // Nobody listens on port 1.
+    // Nothing listens on port 1.
     scrape.try_update(arguments("127.0.0.1:1", &to), &setup).await.unwrap();
     until(|| collected.value("m").is_some_and(model::stale::is_stale)).await;
     until(|| collected.value("up") == Some(0.0)).await;
@@ -190,8 +190,8 @@ async fn what_is_experimental_is_known_as_such_and_works() {
     scrape.end(Stop::Exit).await;
 }
 
-/// A node of a cluster on a network in memory, and a component on it whose target has the label `host`. The
-/// component follows the cluster until it is dropped.
+/// Starts a cluster node on an in-memory network, with a component whose target has the label `host`. The
+/// component handles claim events until it is dropped.
 async fn node(
     network: &Network,
     name: &str,
@@ -202,7 +202,7 @@ async fn node(
     node_with(network, name, last, peers, address, "clustering {\n\tenabled = true\n}").await
 }
 
-/// The same with more of the block.
+/// The same, with additional arguments.
 async fn node_with(
     network: &Network,
     name: &str,
@@ -233,7 +233,7 @@ fn cluster_node(network: &Network, name: &str, last: u8, peers: &[&str]) -> Clus
     cluster_node_in(&prometheus::Registry::new(), network, name, last, peers)
 }
 
-/// With its metrics.
+/// Starts a cluster node that registers its metrics in `metrics`.
 fn cluster_node_in(
     metrics: &prometheus::Registry,
     network: &Network,
@@ -250,7 +250,7 @@ fn cluster_node_in(
     cluster
 }
 
-/// A component on a node, which does what the cluster says until it is dropped.
+/// Runs a component that handles the node's claim events until it is dropped.
 fn follow(
     cluster: &Cluster,
     arguments: Arguments,
@@ -289,7 +289,7 @@ async fn nodes_whose_targets_differ_in_a_label_scrape_a_target_once_and_end_what
         });
         wanted.map(|(labels, at, _)| (labels.get("__name__").unwrap().to_owned(), at)).collect::<Vec<_>>()
     };
-    // Whoever has it now, the other takes it over when the first leaves.
+    // The current owner leaves, and the other node takes over.
     let (leaver, left, stayer, rest) = if b.owners().await.iter().any(|owner| owner.since_ms.is_some()) {
         (&b, (&by_b, "b"), "a", &by_a)
     } else {
@@ -301,7 +301,7 @@ async fn nodes_whose_targets_differ_in_a_label_scrape_a_target_once_and_end_what
     let last = scraped(left.0, left.1, false).iter().map(|(_, at)| *at).max().unwrap();
     let ended = scraped(rest, left.1, true);
     assert!(ended.iter().all(|(_, at)| *at > last), "m and five of the report end after their last samples");
-    // Those of scrapes that failed meanwhile are before.
+    // Markers from scrapes that failed in the meantime are earlier.
     assert!(
         scraped(left.0, left.1, true).iter().all(|(_, at)| *at <= last),
         "who gives it away ends nothing"

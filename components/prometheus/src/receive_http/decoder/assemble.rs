@@ -1,4 +1,4 @@
-//! From rows to batches: one for each way through the collector, its series in the order in which they came.
+//! Assembles rows into batches, one per routing key, and preserves the order of series.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,46 +12,45 @@ use super::parsed::{Parsed, Row, Said, Series, reset};
 use super::{MAX_AHEAD_MS, Options, Refusals, Rejected, v1};
 use proto::wire::{Malformed, Reader};
 
-/// Labels of all rows together, counting those of a series as often as it has rows: a chunk has four bytes
-/// for each.
+/// The limit on the labels of all rows, counted per row. A chunk uses four bytes for each.
 const MAX_ROW_LABELS: usize = 8 << 20;
-/// A row whose series is refused.
+/// Marks a row whose series was rejected.
 const LEFT_OUT: u32 = u32::MAX;
 
-/// What was made of a request.
+/// The result of decoding a request.
 #[derive(Debug, Default)]
 pub struct Taken {
     /// The batches to forward: one with samples for each routing key, then the exemplar-only ones.
     pub batches: Vec<Batch>,
-    /// Float samples in them.
+    /// The number of float samples.
     pub samples: u64,
-    /// Native histograms in them.
+    /// The number of native histograms.
     pub histograms: u64,
-    /// Exemplars in them.
+    /// The number of exemplars.
     pub exemplars: u64,
-    /// Exemplars that are invalid, or whose series is.
+    /// The number of exemplars that are invalid or belong to an invalid series.
     pub dropped_exemplars: u64,
 }
 
-/// Memory that is used again.
+/// Buffers that are reused across requests.
 #[derive(Default)]
 pub(super) struct Scratch {
-    /// Rows by source.
+    /// Row indices sorted by source.
     order: Vec<u32>,
-    /// Rows of one source that are left.
+    /// The accepted rows of one source.
     kept: Vec<u32>,
-    /// By row, its place in its batch.
+    /// The index of each row within its batch.
     places: Vec<u32>,
 }
 
-/// All that is needed to assemble a request.
+/// The inputs for assembling a request.
 pub(super) struct Assembly<'a> {
     pub texts: Texts<'a>,
     pub parsed: &'a Parsed,
     pub identity: &'a Identity,
     pub known: &'a KnownChunks,
     pub options: &'a Options,
-    /// The latest timestamp that is taken, in milliseconds.
+    /// The latest accepted timestamp, in milliseconds.
     pub newest: i64,
 }
 
@@ -94,7 +93,7 @@ impl<'a> Assembly<'a> {
         &self.parsed.series[self.parsed.rows[row as usize].series as usize]
     }
 
-    /// Sorts the rows by source, keeping their order; where the rows of each source end.
+    /// Stably sorts the rows by source, and returns the end index of each source.
     fn by_source(&self, order: &mut Vec<u32>) -> [usize; SOURCES] {
         let mut ends = [0; SOURCES];
         let rows = self.parsed.rows.len() as u32;
@@ -116,7 +115,7 @@ impl<'a> Assembly<'a> {
         starts
     }
 
-    /// The batch of one source; `kept` is filled with the rows that are left.
+    /// Builds the batch of one source, and fills `kept` with the accepted rows.
     fn batch(
         &self,
         source: u8,
@@ -154,8 +153,8 @@ impl<'a> Assembly<'a> {
         Ok(Batch { timestamps, ..Batch::new(routing_key(source), layout, first, values) })
     }
 
-    /// Leaves out samples whose series has another value at the same time: whoever they are sent to may
-    /// refuse everything with them.
+    /// Drops samples that conflict with another value of their series at the same timestamp. A downstream
+    /// server may reject a whole request because of them.
     fn once_each(&self, layout: Arc<Layout>, kept: &mut Vec<u32>, refusals: &mut Refusals) -> Arc<Layout> {
         let row = |at: usize| &self.parsed.rows[kept[at] as usize];
         let is_one_time = (1..kept.len()).all(|at| row(at).timestamp == row(0).timestamp);
@@ -190,7 +189,7 @@ impl<'a> Assembly<'a> {
         left
     }
 
-    /// Builds the chunks of a run that is not known.
+    /// Builds the chunks of an uncached run.
     fn build(
         &self,
         rows: &[u32],
@@ -202,7 +201,7 @@ impl<'a> Assembly<'a> {
         let mut is_whole = true;
         let mut rest = rows;
         while let Some(&row) = rest.first() {
-            // Several samples of a series come one after the other.
+            // The samples of a series are adjacent.
             let number = self.parsed.rows[row as usize].series;
             let count =
                 rest.iter().take_while(|other| self.parsed.rows[**other as usize].series == number).count();
@@ -224,7 +223,7 @@ impl<'a> Assembly<'a> {
                 return Err(Malformed("the samples of the request have more than 8388608 labels together; send several requests").into());
             }
             for row in of_series {
-                // It fits: labels were counted.
+                // Cannot fail: the number of labels was checked.
                 if layout.push_with(labels.iter().copied(), building.metadata.as_ref()).is_ok() {
                     kept.push(*row);
                 }
@@ -233,7 +232,7 @@ impl<'a> Assembly<'a> {
         Ok(Built { chunks: layout.finish().chunks().to_vec(), is_whole })
     }
 
-    /// Gives batches their histograms, start times and exemplars.
+    /// Attaches histograms, start times and exemplars to the batches.
     fn details(&self, places: &[u32], taken: &mut Taken, refusals: &mut Refusals) -> Result<(), Rejected> {
         let mut of_source: Vec<Collected> = (0..SOURCES).map(|_| Collected::default()).collect();
         let place = |row: u32| (usize::from(self.series_of(row).source), places[row as usize]);
@@ -325,8 +324,8 @@ impl<'a> Assembly<'a> {
         Ok(())
     }
 
-    /// Prometheus sends exemplars apart from their samples: by key, the last row of series that exemplars
-    /// came for without a sample.
+    /// Maps each series key to its last row, because Prometheus sends exemplars separately from their
+    /// samples. Empty if no exemplar needs the lookup.
     fn rows_elsewhere(&self) -> HashMap<u128, u32> {
         let series = &self.parsed.series;
         if self.parsed.exemplars.iter().all(|(of, ..)| series[*of as usize].last_row.is_some()) {
@@ -346,12 +345,12 @@ impl<'a> Assembly<'a> {
     }
 }
 
-/// The series that is being built, whose rows may be in several runs: its message is read once.
+/// The series being built. Its rows may span several runs, but its message is decoded only once.
 struct Building<'a> {
     number: Option<u32>,
     labels: Result<Vec<(&'a str, &'a str)>, String>,
     metadata: Option<Arc<Metadata>>,
-    /// What `metadata` was made of.
+    /// The inputs that `metadata` was built from.
     said: (Said, &'a str),
     /// See [`MAX_ROW_LABELS`].
     row_labels: usize,
@@ -389,14 +388,14 @@ impl<'a> Building<'a> {
     }
 }
 
-/// What was built of a run.
+/// The chunks built from a run.
 struct Built {
     chunks: Vec<Arc<Chunk>>,
-    /// Whether all of its rows are in it.
+    /// Whether no row was rejected.
     is_whole: bool,
 }
 
-/// Details of a batch, while they are collected.
+/// The details collected for a batch.
 #[derive(Default)]
 struct Collected {
     histograms: Vec<(u32, model::Histogram)>,
@@ -406,7 +405,7 @@ struct Collected {
 
 impl Collected {
     fn finish(mut self) -> Details {
-        // Those that came apart from their samples are not in row order.
+        // Exemplars sent separately from their samples are not in row order.
         self.exemplars.sort_by_key(|(place, _)| *place);
         Details {
             histograms: self.histograms.into(),

@@ -1,10 +1,9 @@
-//! Chunks of series that were pushed before, so that a sender that pushes the same series again and again is
-//! as cheap further down as a target that is scraped: relabelling and templates are cached against chunks.
+//! A cache of series chunks. Relabeling results and encoding templates are cached per chunk, so reusing
+//! chunks makes pushed series as cheap downstream as scraped ones.
 //!
-//! Requests are cut by their sender wherever they are full, so the same series come in requests that begin
-//! elsewhere every time. Where a chunk ends is therefore decided by the series themselves: behind one whose
-//! key has certain bits, as in content-defined chunking. After a cut in another place, the next chunk is
-//! again one that is known.
+//! Senders split requests by size, so request boundaries shift every time. Chunk boundaries are therefore
+//! content-defined: a chunk ends after a series whose key has certain bits clear. After a shifted request
+//! boundary, the following chunks match the cache again.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -16,22 +15,22 @@ use parking_lot::{Mutex, MutexGuard};
 use super::identity::{Identity, SOURCES};
 use super::parsed::{Row, Series};
 
-/// A chunk does not end before it has so many series, unless the request does.
+/// The minimum number of series in a chunk, except at the end of a request.
 const MIN_SERIES: usize = 32;
-/// Beyond that, one series in so many ends a chunk: it has 84 on average. Of targets that are cut in another
-/// place every time, 92 % of the series are then in known chunks; chunks twice as long leave 87 %, and save
-/// one byte in twenty further on.
+/// Above the minimum, one series in 64 ends a chunk, which gives 84 series on average. With shifting request
+/// boundaries, 92% of the series are then in cached chunks. Doubling the length lowers that to 87%, and saves
+/// 5% of the bytes downstream.
 const END_MASK: u128 = 64 - 1;
-/// Bytes that all known chunks may take; those beyond are built anew each time.
+/// The cache's capacity in bytes. Chunks that do not fit are rebuilt for each request.
 const MAX_BYTES: usize = 256 << 20;
-/// What a known chunk takes beside its series: map entry, headers.
+/// The memory charged per cached chunk for its map entry and headers.
 const OVERHEAD: usize = 160;
-/// Chunks that did not come for so many ticks (minutes) are forgotten.
+/// Chunks that are unused for this many ticks (minutes) are evicted.
 const IDLE_TICKS: u32 = 10;
-/// Chunks that came once and are remembered by their keys, per source.
+/// The number of keys of once-seen chunks per source at which the set is rotated.
 const MAX_SEEN: usize = 16 << 10;
 
-/// Chunks that are known, of all sources.
+/// The chunk cache of all sources.
 pub(super) struct KnownChunks {
     sources: Box<[Mutex<Source>]>,
     bytes: AtomicUsize,
@@ -40,14 +39,14 @@ pub(super) struct KnownChunks {
     new_series: AtomicU64,
 }
 
-/// How the recognition of chunks is doing.
+/// Statistics of the chunk cache.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ChunkStats {
-    /// Series of requests that were in known chunks. Never goes back.
+    /// The total number of series found in cached chunks.
     pub known: u64,
-    /// Series of requests whose chunks had to be built. Never goes back.
+    /// The total number of series whose chunks had to be built.
     pub new: u64,
-    /// Bytes that known chunks take.
+    /// The size of the cached chunks.
     pub bytes: usize,
 }
 
@@ -56,8 +55,8 @@ pub struct ChunkStats {
 pub(super) struct Source {
     chunks: HashMap<u128, Known>,
     layouts: HashMap<u128, (Arc<Layout>, u32)>,
-    /// Keys of chunks that came once: the edges of requests mostly never come again, so only the second time
-    /// is worth the memory.
+    /// The keys of chunks seen once. Chunks at request boundaries rarely repeat, so a chunk is cached only on
+    /// its second occurrence.
     seen: HashSet<u64>,
     seen_before: HashSet<u64>,
     swept: u32,
@@ -75,7 +74,7 @@ pub(super) struct Run {
     pub key: u128,
 }
 
-/// Where the chunk that begins with the first of `rows` ends.
+/// Returns the run that starts at the first of `rows`.
 pub(super) fn cut(rows: &[u32], all: &[Row], series: &[Series], identity: &Identity) -> Run {
     let mut key = 0;
     for (at, row) in rows.iter().enumerate().take(MAX_CHUNK_SERIES) {
@@ -107,7 +106,7 @@ impl KnownChunks {
         }
     }
 
-    /// A minute has passed: forgets what did not come for long.
+    /// Evicts idle chunks. Call it once per minute.
     pub fn tick(&self) {
         let now = self.now.fetch_add(1, Relaxed) + 1;
         for source in &self.sources {
@@ -115,7 +114,7 @@ impl KnownChunks {
         }
     }
 
-    /// The chunks of one source, for one request.
+    /// Locks the cache of one source for a request.
     pub fn of(&self, source: u8) -> OfSource<'_> {
         OfSource {
             all: self,
@@ -143,7 +142,7 @@ impl Source {
         }
     }
 
-    /// Whether a chunk came before; notes that it came.
+    /// Records a chunk's key, and returns whether it was seen before.
     fn is_second_sight(&mut self, key: u128) -> bool {
         let key = (key >> 64) as u64;
         if self.seen.remove(&key) || self.seen_before.remove(&key) {
@@ -162,14 +161,14 @@ pub(super) struct OfSource<'k> {
     all: &'k KnownChunks,
     source: MutexGuard<'k, Source>,
     now: u32,
-    /// Whether all chunks so far were known.
+    /// Whether all chunks so far were cached.
     all_known: bool,
-    /// The key of the chunks so far.
+    /// The combined key of the chunks so far.
     key: u128,
 }
 
 impl OfSource<'_> {
-    /// Appends the chunks of a run if it is known.
+    /// Appends the chunks of a run if it is cached, and returns whether it was.
     pub fn find(&mut self, run: &Run, identity: &Identity, to: &mut Vec<Arc<Chunk>>) -> bool {
         let Some(known) = self.source.chunks.get_mut(&run.key) else {
             self.all_known = false;
@@ -183,7 +182,7 @@ impl OfSource<'_> {
         true
     }
 
-    /// Remembers what a run was built to, if it is worth it.
+    /// Caches the chunks of a run if it was seen before and the cache has capacity.
     pub fn keep(&mut self, run: &Run, chunks: &[Arc<Chunk>]) {
         if !self.source.is_second_sight(run.key) {
             return;
@@ -201,8 +200,8 @@ impl OfSource<'_> {
         }
     }
 
-    /// The layout of these chunks: one that is shared with the last request that had the same, if all of them
-    /// are known.
+    /// Returns the layout of these chunks. If all are cached, it is shared with earlier requests that had the
+    /// same chunks.
     pub fn layout(&mut self, chunks: Vec<Arc<Chunk>>) -> Arc<Layout> {
         if !self.all_known {
             return Arc::new(Layout::new(chunks));
@@ -229,7 +228,7 @@ mod tests {
         builder.finish().chunks()[0].clone()
     }
 
-    /// Asks for a run; builds it if it is not known.
+    /// Looks up a run, and builds it on a miss.
     fn ask(known: &KnownChunks, key: u128) -> (Arc<Chunk>, Arc<Layout>) {
         let identity = Identity::random();
         let mut chunks = Vec::new();
@@ -283,7 +282,7 @@ mod tests {
         assert!(of.source.seen.len() <= MAX_SEEN && of.source.seen_before.len() <= MAX_SEEN);
     }
 
-    /// The keys of the chunks into which a sequence of series is cut, from the `from`th on.
+    /// Returns the lengths and keys of the chunks of a sequence of series, starting at index `from`.
     fn keys(series: &[Series], identity: &Identity, from: usize) -> Vec<(usize, u128)> {
         let rows: Vec<Row> =
             (0..series.len()).map(|at| Row { value: 0.0, timestamp: 0, series: at as u32 }).collect();
@@ -315,8 +314,7 @@ mod tests {
         assert!(whole[..whole.len() - 1].iter().all(|(len, _)| *len >= MIN_SERIES));
         let later = keys(&all, &identity, 777);
         let common = later.iter().filter(|key| whole.contains(key)).count();
-        // They meet again at the first end that both have; a chance of one in a million would be too much for
-        // a test.
+        // The boundaries realign at the first common one. The margin is wide so that the test is not flaky.
         assert!(common * 10 >= later.len() * 5, "{common} of {} chunks", later.len());
     }
 }

@@ -1,6 +1,5 @@
-//! Native histograms: the message is the same in both versions (`prompb/types.proto`,
-//! `write/v2/types.proto`). What Prometheus refuses is refused here; resolutions that are too fine are
-//! reduced as it does.
+//! Decodes native histograms, which have the same message in both versions (`prompb/types.proto`,
+//! `write/v2/types.proto`). Validation and the reduction of excessive resolution follow Prometheus.
 
 use model::stale::{STALE_NAN, is_stale};
 use model::{Counts, EXPONENTIAL_SCHEMAS, Histogram, InvalidHistogram, ResetHint, Span};
@@ -9,23 +8,23 @@ use super::parsed::Parsed;
 use super::{Refusals, TOO_FAR};
 use proto::wire::{Malformed, Reader, Value, signed};
 
-/// Resolutions that are finer than what is kept, and known (Prometheus `model/histogram`,
+/// The reserved schemas above the highest supported one (Prometheus `model/histogram`,
 /// `ExponentialSchemaMaxReserved`).
 const FINE_SCHEMAS: std::ops::RangeInclusive<i32> = *EXPONENTIAL_SCHEMAS.end() + 1..=52;
 
-/// A histogram with the times that belong to it.
+/// A histogram with its timestamps.
 pub(super) struct Timed {
     /// Milliseconds since the epoch.
     pub timestamp: i64,
-    /// When the counting began; 0 if that is not known.
+    /// The start timestamp, or 0 if it is unknown.
     pub start: i64,
-    /// Or why it is refused.
+    /// The histogram, or why it is invalid.
     pub histogram: Result<Histogram, InvalidHistogram>,
 }
 
 impl Timed {
-    /// Makes it a row of the series that is being read, unless it is wrong or later than `newest`. A
-    /// staleness marker is a float sample, like all others.
+    /// Adds a row to the current series, unless the histogram is invalid or later than `newest`. A staleness
+    /// marker becomes a float sample.
     pub fn push(self, newest: i64, into: &mut Parsed, refusals: &mut Refusals) -> Result<(), Malformed> {
         let histogram = match self.histogram {
             _ if self.timestamp > newest => {
@@ -73,7 +72,7 @@ struct Side {
     counts: Vec<f64>,
 }
 
-/// Reads a `Histogram` message. Memory for it is counted before it is taken.
+/// Decodes a `Histogram` message. Memory is accounted for before it is allocated.
 pub(super) fn read(mut message: Reader<'_>, memory: &mut Parsed) -> Result<Timed, Malformed> {
     let mut fields = Fields::default();
     let (mut timestamp, mut start) = (0, 0);
@@ -83,7 +82,7 @@ pub(super) fn read(mut message: Reader<'_>, memory: &mut Parsed) -> Result<Timed
             1 => (fields.count_int, fields.count_float) = (value.varint()?, None),
             2 => fields.count_float = Some(value.double()?),
             3 => fields.sum = value.double()?,
-            4 => fields.schema = signed(value.varint()?) as i32, // sint32: the upper half says nothing
+            4 => fields.schema = signed(value.varint()?) as i32, // sint32: the upper bits are unused
             5 => fields.zero_threshold = value.double()?,
             6 => fields.zero_int = value.varint()?,
             7 => fields.zero_float = value.double()?,
@@ -118,7 +117,7 @@ fn spans(value: Value<'_>, side: &mut Side, memory: &mut Parsed) -> Result<(), M
     Ok(())
 }
 
-/// Packed or one by one: readers must take both.
+/// Decodes deltas. Protobuf readers must accept both packed and unpacked encoding.
 fn deltas(value: Value<'_>, side: &mut Side, memory: &mut Parsed) -> Result<(), Malformed> {
     if let Value::Varint(number) = value {
         memory.details(size_of::<i64>())?;

@@ -1,11 +1,9 @@
-//! How series are recognised without looking at their labels' texts, and which way they go through the
-//! collector.
+//! Identifies series by hash without decoding their labels, and assigns their routing keys.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_secret};
 
-/// Ways through the collector. A request is taken apart into at most so many batches, and progress with one
-/// is noted in 64 bits; there are enough of them for the 50 shards that a `prometheus.remote_write` has at
-/// most by default.
+/// The number of routing keys, and so the maximum number of sample batches per request. It fits a 64-bit
+/// progress mask, and covers the default maximum of 50 shards in `prometheus.remote_write`.
 pub(super) const SOURCES: usize = 64;
 
 /// The routing key of batches of a source.
@@ -13,8 +11,7 @@ pub(super) fn routing_key(source: u8) -> u64 {
     remote_write::FIRST_PUSH_SOURCE + u64::from(source)
 }
 
-/// Hashes that nobody outside can foresee: whoever pushes must not be able to make two label sets that pass
-/// for each other.
+/// A randomly keyed hash, so that a client cannot construct colliding label sets.
 pub(super) struct Identity {
     secret: [u8; 192],
     multiplier: u128,
@@ -33,16 +30,17 @@ impl Identity {
         xxh3_128_with_secret(bytes, &self.secret)
     }
 
-    /// The hash of a sequence that ends with `next`, of which `hash` is that of what was before.
+    /// Extends the `hash` of a sequence with the element `next`.
     #[inline]
     pub fn then(&self, hash: u128, next: u128) -> u128 {
         hash.wrapping_mul(self.multiplier).wrapping_add(next)
     }
 }
 
-/// Which of [`SOURCES`] ways a series goes: always the same one, whoever sends it in whichever connection and
-/// encoding, so that its samples stay in order (see `model::Batch::source`). Series of one target go
-/// together, as they come together and are cached together; where labels name no target, those of one metric.
+/// The labels that assign a series to one of the [`SOURCES`]. The result does not depend on sender,
+/// connection or encoding, so the samples of a series stay in order (see `model::Batch::source`). Series are
+/// grouped by target, because they arrive and are cached together. Without an `instance` label, they are
+/// grouped by metric.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Place<'a> {
     pub job: &'a [u8],
@@ -58,7 +56,7 @@ impl Place<'_> {
     }
 }
 
-/// Remembers the source of the last series: the next one is mostly of the same target.
+/// Caches the source of the previous series, which usually has the same target as the next.
 #[derive(Default)]
 pub(super) struct LastPlace<'a> {
     place: Place<'a>,
@@ -121,7 +119,7 @@ mod tests {
 
     #[test]
     fn the_way_is_the_same_in_every_version() {
-        // A fixed vector: what waits on disk after an upgrade must go the way of what comes then.
+        // A fixed test vector: after an upgrade, data on disk must be routed like new data.
         assert_eq!([place("node", "10.0.0.1:9100", "up").source(), place("", "", "up").source()], [60, 1]);
     }
 

@@ -1,5 +1,4 @@
-//! Labels of series that are not known yet: read out of the request, checked as Prometheus checks them, and
-//! brought into the form that chunks have.
+//! Decodes the labels of uncached series, validates them as Prometheus does, and normalizes them for chunks.
 
 use std::sync::Arc;
 
@@ -13,17 +12,17 @@ use proto::wire::{Malformed, Reader};
 /// Names and values of a series' labels.
 type Pairs<'a> = Vec<(&'a str, &'a str)>;
 
-/// A chunk takes no series with more labels (`model::ChunkBuilder::push`).
+/// The maximum number of labels of a series in a chunk (`model::ChunkBuilder::push`).
 const MAX_LABELS: usize = 32_767;
-/// Most characters of an exemplar's names and values together (OpenMetrics 1.0, "Exemplars"; Prometheus drops
-/// longer ones).
+/// The maximum number of characters in an exemplar's label names and values (OpenMetrics 1.0, "Exemplars").
+/// Prometheus drops longer exemplars.
 const MAX_EXEMPLAR: usize = 128;
 
-/// The labels under which type and unit are sent.
+/// The labels for a metric's type and unit.
 const TYPE: &str = "__type__";
 const UNIT: &str = "__unit__";
 
-/// Where labels are read from.
+/// The request data that labels are read from.
 #[derive(Clone, Copy)]
 pub(super) struct Texts<'a> {
     pub request: &'a [u8],
@@ -31,11 +30,12 @@ pub(super) struct Texts<'a> {
     pub version: Version,
 }
 
-/// A label as it stands in the request.
+/// A label's raw name and value.
 type Pair<'a> = (&'a [u8], &'a [u8]);
 
 impl<'a> Texts<'a> {
-    /// The labels of a message, one more than a series may have at most; references were checked before.
+    /// Returns the labels of a message, up to one more than the limit. References have already been
+    /// validated.
     fn pairs(&self, message: Reader<'a>) -> Result<Vec<Pair<'a>>, Malformed> {
         let mut pairs = Vec::new();
         let mut push = |name, value| {
@@ -56,11 +56,11 @@ impl<'a> Texts<'a> {
         v2::text(self.request, self.symbols, number).unwrap_or_default()
     }
 
-    /// The labels of a series: sorted, without empty ones, checked. With `type_and_unit`, those that metadata
-    /// make instead of any others.
+    /// Returns the sorted, validated, non-empty labels of a series. With `type_and_unit`, labels derived from
+    /// metadata replace existing ones.
     ///
     /// # Errors
-    /// The outer one if the message is broken, the inner one if the labels can't be a series'.
+    /// The outer error means that the message is malformed, the inner one that the labels are invalid.
     pub fn of_series(
         &self,
         series: &Series,
@@ -74,12 +74,12 @@ impl<'a> Texts<'a> {
             if kind != MetricType::Unknown {
                 pairs.push((TYPE.as_bytes(), kind.name().as_bytes()));
             }
-            pairs.push((UNIT.as_bytes(), unit)); // left out below if it is empty
+            pairs.push((UNIT.as_bytes(), unit)); // removed below if empty
         }
         Ok(checked(pairs))
     }
 
-    /// What a series' message says about its family; none if it says nothing.
+    /// Returns the metadata of a series, if its message has any.
     pub fn metadata(&self, said: Said, name: &str) -> Option<Arc<Metadata>> {
         let text = |number: u32| std::str::from_utf8(self.symbol(u64::from(number))).unwrap_or_default();
         let kind = metric_type(said.kind);
@@ -94,7 +94,7 @@ impl<'a> Texts<'a> {
         )
     }
 
-    /// The labels of an exemplar; none if Prometheus would drop it.
+    /// Returns the labels of an exemplar, or `None` if Prometheus would drop it.
     pub fn of_exemplar(&self, message: Reader<'a>) -> Result<Option<Labels>, Malformed> {
         let pairs = self.pairs(message)?;
         let mut labels = Vec::with_capacity(pairs.len().min(MAX_EXEMPLAR));
@@ -140,7 +140,7 @@ fn checked(mut pairs: Vec<Pair<'_>>) -> Result<Vec<(&str, &str)>, String> {
     Ok(labels)
 }
 
-/// Labels for a message, cut to what a line holds.
+/// Formats and truncates labels for an error message.
 fn shown(pairs: &[Pair<'_>]) -> String {
     const MOST: usize = 200;
     let mut text = String::from("{");
@@ -168,7 +168,7 @@ fn metric_type(kind: u8) -> MetricType {
     }
 }
 
-/// The family that a series belongs to: the message does not name it.
+/// Derives the family name, which the message does not include.
 fn family(name: &str, kind: MetricType) -> &str {
     let suffixes: &[&str] = match kind {
         MetricType::Histogram => &["_bucket", "_count", "_sum"],

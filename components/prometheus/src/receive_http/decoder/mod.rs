@@ -1,9 +1,8 @@
-//! From the bytes of a remote-write request to batches. Pure: no I/O, no clock, no HTTP. Everything is
-//! bounded before memory is taken for it.
+//! Decodes remote-write requests into batches, without I/O, clocks or HTTP. Every size is checked before
+//! memory is allocated.
 //!
-//! Two steps: the request is read in place into rows (`v1`, `v2` → `parsed`), then rows become batches
-//! (`assemble`). Labels are looked at only where a run of series is not known from an earlier request
-//! (`chunks`).
+//! The request is first parsed in place into rows (`v1`, `v2` → `parsed`), and the rows are then assembled
+//! into batches (`assemble`). Labels are decoded only for runs of series that are not cached (`chunks`).
 
 mod assemble;
 mod chunks;
@@ -27,22 +26,22 @@ use parking_lot::Mutex;
 use parsed::Parsed;
 use proto::wire::Malformed;
 
-/// Most bytes of a request, packed or unpacked (Prometheus: client_golang `exp/api/remote`,
+/// The maximum size of a request, compressed or not (Prometheus: client_golang `exp/api/remote`,
 /// `maxDecodedSize`).
 pub const MAX_REQUEST: usize = 32 << 20;
-/// Samples further ahead of our clock than this are refused (Prometheus: `storage/remote`, `maxAheadTime`).
+/// Samples further in the future than this are rejected (Prometheus: `storage/remote`, `maxAheadTime`).
 pub const MAX_AHEAD_MS: i64 = 10 * 60 * 1000;
-/// What is said of them.
+/// The error for such samples.
 const TOO_FAR: &str = "out of bounds: timestamp is too far in the future";
 
-/// Memory of requests is kept for so many at a time, one per worker of the runtime that may be at it.
+/// The number of pooled request buffers: one per runtime worker that may be decoding.
 const MAX_IDLE: usize = 8;
-/// An unpacking buffer of more than this is given back.
+/// A larger decompression buffer is freed instead of pooled.
 const MAX_KEPT_BYTES: usize = 4 << 20;
-/// Refused series that are named in the answer.
+/// The maximum number of rejection reasons in a response.
 const MAX_NAMED: usize = 10;
 
-/// Which message a request is.
+/// The protocol version of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Version {
     /// `prometheus.WriteRequest`.
@@ -54,22 +53,22 @@ pub enum Version {
 /// How a request is compressed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Packing {
-    /// Snappy's block format: what the specifications demand.
+    /// Snappy's block format, which the specifications require.
     Snappy,
-    /// As VictoriaMetrics' receivers take it, and our own: less than half of the bytes.
+    /// Zstandard, which VictoriaMetrics also accepts. It needs less than half of the bytes.
     Zstd,
 }
 
-/// What is made of a request's metadata; only remote write 2.0 has any.
+/// How metadata is handled. It applies to remote write 2.0 only.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Options {
-    /// Whether it goes on with the series.
+    /// Whether metadata is forwarded with the series.
     pub append_metadata: bool,
     /// Whether type and unit become labels.
     pub type_and_unit_labels: bool,
 }
 
-/// Why a whole request is refused, with status 400: sending it again is of no use.
+/// An error that rejects the whole request with status 400. Retrying does not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Rejected(pub String);
@@ -86,12 +85,12 @@ impl From<DecodeError> for Rejected {
     }
 }
 
-/// What was left out of a request that was taken otherwise.
+/// The rejected parts of an otherwise accepted request.
 #[derive(Debug, Default)]
 pub struct Refusals {
-    /// How often something was left out.
+    /// The number of rejections.
     pub count: u64,
-    /// Samples and histograms that were left out because their series' labels can't be.
+    /// The number of samples and histograms rejected because of invalid labels.
     pub invalid_samples: u64,
     /// All rejected samples and histograms, including `invalid_samples`.
     pub samples: u64,
@@ -99,7 +98,7 @@ pub struct Refusals {
 }
 
 impl Refusals {
-    /// Notes that something was left out.
+    /// Records a rejection.
     fn add(&mut self, reason: impl FnOnce() -> String) {
         self.count += 1;
         if self.named.len() < MAX_NAMED {
@@ -122,14 +121,14 @@ impl Refusals {
         }
     }
 
-    /// Notes that a series' `samples` were left out because of its labels.
+    /// Records that the `samples` of a series were rejected because of its labels.
     fn invalid(&mut self, samples: usize, reason: impl FnOnce() -> String) {
         self.invalid_samples += samples as u64;
         self.samples += samples as u64;
         self.add(reason);
     }
 
-    /// What was left out, a line each, and how much more.
+    /// Formats the reasons, one per line, followed by the number of omitted ones.
     #[must_use]
     pub fn text(&self) -> String {
         let mut text = self.named.join("\n");
@@ -149,7 +148,7 @@ pub struct RequestDecoder {
     idle: Mutex<Vec<Memory>>,
 }
 
-/// What one request at a time needs.
+/// The buffers for decoding one request.
 #[derive(Default)]
 struct Memory {
     unpacked: Vec<u8>,
@@ -158,22 +157,24 @@ struct Memory {
 }
 
 impl RequestDecoder {
-    /// An intake that knows no series yet. Other options need another intake, as they make other series.
+    /// Creates a decoder with an empty cache. Changing the options requires a new decoder, because they
+    /// affect the cached series.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self { identity: Identity::random(), known: KnownChunks::new(), options, idle: Mutex::default() }
     }
 
-    /// With what it was made.
+    /// Returns the decoder's options.
     #[must_use]
     pub fn options(&self) -> Options {
         self.options
     }
 
-    /// Takes a request. `now_ms` is the time, in milliseconds since the epoch.
+    /// Decompresses and decodes a request. `now_ms` is the current time in Unix milliseconds. Partial
+    /// rejections are added to `refusals`.
     ///
     /// # Errors
-    /// [`Rejected`] if nothing of it can be taken. Without an error, `refusals` names what was left out.
+    /// [`Rejected`] if the whole request is invalid.
     pub fn take(
         &self,
         body: &[u8],
@@ -195,10 +196,10 @@ impl RequestDecoder {
         taken
     }
 
-    /// Takes a request as it is. As [`RequestDecoder::take`] otherwise.
+    /// Like [`RequestDecoder::take`], for an uncompressed request.
     ///
     /// # Errors
-    /// As [`RequestDecoder::take`].
+    /// See [`RequestDecoder::take`].
     pub fn take_plain(
         &self,
         request: &[u8],
@@ -213,13 +214,13 @@ impl RequestDecoder {
         taken
     }
 
-    /// How series are recognised.
+    /// Returns the cache statistics.
     #[must_use]
     pub fn stats(&self) -> ChunkStats {
         self.known.stats()
     }
 
-    /// A minute has passed: forgets series that did not come for ten of them.
+    /// Evicts series that have been idle for ten minutes. Call it once per minute.
     pub fn tick(&self) {
         self.known.tick();
     }
@@ -267,8 +268,7 @@ impl RequestDecoder {
     }
 }
 
-/// Unpacks snappy's block format; the length that it declares is compared with the limit before memory is
-/// taken. Says how long it is.
+/// Decompresses a Snappy block and returns its length. The declared length is checked before allocating.
 fn unpack_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
     let corrupt = |error: snap::Error| Rejected(format!("the body is no snappy block: {error}"));
     let declared = snap::raw::decompress_len(body).map_err(corrupt)?;
@@ -283,7 +283,7 @@ fn unpack_snappy(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
     snap::raw::Decoder::new().decompress(body, buffer).map_err(corrupt)
 }
 
-/// Unpacks zstd; says how long the request is. The window that a body asks for is bounded as well, to 8 MiB.
+/// Decompresses zstd and returns the length. The window size is also limited, to 8 MiB.
 fn unpack_zstd(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, Rejected> {
     let mut decoder = Decoder::new(Encoding::Zstd);
     let mut output = vec![0; OUTPUT_BUFFER];

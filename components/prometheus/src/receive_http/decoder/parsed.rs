@@ -1,40 +1,39 @@
-//! What a request says, before it is anybody's series: rows with a value and a time, each of a series whose
-//! labels are still bytes of the request. Filled by `v1` and `v2`, read by `assemble`; its memory is used
-//! again for the next request.
+//! A parsed request: rows of values and timestamps, whose series' labels are still raw bytes. `v1` and `v2`
+//! fill it, `assemble` reads it, and the next request reuses its memory.
 //!
-//! Everything here has a bound, as a request of 32 MiB could otherwise ask for many times as much: a sample
-//! takes two bytes on the wire and thirty in memory.
+//! Every collection is bounded, because a 32 MiB request could otherwise need many times its size: a sample
+//! can take two bytes on the wire and thirty in memory.
 
 use model::Histogram;
 
 use proto::wire::Malformed;
 
-/// Most samples and histograms of a request. A push has a few thousand; Prometheus' largest would have about
-/// as many as this.
+/// The maximum number of samples and histograms in a request. A typical request has a few thousand, and the
+/// largest that Prometheus accepts has about this many.
 pub(super) const MAX_ROWS: usize = 1 << 20;
-/// Most time series of a request, counting each as often as it comes.
+/// The maximum number of time series in a request, including repetitions.
 pub(super) const MAX_SERIES: usize = 1 << 20;
-/// Most bytes that histograms and exemplars may take in memory.
+/// The memory limit for histograms and exemplars.
 pub(super) const MAX_DETAIL_BYTES: usize = 64 << 20;
-/// Vectors of more than this are given back after a request, rather than kept for the next.
+/// Vectors with a larger capacity are freed after a request instead of reused.
 const MAX_KEPT: usize = 64 << 10;
 
-/// A series as far as it is known without looking at its labels' texts.
+/// A series whose labels have not been decoded.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Series {
-    /// The same for the same labels in the same encoding, and hardly for any others.
+    /// A hash of the encoded labels.
     pub key: u128,
-    /// Where its message is in the request.
+    /// The range of its message in the request.
     pub from: u32,
     pub to: u32,
     pub said: Said,
     /// The last row of the series in this message.
     pub last_row: Option<u32>,
-    /// Routing key, see [`super::route`].
+    /// The source index, which determines the routing key.
     pub source: u8,
 }
 
-/// What a message of remote write 2.0 says about its series; references into the symbols.
+/// The metadata of a remote write 2.0 series, as symbol references.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Said {
     /// The number in `Metadata.MetricType`.
@@ -49,11 +48,11 @@ pub(super) struct Row {
     pub value: f64,
     /// Milliseconds since the epoch.
     pub timestamp: i64,
-    /// The number of its series.
+    /// The index of its series.
     pub series: u32,
 }
 
-/// A string of remote write 2.0.
+/// An entry of the remote write 2.0 symbol table.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Symbol {
     pub from: u32,
@@ -61,23 +60,23 @@ pub(super) struct Symbol {
     pub hash: u128,
 }
 
-/// See the module.
+/// A parsed request.
 #[derive(Default)]
 pub(super) struct Parsed {
     pub series: Vec<Series>,
     pub rows: Vec<Row>,
-    /// Of rows, in row order.
+    /// Histograms with their row indices, in row order.
     pub histograms: Vec<(u32, Histogram)>,
     /// Start times of rows, in row order.
     pub created: Vec<(u32, i64)>,
-    /// Exemplars by the number of their series, and where their messages are.
+    /// The series index and message range of each exemplar.
     pub exemplars: Vec<(u32, u32, u32)>,
     pub symbols: Vec<Symbol>,
     detail_bytes: usize,
 }
 
 impl Parsed {
-    /// Makes ready for another request.
+    /// Resets the buffers for the next request.
     pub fn clear(&mut self) {
         reset(&mut self.series);
         reset(&mut self.rows);
@@ -88,7 +87,7 @@ impl Parsed {
         self.detail_bytes = 0;
     }
 
-    /// Adds a sample of the series that is being read; its row.
+    /// Adds a sample to the current series, and returns its row index.
     #[inline]
     pub fn push_row(&mut self, value: f64, timestamp: i64) -> Result<u32, Malformed> {
         if self.rows.len() >= MAX_ROWS {
@@ -101,7 +100,7 @@ impl Parsed {
         Ok(row)
     }
 
-    /// Adds the series that was read.
+    /// Completes the current series.
     #[inline]
     pub fn push_series(&mut self, series: Series) -> Result<(), Malformed> {
         if self.series.len() >= MAX_SERIES {
@@ -113,7 +112,7 @@ impl Parsed {
         Ok(())
     }
 
-    /// Adds an exemplar of the series that is being read.
+    /// Adds an exemplar to the current series.
     pub fn push_exemplar(&mut self, from: usize, to: usize) -> Result<(), Malformed> {
         // The shortest label takes eight bytes on the wire and eight times as many in memory.
         self.details(size_of::<model::Exemplar>() + 8 * (to - from))?;
@@ -137,7 +136,7 @@ impl Parsed {
         Ok(())
     }
 
-    /// Takes back the rows that were added from `row` on, with what they have: their series is left out.
+    /// Removes the rows from `row` on, with their details, when their series is rejected.
     pub fn take_back(&mut self, row: usize) {
         self.rows.truncate(row);
         let row = row as u32;
@@ -154,7 +153,7 @@ fn truncate_from<T>(all: &mut Vec<T>, is_beyond: impl Fn(&T) -> bool) {
     }
 }
 
-/// Empties a vector; gives its memory back if that was for an unusual request.
+/// Clears a vector, and frees it if it has grown unusually large.
 pub(super) fn reset<T>(all: &mut Vec<T>) {
     all.clear();
     if all.capacity() > MAX_KEPT {

@@ -1,6 +1,6 @@
-//! `prometheus.WriteRequest`, remote write 1.0; field numbers are those of prometheus/prometheus
-//! `prompb/remote.proto` and `types.proto`. Metadata entries are read over, as Prometheus does: they belong
-//! to no series.
+//! Parses `prometheus.WriteRequest`, remote write 1.0. Field numbers are from prometheus/prometheus
+//! `prompb/remote.proto` and `types.proto`. Metadata entries belong to no series and are skipped, as in
+//! Prometheus.
 
 use super::histogram;
 use super::identity::{Identity, LastPlace, Place};
@@ -10,10 +10,10 @@ use proto::wire::{Malformed, Reader, Value};
 
 const LABEL: u8 = 0x0a;
 
-/// Reads a request. `newest` is the latest timestamp that is taken, in milliseconds.
+/// Parses a request. `newest` is the latest accepted timestamp, in milliseconds.
 ///
 /// # Errors
-/// [`Malformed`] if the request is no such message: nothing of it is taken.
+/// [`Malformed`] if the message is invalid, which rejects the whole request.
 pub(super) fn parse(
     request: &[u8],
     identity: &Identity,
@@ -90,7 +90,7 @@ fn series<'a>(
     })
 }
 
-/// The key of a series whose labels do not stand together at its beginning.
+/// Computes the key of a series whose labels are not all at the start of its message.
 fn scattered_key(message: Reader<'_>, identity: &Identity) -> Result<u128, Malformed> {
     let mut all = Vec::new();
     each_label(message, |name, value| {
@@ -102,7 +102,7 @@ fn scattered_key(message: Reader<'_>, identity: &Identity) -> Result<u128, Malfo
     Ok(identity.of(&all))
 }
 
-/// Calls `take` with name and value of every label of a `TimeSeries` or `Exemplar`, in the order of the wire.
+/// Calls `take` with the name and value of each label of a `TimeSeries` or `Exemplar`, in wire order.
 pub(super) fn each_label<'a>(
     mut message: Reader<'a>,
     mut take: impl FnMut(&'a [u8], &'a [u8]),
@@ -118,7 +118,7 @@ pub(super) fn each_label<'a>(
 
 #[inline]
 fn label(message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
-    // As everybody writes it: 1 name, 2 value, both short.
+    // Fast path for the usual encoding: a short name, then a short value.
     if let [0x0a, name_len @ 0..0x80, rest @ ..] = message.rest()
         && let Some((name, [0x12, value_len @ 0..0x80, value @ ..])) =
             rest.split_at_checked(usize::from(*name_len))
@@ -141,8 +141,7 @@ fn any_label(mut message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
     Ok((name, text))
 }
 
-/// Notes a label that decides about the way. Whether the others are whole is found out when they are needed:
-/// those of known series were.
+/// Records a label if it affects routing. Other labels are validated only on a cache miss.
 #[inline]
 fn find_place<'a>(message: Reader<'a>, place: &mut Place<'a>) -> Result<(), Malformed> {
     match message.rest() {
@@ -165,7 +164,7 @@ fn note_place<'a>(message: Reader<'a>, place: &mut Place<'a>) -> Result<(), Malf
 
 #[inline]
 fn sample(message: Reader<'_>) -> Result<(f64, i64), Malformed> {
-    // As everybody writes it: 1 value, 2 timestamp.
+    // Fast path for the usual encoding: value, then timestamp.
     if let Some(([0x09, bits @ ..], [0x10, stamp @ ..])) = message.rest().split_first_chunk::<9>() {
         let mut rest = Reader::new(stamp);
         let timestamp = rest.varint()?;

@@ -1,8 +1,8 @@
-//! `io.prometheus.write.v2.Request`, remote write 2.0; field numbers are those of prometheus/prometheus
-//! `prompb/io/prometheus/write/v2/types.proto`. Strings stand once per request and are referred to by number.
+//! Parses `io.prometheus.write.v2.Request`, remote write 2.0. Field numbers are from prometheus/prometheus
+//! `prompb/io/prometheus/write/v2/types.proto`. Strings occur once per request and are referenced by index.
 //!
-//! What is wrong with one series costs only that series: the rest is taken, and the answer is 400 with what
-//! was written (<https://prometheus.io/docs/specs/prw/remote_write_spec_2_0/#partial-write>).
+//! An invalid series is skipped and the others are accepted. The response is then 400 with the written counts
+//! (<https://prometheus.io/docs/specs/prw/remote_write_spec_2_0/#partial-write>).
 
 use super::histogram;
 use super::identity::{Identity, LastPlace, Place};
@@ -10,22 +10,22 @@ use super::parsed::{Parsed, Said, Series, Symbol};
 use super::{Refusals, Rejected, TOO_FAR};
 use proto::wire::{Malformed, Reader, Value};
 
-/// Most strings of a request: each takes two bytes on the wire at least, and sixteen times as many in memory.
+/// The maximum number of symbols. A symbol can take two bytes on the wire and 32 in memory.
 const MAX_SYMBOLS: usize = 1 << 20;
 
-/// What matters beside the request itself.
+/// The parameters for parsing a request.
 pub(super) struct Reading<'r> {
     pub identity: &'r Identity,
-    /// The latest timestamp that is taken, in milliseconds.
+    /// The latest accepted timestamp, in milliseconds.
     pub newest: i64,
-    /// Whether what is said about series is used at all.
+    /// Whether metadata is used.
     pub uses_metadata: bool,
 }
 
-/// Reads a request; what is wrong with single series goes to `refusals`.
+/// Parses a request. Errors in single series are added to `refusals`.
 ///
 /// # Errors
-/// [`Rejected`] if the request is no such message: nothing of it is taken.
+/// [`Rejected`] if the message is invalid, which rejects the whole request.
 pub(super) fn parse(
     request: &[u8],
     reading: &Reading<'_>,
@@ -43,7 +43,7 @@ pub(super) fn parse(
     Ok(())
 }
 
-/// Strings usually come before the series that refer to them, but need not.
+/// Reads the symbol table in a separate pass, because it may follow the series.
 fn symbols(request: &[u8], identity: &Identity, into: &mut Parsed) -> Result<(), Malformed> {
     let mut reader = Reader::new(request);
     while let Some((number, value)) = reader.field()? {
@@ -120,7 +120,7 @@ fn series<'a>(
     Ok(())
 }
 
-/// Why a series without anything is refused.
+/// The error for an empty series.
 const NOTHING: &str = "a time series must have at least one sample or histogram";
 
 fn sample(
@@ -141,11 +141,11 @@ fn sample(
     Ok(())
 }
 
-/// Value, timestamp, start timestamp; 0 for what is not there.
+/// Returns the value, timestamp and start timestamp. Missing fields are 0.
 #[inline]
 fn read_sample(mut message: Reader<'_>) -> Result<(f64, i64, i64), Malformed> {
     let (mut value, mut timestamp, mut start) = (0.0, 0, 0);
-    // As everybody writes it: 1 value, 2 timestamp, and mostly nothing more.
+    // Fast path for the usual encoding: value, then timestamp.
     if let Some(([0x09, bits @ ..], [0x10, stamp @ ..])) = message.rest().split_first_chunk::<9>() {
         let mut rest = Reader::new(stamp);
         (value, timestamp) = (f64::from_le_bytes(*bits), rest.varint()? as i64);
@@ -175,7 +175,7 @@ fn metadata(mut message: Reader<'_>) -> Result<Said, Malformed> {
     Ok(said)
 }
 
-/// Key and place of a series, or why it can't have any.
+/// Returns the key and routing labels of a series, or why its references are invalid.
 fn identify<'a>(
     labels: References<'a>,
     request: &'a [u8],
@@ -197,7 +197,7 @@ fn identify<'a>(
             return;
         };
         key = identity.then(key, name_symbol.hash.wrapping_add(value_symbol.hash.rotate_left(37)));
-        // The few labels that decide about the way are told by their lengths first.
+        // Check the length first, to skip labels that cannot affect routing.
         if matches!(name_symbol.to - name_symbol.from, 3 | 8) {
             let text = |symbol: &Symbol| &request[symbol.from as usize..symbol.to as usize];
             match text(name_symbol) {
@@ -239,7 +239,7 @@ pub(super) fn each_label(message: Reader<'_>, take: impl FnMut(u64, u64)) -> Res
 
 /// Where a message's references to symbols are.
 enum References<'a> {
-    /// In one packed field, as everybody writes them.
+    /// In one packed field, which is the usual encoding.
     Packed(Reader<'a>),
     /// Anywhere in the message.
     Fields(Reader<'a>),

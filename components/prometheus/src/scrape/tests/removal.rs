@@ -1,5 +1,5 @@
-//! A block that is taken out of the configuration of one node after the other: as long as one has it, its
-//! targets are scraped as if nothing had happened, and with the last one their series end.
+//! Tests removing a component node by node. Its targets are scraped without interruption while any node has
+//! it, and its series end with the last one.
 
 use model::Labels;
 use tokio::sync::mpsc;
@@ -7,8 +7,7 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-/// A node with the component, which gets other arguments when it is told so, and is removed when nobody tells
-/// it anything any more.
+/// A node whose component is updated through a channel, and removed when the channel closes.
 struct Node {
     cluster: Cluster,
     collected: Collected,
@@ -21,7 +20,7 @@ impl Node {
         Self::start_with(network, name, last, peers, address, "")
     }
 
-    /// With more arguments.
+    /// The same, with additional arguments.
     fn start_with(
         network: &Network,
         name: &str,
@@ -62,12 +61,12 @@ impl Node {
     }
 }
 
-/// When `m` was sampled, and when it was ended.
+/// Returns the timestamps of the samples of `m`, and of its staleness markers.
 fn of_m(collected: &[&Collected]) -> (Vec<i64>, Vec<i64>) {
     of_copy(collected, None)
 }
 
-/// The same of one of several copies.
+/// The same, for one replica.
 fn of_copy(collected: &[&Collected], copy: Option<&str>) -> (Vec<i64>, Vec<i64>) {
     let batches: Vec<Batch> = collected.iter().flat_map(|collected| collected.batches()).collect();
     let of_copy = |labels: &Labels| copy.is_none() || labels.get("__replica__") == copy;
@@ -93,7 +92,7 @@ async fn a_block_that_is_removed_node_by_node_ends_its_series_with_the_last() {
     until(|| a.collected.value("m") == Some(1.0)).await;
     let b = Node::start(&network, "b", 2, &["10.0.0.1:1"], &address);
     until(|| [&a, &b].iter().all(|node| node.cluster.peers().len() == 2)).await;
-    // Whoever has it is the first.
+    // Remove the owner first.
     let is_owner =
         async |node: &Node| node.cluster.owners().await.iter().any(|owner| owner.since_ms.is_some());
     let (first, last) = if is_owner(&b).await { (b, a) } else { (a, b) };
@@ -123,7 +122,7 @@ async fn a_copy_that_a_lower_factor_takes_away_goes_on_where_it_is_still_wanted(
     let mut nodes = vec![start("a", 1, &[]), start("b", 2, &["10.0.0.1:1"]), start("c", 3, &["10.0.0.1:1"])];
     let newest = |node: &Node| of_copy(&[&node.collected], Some("r1")).0.last().copied();
     until(|| nodes.iter().any(|node| newest(node).is_some()) && nodes[0].cluster.peers().len() == 3).await;
-    // Whoever scraped it last.
+    // Pick the node that scraped it last.
     nodes.sort_by_key(newest);
     let first = nodes.pop().unwrap();
 

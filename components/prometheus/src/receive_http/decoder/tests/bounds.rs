@@ -1,4 +1,4 @@
-//! Hostile bytes: refused before memory is taken for them, and never a panic.
+//! Tests that hostile input is rejected before memory is allocated, and never causes a panic.
 
 use proptest::prelude::*;
 use proto::prometheus::Histogram;
@@ -57,7 +57,7 @@ fn zstd_is_bounded_too() {
     }
 }
 
-/// One field with this number, holding `message` as often as given, within a series or at the top.
+/// Encodes `count` repetitions of a field that holds `message`.
 fn repeated(tag: u8, message: &[u8], count: usize) -> Vec<u8> {
     let mut one = vec![tag, message.len() as u8];
     one.extend(message);

@@ -1,9 +1,9 @@
-//! Series that come again are recognised, and only those.
+//! Tests that repeated series, and only those, hit the cache.
 
 use super::messages::{Sample as Sample2, Symbols, TimeSeries as TimeSeries2};
 use super::*;
 
-/// A push of a collector: the `from`th to `to`th series of a target.
+/// Builds a request with the series `from..to` of a target.
 fn push(from: usize, to: usize, value: f64) -> WriteRequest {
     let one = |n: usize| {
         let path = format!("/p{n}");
@@ -41,7 +41,7 @@ fn a_request_that_begins_elsewhere_finds_the_chunks_in_its_middle() {
     let before = intake.stats();
     let taken = take_by(&intake, &push(5_000, 15_000, 2.0), Version::V1).0.unwrap();
     let known = intake.stats().known - before.known;
-    // Where the ends of chunks meet again is chance; a few hundred series on average.
+    // Chunk boundaries realign at a random point, after a few hundred series on average.
     assert!(known > 5_000, "{known}");
     let labels: Vec<String> =
         taken.batches[0].layout.iter().map(|series| series.get("path").unwrap().to_owned()).collect();

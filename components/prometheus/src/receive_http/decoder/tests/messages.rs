@@ -1,4 +1,4 @@
-//! Requests of remote write 2.0 as tests write them.
+//! Helpers for building remote write 2.0 requests.
 
 pub use proto::write_v2::{Exemplar, Histogram, Metadata, Request, Sample, TimeSeries, histogram};
 

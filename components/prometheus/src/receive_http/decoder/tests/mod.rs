@@ -1,4 +1,4 @@
-//! Requests made with generated or hand-written message types, and what becomes of them.
+//! Decoder tests, with requests built from generated or hand-written message types.
 
 mod bounds;
 mod known;
@@ -53,7 +53,7 @@ fn request(timeseries: Vec<TimeSeries>) -> WriteRequest {
     WriteRequest { timeseries, metadata: vec![] }
 }
 
-/// All samples of all batches as `labels value time`, batches of one source in order.
+/// Formats all samples as `labels value time`, in batch order.
 fn lines(batches: &[Batch]) -> Vec<String> {
     let of = |batch: &Batch| {
         let line = |(series, timestamp, value): (model::SeriesRef<'_>, i64, f64)| {

@@ -343,7 +343,7 @@ fn exemplars_go_to_the_last_sample_of_their_series() {
 
 #[test]
 fn exemplars_that_come_apart_from_their_sample_find_it() {
-    // As Prometheus sends them: a message of their own with the same labels, before or after.
+    // Prometheus sends them in a separate message with the same labels, before or after the sample.
     let apart = |name: &str| TimeSeries {
         labels: vec![label("__name__", name)],
         exemplars: vec![exemplar(name, NOW)],
