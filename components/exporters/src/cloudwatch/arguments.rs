@@ -1,4 +1,4 @@
-//! What `prometheus.exporter.cloudwatch` takes.
+//! The arguments of `prometheus.exporter.cloudwatch`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,162 +9,164 @@ use syntax::Block;
 use super::jobs::{Job, Metric as Wanted, Source};
 use super::services::Service;
 
-/// The period and length of metrics that have none.
+/// The default period of a metric.
 const PERIOD: Duration = Duration::from_secs(300);
-/// How far back to look at least: CloudWatch has most values after some minutes only, and a missing one shows
-/// as 0 (<https://github.com/grafana/alloy/issues/1850>).
+/// The minimum default length. CloudWatch publishes most values after several minutes, and a missing value is
+/// exported as 0 (<https://github.com/grafana/alloy/issues/1850>).
 const LATE: Duration = Duration::from_secs(300);
 
-/// Exports metrics of Amazon CloudWatch. Credentials are those that AWS' own tools find.
+/// Exports metrics from Amazon CloudWatch. Uses the standard AWS credential sources.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// The region of the Security Token Service, which tells the account.
+    /// Region of the Security Token Service, which is used to look up the account.
     #[syntax(required)]
     pub sts_region: String,
     /// Has no effect.
     #[syntax(default = true)]
     pub aws_sdk_version_v2: bool,
-    /// Whether AWS' endpoints are the usual ones, not those for FIPS.
+    /// Whether to use the standard AWS endpoints. If false, FIPS endpoints are used.
     #[syntax(default = true)]
     pub fips_disabled: bool,
     /// Has no effect.
     pub debug: bool,
-    /// Tags of resources that become labels of their metrics, by namespace.
+    /// Resource tags to add as labels to discovered metrics, by namespace.
     pub discovery_exported_tags: BTreeMap<String, Vec<String>>,
-    /// Whether names of dimensions and tags are written with small letters and underscores.
+    /// Whether to convert dimension and tag names to snake case in labels.
     pub labels_snake_case: bool,
-    /// Finds the resources of a service by their tags, and their metrics.
+    /// Discovers the resources of an AWS service by their tags, and exports their metrics.
     #[syntax(block)]
     pub discovery: Vec<Discovery>,
-    /// Metrics with fixed dimensions.
+    /// Exports metrics with fixed dimensions.
     #[syntax(block, name = "static")]
     pub fixed: Vec<Fixed>,
-    /// Metrics of a namespace of one's own.
+    /// Discovers and exports metrics in a custom namespace.
     #[syntax(block)]
     pub custom_namespace: Vec<Custom>,
-    /// Asking at intervals of one's own, as each question costs money.
+    /// Queries AWS on a fixed interval instead of on each scrape, which limits API costs.
     #[syntax(block)]
     pub decoupled_scraping: Decoupled,
 }
 
-/// Asking at intervals of one's own.
+/// Queries AWS on a fixed interval instead of on each scrape, which limits API costs.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Decoupled {
     /// Whether AWS is queried in the background, and scrapes return the latest result. In a cluster, a node
     /// queries AWS only while its exporter is being scraped.
     pub enabled: bool,
-    /// How often to look.
+    /// Interval between background queries. Must be greater than 0.
     #[syntax(default = Duration::from_secs(300))]
     pub scrape_interval: Duration,
 }
 
-/// Where and as whom to ask.
+/// The regions, roles and metrics to query.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Where {
-    /// The regions.
+    /// AWS regions to query. At least one is required.
     #[syntax(required)]
     pub regions: Vec<String>,
-    /// Roles to take on, one after the other; without any, the credentials themselves count.
+    /// An IAM role to assume. The job runs once per role. Without roles, the credentials are used directly.
     #[syntax(block)]
     pub role: Vec<Role>,
-    /// Labels of all its series, as `custom_tag_NAME`.
+    /// Labels to add to all series of the job, as `custom_tag_NAME`.
     pub custom_tags: BTreeMap<String, String>,
-    /// Which metrics.
+    /// A metric to export. At least one is required.
     #[syntax(block)]
     pub metric: Vec<Metric>,
-    /// How long the time is that one value stands for; 5 minutes if none is given.
+    /// Aggregation period of each data point. Defaults to 5 minutes.
     pub period: Duration,
-    /// How far back to look for the newest value. If none is given, the period, and 5 minutes at least.
+    /// How far back to search for the newest data point. Must be at least `period`. Defaults to `period` or 5
+    /// minutes, whichever is longer.
     pub length: Duration,
-    /// How long ago the newest value is.
+    /// How far to shift the query window into the past.
     pub delay: Duration,
-    /// Whether a missing value is 0.
+    /// Whether to export a missing value as 0 instead of NaN. Defaults to true.
     pub nil_to_zero: Option<bool>,
 }
 
-/// A role to take on.
+/// An IAM role to assume.
 #[derive(Block, Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Role {
-    /// Its ARN.
+    /// ARN of the role.
     #[syntax(required)]
     pub role_arn: String,
-    /// The external ID that it asks for.
+    /// External ID, if the role requires one.
     pub external_id: String,
 }
 
-/// The resources of a service.
+/// Discovers the resources of an AWS service by their tags, and exports their metrics.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Discovery {
-    /// The namespace, such as `AWS/EC2`.
+    /// CloudWatch namespace of the service, such as `AWS/EC2`.
     #[syntax(required, name = "type")]
     pub kind: String,
-    /// Where and as whom.
+    /// The regions, roles and metrics to query.
     #[syntax(squash)]
     pub place: Where,
-    /// Finds resources only whose tags match these expressions.
+    /// Map of tag names to regular expressions. Only resources that match all entries are discovered.
     pub search_tags: BTreeMap<String, String>,
-    /// Finds metrics with exactly these dimensions only.
+    /// If set, only metrics with exactly these dimensions are discovered.
     pub dimension_name_requirements: Vec<String>,
-    /// Finds metrics only that had a value in the last three hours.
+    /// Whether to discover only metrics that had data in the last three hours.
     pub recently_active_only: bool,
-    /// Whether values keep CloudWatch's time.
+    /// Whether to export samples with their CloudWatch timestamps.
     pub add_cloudwatch_timestamp: bool,
 }
 
-/// Metrics with fixed dimensions.
+/// Exports metrics with fixed dimensions.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Fixed {
-    /// The label `name`.
+    /// Value of the `name` label.
     #[syntax(label)]
     pub name: String,
-    /// The namespace.
+    /// CloudWatch namespace of the metrics.
     #[syntax(required)]
     pub namespace: String,
-    /// The dimensions.
+    /// Names and values of the metrics' dimensions.
     #[syntax(required)]
     pub dimensions: BTreeMap<String, String>,
-    /// Where and as whom.
+    /// The regions, roles and metrics to query.
     #[syntax(squash)]
     pub place: Where,
 }
 
-/// Metrics of a namespace of one's own.
+/// Discovers and exports metrics in a custom namespace.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Custom {
-    /// The label `name`.
+    /// Value of the `name` label.
     #[syntax(label)]
     pub name: String,
-    /// The namespace.
+    /// CloudWatch namespace of the metrics.
     #[syntax(required)]
     pub namespace: String,
-    /// Where and as whom.
+    /// The regions, roles and metrics to query.
     #[syntax(squash)]
     pub place: Where,
-    /// Finds metrics with exactly these dimensions only.
+    /// If set, only metrics with exactly these dimensions are discovered.
     pub dimension_name_requirements: Vec<String>,
-    /// Finds metrics only that had a value in the last three hours.
+    /// Whether to discover only metrics that had data in the last three hours.
     pub recently_active_only: bool,
-    /// Whether values keep CloudWatch's time.
+    /// Whether to export samples with their CloudWatch timestamps.
     pub add_cloudwatch_timestamp: bool,
 }
 
-/// A metric.
+/// A metric to export.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Metric {
-    /// Its name in CloudWatch.
+    /// Name of the metric in CloudWatch.
     #[syntax(required)]
     pub name: String,
-    /// `Average`, `Sum`, `Maximum`, `Minimum`, `SampleCount`, `p99` …
+    /// Statistics to export: `Average`, `Sum`, `Maximum`, `Minimum`, `SampleCount`, or percentiles such as
+    /// `p99`.
     #[syntax(required)]
     pub statistics: Vec<String>,
-    /// As in the block around it.
+    /// Aggregation period of each data point. Defaults to the job's `period`.
     pub period: Duration,
-    /// As in the block around it.
+    /// How far back to search for the newest data point. Defaults to the job's `length`.
     pub length: Duration,
-    /// As in the block around it.
+    /// Whether to export a missing value as 0 instead of NaN. Defaults to the job's setting.
     pub nil_to_zero: Option<bool>,
-    /// As in the block around it.
+    /// Whether to export samples with their CloudWatch timestamps. Defaults to the job's setting.
     pub add_cloudwatch_timestamp: Option<bool>,
 }
 
@@ -176,7 +178,7 @@ impl Arguments {
         self.jobs().map(drop)
     }
 
-    /// What is to be done.
+    /// Converts the job blocks to jobs.
     pub(super) fn jobs(&self) -> Result<Vec<Job>, String> {
         let tags = |namespace: &str| -> Vec<String> {
             let given = self.discovery_exported_tags.iter();

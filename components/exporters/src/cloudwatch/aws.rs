@@ -1,4 +1,4 @@
-//! Questions to AWS, counted, as most of them cost money.
+//! The AWS API client. It counts requests, because most of them are billed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,26 +16,25 @@ use url::form_urlencoded::Serializer;
 
 use super::arguments::{Arguments, Role};
 
-/// For one answer.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// For the name of an account, which metrics can do without. From a private network, IAM is not reached at
-/// all.
+/// The timeout for the optional account alias. IAM is unreachable from private networks.
 const PATIENCE_FOR_ALIAS: Duration = Duration::from_secs(2);
-/// Pages of one list, far above what an account has.
+/// The page limit of a listing, far above what real accounts need.
 pub const MAX_PAGES: usize = 10_000;
 
-/// How often a question is asked, as by AWS' own tools (`adaptive` and `standard` ask three times, the
-/// reference exporter five).
+/// The number of attempts per request. AWS's `adaptive` and `standard` modes make three, and the reference
+/// exporter five.
 const ATTEMPTS: u32 = 5;
 
-/// The account that is asked.
+/// An AWS account.
 #[derive(Clone, Debug)]
 pub struct Account {
     pub id: String,
     pub alias: String,
 }
 
-/// Where and as whom to ask.
+/// The region and role of a request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Place {
     pub region: String,
@@ -67,17 +66,17 @@ pub enum Api {
 
 type Counts = BTreeMap<(Api, &'static str), (f64, f64)>;
 
-/// Asks. Clients keep their credentials and connections.
+/// Sends requests to AWS. Its clients cache credentials and connections.
 pub struct Aws {
     fips: bool,
     sts_region: String,
     clients: Mutex<HashMap<(Api, Place), Client>>,
     accounts: Mutex<HashMap<Role, Account>>,
-    /// Questions, and those that failed, by what was asked.
+    /// The total and failed requests, by API and action.
     counts: Mutex<Counts>,
-    /// Series whose values were asked for, which is what costs money.
+    /// The number of series requested from `GetMetricData`, which AWS bills for.
     pub billed: AtomicU64,
-    /// What the look that goes on lacks.
+    /// The errors of the collection in progress.
     pub troubles: Mutex<Vec<String>>,
 }
 
@@ -94,7 +93,7 @@ impl Aws {
         }
     }
 
-    /// Counters of its own.
+    /// Writes the request counters.
     pub fn show(&self, out: &mut Families) {
         let mut others = BTreeMap::<&str, f64>::new();
         for ((api, action), (asked, failed)) in &*self.counts.lock() {
@@ -145,7 +144,7 @@ impl Aws {
         Ok(client)
     }
 
-    /// The answer to a question, which is asked again if AWS has no time for it.
+    /// Sends a request, and retries transient errors with exponential backoff and jitter.
     async fn ask(
         &self,
         api: Api,
@@ -180,7 +179,7 @@ impl Aws {
         Err(format!("{action}: no answer"))
     }
 
-    /// The answer to an action of an API that takes forms and answers in XML.
+    /// Calls an action of an API with form-encoded requests and XML responses.
     pub async fn form(
         &self,
         api: Api,
@@ -194,7 +193,7 @@ impl Aws {
         self.ask(api, place, action, &Question::Form(form)).await
     }
 
-    /// All pages of what is at a path; `token` leads from one to the next.
+    /// Fetches all pages of a REST listing. `token` names the pagination field.
     pub async fn listed(
         &self,
         api: Api,
@@ -218,7 +217,7 @@ impl Aws {
         Err(format!("{path}: more than {MAX_PAGES} pages"))
     }
 
-    /// All pages of an answer; `token` is the field that leads from one to the next.
+    /// Fetches all pages of a JSON action. `token` names the pagination field.
     pub async fn pages(
         &self,
         api: Api,
@@ -241,7 +240,7 @@ impl Aws {
         Err(format!("{action}: more than {MAX_PAGES} pages"))
     }
 
-    /// The account that is asked.
+    /// Looks up and caches the account of a role.
     pub async fn account(&self, role: &Role) -> Result<Account, String> {
         if let Some(known) = self.accounts.lock().get(role) {
             return Ok(known.clone());
@@ -250,9 +249,9 @@ impl Aws {
         let answer = self.form(Api::Sts, &place, "GetCallerIdentity", "").await?;
         let id = element(&answer, "Account").ok_or("GetCallerIdentity: the answer names no account")?;
         if !place.region.starts_with("cn-") {
-            place.region = "us-east-1".to_owned(); // what IAM is signed for
+            place.region = "us-east-1".to_owned(); // IAM's signing region
         }
-        // Not everyone may ask for it.
+        // The role may lack permission for this.
         let alias = self.form(Api::Iam, &place, "ListAccountAliases", "");
         let alias = tokio::time::timeout(PATIENCE_FOR_ALIAS, alias).await;
         let alias = alias.ok().and_then(|answer| element(&answer.ok()?, "member")).unwrap_or_default();
@@ -261,7 +260,7 @@ impl Aws {
         Ok(account)
     }
 
-    /// Resources of some kinds that have all of these tags.
+    /// Lists the resources of the given kinds that have all of these tags.
     pub async fn resources(
         &self,
         place: &Place,
@@ -283,8 +282,8 @@ impl Aws {
 }
 
 impl Api {
-    /// The beginning of its hosts' names, for which is signed too; how its actions or its version are called;
-    /// and its counter.
+    /// Returns the API's host prefix, which is also its signing name; its action prefix or version; and the
+    /// name of its request counter.
     fn facts(self) -> (&'static str, &'static str, Option<&'static str>) {
         match self {
             Self::CloudWatch => ("monitoring", "GraniteServiceVersion20100801", None),
@@ -304,7 +303,7 @@ impl Api {
     }
 }
 
-/// What is asked, in the ways that AWS' APIs have.
+/// A request in one of the AWS protocols.
 enum Question {
     Json(String),
     Form(String),
@@ -334,7 +333,7 @@ impl Question {
     }
 }
 
-/// Whether AWS' own tools ask again
+/// Whether the AWS SDKs would retry the error
 /// (<https://docs.aws.amazon.com/sdkref/latest/guide/feature-retry-behavior.html>).
 fn may_pass(error: &NoAnswer) -> bool {
     match error {
@@ -346,7 +345,7 @@ fn may_pass(error: &NoAnswer) -> bool {
     }
 }
 
-/// Errors in XML have another number each time, which nobody needs and the log would repeat them for.
+/// Formats an error without the request ID of XML errors, which would defeat log deduplication.
 fn cause(error: &NoAnswer) -> String {
     let NoAnswer::Refused { status, said, .. } = error else { return error.to_string() };
     let part = |name: &str| {
@@ -363,7 +362,7 @@ fn read(action: &str, answer: &[u8]) -> Result<Value, String> {
     serde_json::from_slice(answer).map_err(|error| format!("{action}: {error}"))
 }
 
-/// The text of the first element of a name.
+/// Returns the text of the first XML element with this name.
 fn element(answer: &[u8], name: &str) -> Option<String> {
     let text = xml::text(answer).ok()?;
     let document = xml::read(&text).ok()?;

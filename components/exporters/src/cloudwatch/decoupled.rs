@@ -45,7 +45,7 @@ impl SharedCopy {
     }
 }
 
-/// See the module.
+/// The background query loop and its latest result.
 pub(super) struct Decoupled<T> {
     interval: Duration,
     /// The cluster and the request kind.

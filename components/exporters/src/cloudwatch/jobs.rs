@@ -1,4 +1,4 @@
-//! From a block of the configuration to values.
+//! Runs a job: discovers its series and fetches their values.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -13,13 +13,13 @@ use super::aws::{Api, Aws, Place, Resource};
 use super::lookups;
 use super::services::{Dimensions, Owner, Owners, Service};
 
-/// Questions of a job that are asked at the same time.
+/// The number of concurrent requests per job.
 const AT_ONCE: usize = 5;
 
-/// Metrics in one question; the most that `GetMetricData` takes.
+/// The maximum number of metrics in a `GetMetricData` request.
 const A_QUESTION: usize = 500;
 
-/// A metric that is wanted.
+/// A configured metric.
 #[derive(Clone, Debug)]
 pub struct Metric {
     pub name: String,
@@ -29,22 +29,22 @@ pub struct Metric {
     pub delay: Duration,
     /// Whether a missing value is 0.
     pub or_zero: bool,
-    /// Whether values keep CloudWatch's time.
+    /// Whether samples keep their CloudWatch timestamps.
     pub keeps_time: bool,
 }
 
-/// Whose metrics.
+/// How a job selects its series.
 #[derive(Clone, Debug)]
 pub enum Source {
-    /// Those of resources with tags.
+    /// By the tags of resources.
     Tagged { service: Service, search: Vec<(String, Regex)>, tags: Vec<String> },
-    /// Those with these dimensions.
+    /// By fixed dimensions.
     Fixed { name: String, dimensions: Dimensions },
-    /// Those of a whole namespace.
+    /// From a whole namespace.
     Named(String),
 }
 
-/// What is to be done.
+/// A configured job.
 #[derive(Clone, Debug)]
 pub struct Job {
     pub namespace: String,
@@ -53,15 +53,15 @@ pub struct Job {
     pub roles: Vec<Role>,
     pub custom_tags: BTreeMap<String, String>,
     pub metrics: Vec<Metric>,
-    /// Names of dimensions, if only metrics with exactly these count.
+    /// If not empty, only metrics with exactly these dimensions are used.
     pub dimensions: Vec<String>,
     pub only_active: bool,
 }
 
-/// A label: what stands before its name, the name, and the value.
+/// A label's prefix, name and value.
 type Label = (&'static str, String, String);
 
-/// A value with all that belongs to it.
+/// A series with its value.
 #[derive(Clone, Debug)]
 pub struct Series {
     pub namespace: String,
@@ -69,11 +69,11 @@ pub struct Series {
     pub statistic: String,
     pub labels: Vec<Label>,
     pub value: f64,
-    /// In milliseconds, if it is CloudWatch's.
+    /// The CloudWatch timestamp in milliseconds, if it is kept.
     pub time: Option<i64>,
 }
 
-/// A series that CloudWatch has, before its value is known.
+/// A series whose value has yet to be fetched.
 struct Asked<'a> {
     metric: &'a Metric,
     statistic: &'a str,
@@ -94,7 +94,7 @@ impl Job {
             Source::Tagged { service, search, tags } => {
                 let resources = self.resources(aws, place, service, search).await?;
                 if resources.is_empty() && service.has_resources() {
-                    return Ok(found); // none has the tags: the metrics of others cost money
+                    return Ok(found); // no resource matches; avoid billed queries for others
                 }
                 found.extend(resources.iter().map(|resource| self.info(resource)));
                 let owners = Owners::new(service, &resources);
@@ -120,7 +120,8 @@ impl Job {
         Ok(found)
     }
 
-    /// What questions bring. One without an answer is told, and the others count.
+    /// Runs requests concurrently and merges their results. Failures are recorded and do not affect the
+    /// others.
     async fn answers<T>(
         &self,
         aws: &Aws,
@@ -136,7 +137,7 @@ impl Job {
         found
     }
 
-    /// Resources whose tags match.
+    /// Lists the resources whose tags match.
     async fn resources(
         &self,
         aws: &Aws,
@@ -157,7 +158,7 @@ impl Job {
         lookups::renamed(aws, place, &service.namespace, resources).await
     }
 
-    /// The series that shows a resource's tags.
+    /// Builds the info series that exposes a resource's tags.
     fn info(&self, resource: &Resource) -> Series {
         let tags = resource.tags.iter().map(|(name, value)| ("tag", name.clone(), value.clone())).collect();
         Series {
@@ -170,7 +171,8 @@ impl Job {
         }
     }
 
-    /// What CloudWatch has of the wanted metrics; `labels` says whose it is, and none if it does not count.
+    /// Lists the series of the configured metrics. `labels` returns a series' resource labels, or `None` to
+    /// skip it.
     async fn listed(
         &self,
         aws: &Aws,
@@ -185,7 +187,7 @@ impl Job {
         known.into_iter().filter_map(asked).flatten().collect()
     }
 
-    /// The series of a metric.
+    /// Lists the series of a metric.
     async fn known<'a>(
         &self,
         aws: &Aws,
@@ -206,7 +208,7 @@ impl Job {
         Ok(found.filter(fits).map(|dimensions| (metric, dimensions)).collect())
     }
 
-    /// The newest value of each series.
+    /// Fetches the newest value of each series.
     async fn values(
         &self,
         aws: &Aws,
@@ -227,7 +229,7 @@ impl Job {
         let (start, end) = window.around(SystemTime::now());
         let question = json!({"MetricDataQueries": queries, "StartTime": start, "EndTime": end, "ScanBy": "TimestampDescending"});
         let pages = aws.pages(Api::CloudWatch, place, "GetMetricData", question, "NextToken").await?;
-        // A series may go on in the next page; its newest value is in the first.
+        // A series may continue on the next page. Its newest value is on the first.
         let mut newest: BTreeMap<usize, Option<(f64, f64)>> = BTreeMap::new();
         for result in pages.iter().filter_map(|page| page["MetricDataResults"].as_array()).flatten() {
             let id = result["Id"].as_str().and_then(|id| id.strip_prefix("id_")?.parse().ok());
@@ -239,7 +241,7 @@ impl Job {
         }
         let series = |(at, value): (usize, Option<(f64, f64)>)| {
             let Asked { metric, statistic, dimensions, labels } = asked.get(at)?;
-            // Those with fixed dimensions are shown with values only, as by the reference exporter.
+            // Static jobs export only series that have a value, as in the reference exporter.
             if value.is_none() && (metric.keeps_time || matches!(self.source, Source::Fixed { .. })) {
                 return None;
             }
@@ -285,7 +287,7 @@ fn dimensions(metric: &Value) -> Dimensions {
     dimensions.map(|dimension| (text(&dimension["Name"]), text(&dimension["Value"]))).collect()
 }
 
-/// The time that is looked at.
+/// The time range of a query.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Window {
     period: Duration,
@@ -294,7 +296,8 @@ struct Window {
 }
 
 impl Window {
-    /// In seconds since 1970. It begins with a period, which is cheaper to answer and gives whole values.
+    /// Returns the start and end in Unix seconds. Aligning to the period makes the query cheaper and yields
+    /// complete data points.
     fn around(&self, now: SystemTime) -> (u64, u64) {
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let period = self.period.as_secs().max(1);
@@ -303,7 +306,7 @@ impl Window {
     }
 }
 
-/// Series by the time that they are looked at in: one question has one.
+/// Groups series by window, because a request has only one.
 fn windows(asked: Vec<Asked<'_>>) -> Vec<(Window, Vec<Asked<'_>>)> {
     let mut windows: Vec<(Window, Vec<Asked<'_>>)> = Vec::new();
     for asked in asked {

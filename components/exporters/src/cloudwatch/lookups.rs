@@ -1,5 +1,5 @@
-//! Resources that the tagging API does not know, or names in another way than their metrics do. Facts from
-//! the reference of each API at <https://docs.aws.amazon.com>.
+//! Looks up resources that the tagging API omits, or names differently than their metrics do. Based on each
+//! API's reference at <https://docs.aws.amazon.com>.
 
 use std::collections::BTreeMap;
 
@@ -8,19 +8,19 @@ use serde_json::{Value, json};
 
 use super::aws::{Api, Aws, MAX_PAGES, Place, Resource};
 
-/// Where resources without a region of their own belong.
+/// The region of global resources.
 const GLOBAL_REGION: &str = "us-east-1";
-/// Services all of whose resources are found here.
+/// The services whose resources are found only through this module.
 const ELSEWHERE: [&str; 4] = ["AWS/AutoScaling", "AWS/EC2Spot", "AWS/Prometheus", "AWS/DDoSProtection"];
 
 type Found = Result<Vec<Resource>, String>;
 
-/// Whether a service has resources besides those of the tagging API.
+/// Whether a service's resources are found without the tagging API.
 pub fn knows(namespace: &str) -> bool {
     ELSEWHERE.contains(&namespace)
 }
 
-/// Resources with tags that the tagging API does not have.
+/// Lists the tagged resources that the tagging API omits.
 pub async fn more(aws: &Aws, place: &Place, namespace: &str) -> Found {
     match namespace {
         "AWS/AutoScaling" => {
@@ -43,7 +43,7 @@ pub async fn more(aws: &Aws, place: &Place, namespace: &str) -> Found {
     }
 }
 
-/// The resources by the names that their metrics have.
+/// Renames resources to match the names in their metrics.
 pub async fn renamed(aws: &Aws, place: &Place, namespace: &str, found: Vec<Resource>) -> Found {
     match namespace {
         "AWS/ApiGateway" if !found.is_empty() => rest_apis(aws, place, found).await,
@@ -53,7 +53,7 @@ pub async fn renamed(aws: &Aws, place: &Place, namespace: &str, found: Vec<Resou
     }
 }
 
-/// What an API that answers in XML describes; `ids` are the parts of its name.
+/// Lists resources through an XML API. The elements `ids` form each resource's name.
 async fn described(
     aws: &Aws,
     place: &Place,
@@ -124,7 +124,7 @@ async fn gateways(aws: &Aws, place: &Place) -> Found {
     Ok(found)
 }
 
-/// ARNs of REST APIs have their ID, and metrics their name.
+/// Replaces the ID in a REST API's ARN with its name, which its metrics use.
 async fn rest_apis(aws: &Aws, place: &Place, mut found: Vec<Resource>) -> Found {
     let pages = aws.listed(Api::Gateway, place, "restapis", "limit=500", "position").await?;
     let names: BTreeMap<String, String> =
@@ -139,7 +139,7 @@ async fn rest_apis(aws: &Aws, place: &Place, mut found: Vec<Resource>) -> Found 
     Ok(found)
 }
 
-/// Metrics of replications have the name of the instance that runs them.
+/// Appends the replication instance's name, which DMS metrics use.
 async fn replications(aws: &Aws, place: &Place, mut found: Vec<Resource>) -> Found {
     let instances = aws.pages(Api::Dms, place, "DescribeReplicationInstances", json!({}), "Marker").await?;
     let tasks = aws.pages(Api::Dms, place, "DescribeReplicationTasks", json!({}), "Marker").await?;
@@ -160,7 +160,7 @@ async fn replications(aws: &Aws, place: &Place, mut found: Vec<Resource>) -> Fou
     Ok(found)
 }
 
-/// Metrics of protections have the ARN of what is protected. Only the region where that is shows it.
+/// Adds protected resources, whose ARN Shield metrics use. Each is reported only in its own region.
 async fn protected(aws: &Aws, place: &Place, mut found: Vec<Resource>) -> Found {
     let everywhere = Place { region: GLOBAL_REGION.to_owned(), ..place.clone() };
     let question = json!({"MaxResults": 1000});

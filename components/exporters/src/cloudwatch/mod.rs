@@ -1,5 +1,5 @@
-//! `prometheus.exporter.cloudwatch`: what Amazon CloudWatch knows of AWS' services. Names and labels are
-//! those of `yet-another-cloudwatch-exporter` 0.64, which Alloy 1.18 has inside
+//! `prometheus.exporter.cloudwatch`: exports Amazon CloudWatch metrics. Names and labels match
+//! `yet-another-cloudwatch-exporter` 0.64, which Alloy 1.18 embeds
 //! (<https://github.com/prometheus-community/yet-another-cloudwatch-exporter>).
 
 mod arguments;
@@ -28,10 +28,10 @@ use jobs::{Job, Series};
 /// Jobs that run at the same time.
 const AT_ONCE: usize = 5;
 
-/// What a look has brought, and what it lacked.
+/// The series and errors of one collection.
 type Look = (Vec<Series>, Vec<String>);
 
-/// See the module.
+/// The component's state.
 pub struct CloudWatch {
     jobs: Vec<Job>,
     aws: Aws,
@@ -94,7 +94,7 @@ fn hash(arguments: &Arguments) -> String {
 }
 
 impl CloudWatch {
-    /// Runs all jobs. One that fails is told, and the others go on.
+    /// Runs all jobs. Failures are recorded and do not affect other jobs.
     async fn look(&self, deadline: Instant) -> Look {
         let mut runs = Vec::new();
         for job in &self.jobs {

@@ -1,4 +1,4 @@
-//! How CloudWatch's metrics and their labels are called in Prometheus.
+//! Converts CloudWatch metric and label names to Prometheus names.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -6,7 +6,7 @@ use component::exporter::{Families, Kind, Metric, Points};
 
 use super::jobs::Series;
 
-/// Shows series, each once.
+/// Writes the series, skipping duplicates.
 pub(super) fn show(found: &[Series], snake_case: bool, out: &mut Families) {
     let mut places = HashMap::new();
     let mut seen = HashSet::new();
@@ -42,7 +42,7 @@ pub(super) fn show(found: &[Series], snake_case: bool, out: &mut Families) {
 fn metric(namespace: &str, name: &str, statistic: &str) -> String {
     let namespace = snake(&namespace.trim_start_matches('/').to_lowercase());
     let name = snake(name);
-    // What the namespace says already is left out, as far as the reference exporter does.
+    // Strip a prefix that repeats the namespace, exactly as the reference exporter does.
     let mut skipped = 0;
     for part in namespace.split('_') {
         if name.get(skipped..).is_some_and(|rest| rest.starts_with(part)) {
@@ -58,7 +58,7 @@ fn metric(namespace: &str, name: &str, statistic: &str) -> String {
 
 const SEPARATORS: &str = " ,\t/\\.-:=@<>()“";
 
-/// Small letters, with an underscore before each word.
+/// Converts a name to snake case.
 fn snake(text: &str) -> String {
     let (mut out, mut last) = (String::new(), ' ');
     for letter in text.chars() {

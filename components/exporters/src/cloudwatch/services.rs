@@ -1,4 +1,4 @@
-//! AWS' services: which kinds of resources they have, and which resource a metric belongs to.
+//! The AWS services: their resource types, and how metrics map to resources.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,19 @@ use regex::Regex;
 
 use super::aws::Resource;
 
-/// Facts from AWS' documentation of each service's metrics and ARNs.
+/// A table compiled from the AWS documentation of each service's metrics and ARNs.
 const SERVICES: &str = include_str!("services.tsv");
 
 /// A service.
 #[derive(Clone, Debug)]
 pub struct Service {
     pub namespace: String,
-    /// For the tagging API; without any, resources can't be found there.
+    /// The resource types for the tagging API. Empty if that API does not cover the service.
     pub kinds: Vec<String>,
     patterns: Vec<Pattern>,
 }
 
-/// How an ARN holds the dimensions of metrics.
+/// Extracts metric dimensions from an ARN.
 #[derive(Clone, Debug)]
 struct Pattern {
     regex: Regex,
@@ -29,7 +29,7 @@ struct Pattern {
 pub type Dimensions = Vec<(String, String)>;
 
 impl Service {
-    /// By its namespace, or the short name of older configurations.
+    /// Finds a service by namespace, or by the alias that older configurations use.
     pub fn find(name: &str) -> Option<Self> {
         let rows = || SERVICES.lines().skip(1).map(|row| row.split('\t').collect::<Vec<_>>());
         let row = rows().find(|row| row[0] == name).or_else(|| rows().find(|row| row[1] == name))?;
@@ -54,8 +54,8 @@ impl Service {
 }
 
 impl Pattern {
-    /// `{A}` ends at a slash, `{A:}` at a colon, `{A:/}` at either, `{A*}` nowhere, and `{A=b*}` is like
-    /// `b*`. `?` is a part that does not count.
+    /// Parses a pattern. `{A}` captures up to a slash, `{A:}` up to a colon, `{A:/}` up to either, `{A*}` any
+    /// text, and `{A=b*}` text that matches `b*`. `?` skips a segment.
     fn parse(text: &str) -> Option<Self> {
         let (mut regex, mut names, mut rest) = (String::new(), Vec::new(), text);
         while let Some(letter) = rest.chars().next() {
@@ -87,7 +87,7 @@ impl Pattern {
     }
 }
 
-/// Which resource a metric belongs to.
+/// Maps metrics to their resources.
 pub struct Owners<'a> {
     /// By pattern, those with the most dimensions first.
     by_values: Vec<(&'a [String], ByValues<'a>)>,
@@ -95,18 +95,18 @@ pub struct Owners<'a> {
 
 type ByValues<'a> = BTreeMap<Vec<String>, &'a Resource>;
 
-/// What is known of a metric's resource.
+/// The resource of a metric.
 #[derive(Debug, PartialEq)]
 pub enum Owner<'a> {
     One(&'a Resource),
-    /// It is about the whole service.
+    /// The metric describes the whole service.
     Nobody,
-    /// It has one that was not looked for.
+    /// The metric belongs to a resource that was not discovered.
     Other,
 }
 
 impl<'a> Owners<'a> {
-    /// Each resource counts for the first pattern that it fits.
+    /// Indexes each resource under the first pattern that matches its ARN.
     pub fn new(service: &'a Service, resources: &'a [Resource]) -> Self {
         let mut left: Vec<&Resource> = resources.iter().collect();
         let mut by_values = Vec::new();
@@ -146,8 +146,8 @@ impl<'a> Owners<'a> {
     }
 }
 
-/// Brokers of Amazon MQ have the number of their node in the dimension, and SageMaker's components are in
-/// small letters in their ARN.
+/// Normalizes a dimension value to match ARNs. Amazon MQ appends a node number to the broker, and SageMaker
+/// ARNs have lowercase component names.
 fn mended(name: &str, value: &str) -> String {
     match name {
         "Broker" => match value.rsplit_once('-') {
