@@ -106,8 +106,8 @@ impl<P: Payload> Opened<P> {
         Ok(Self { main, opener, partitions })
     }
 
-    /// Makes the endpoint keep each source in order across a cluster. The caller must then run the rounds that
-    /// release held data; see [`Endpoint::begin_round`].
+    /// Makes the endpoint keep each source in order across a cluster. The caller must then run the rounds
+    /// that release held data; see [`Endpoint::begin_round`].
     pub fn coordinate(&self) {
         self.main.endpoint.with(|queue| queue.coordinate(Coordination::Holds));
         for (_, partition) in &self.partitions {

@@ -37,6 +37,8 @@ pub struct Decision {
 pub struct Coordinator {
     timeout: Duration,
     last_round: Option<Instant>,
+    /// Whether nothing has been held since the last round.
+    is_resting: bool,
     /// How long each member has not responded, or has failed to deliver while others could.
     unavailable_for: BTreeMap<String, Duration>,
     /// How long this node has been out of memory while the nodes that it waits for did nothing.
@@ -51,6 +53,7 @@ impl Coordinator {
         Self {
             timeout,
             last_round: None,
+            is_resting: true,
             unavailable_for: BTreeMap::new(),
             stalled_for: Duration::ZERO,
             previous: Decision::default(),
@@ -59,12 +62,19 @@ impl Coordinator {
 
     /// Notes that nothing is held. The time until the next round counts towards no timeout.
     pub fn rest(&mut self) {
-        (self.last_round, self.stalled_for, self.previous) = (None, Duration::ZERO, Decision::default());
+        (self.is_resting, self.stalled_for, self.previous) = (true, Duration::ZERO, Decision::default());
     }
 
     /// Decides what may be sent, given the state of every other node.
     pub fn decide(&mut self, round: &Round, peers: &BTreeMap<String, PeerState>, now: Instant) -> Decision {
-        let elapsed = self.last_round.replace(now).map_or(Duration::ZERO, |last| now - last);
+        let mut elapsed = self.last_round.replace(now).map_or(Duration::ZERO, |last| now - last);
+        if std::mem::take(&mut self.is_resting) {
+            // An unavailable peer may have recovered unnoticed during a long rest.
+            if elapsed > self.timeout {
+                self.unavailable_for.clear();
+            }
+            elapsed = Duration::ZERO;
+        }
         let reports = || {
             peers.iter().filter_map(|(name, state)| match state {
                 PeerState::Reported(report) => Some((name, report)),
@@ -135,6 +145,7 @@ impl Coordinator {
         for (name, state) in peers {
             let counts = match state {
                 PeerState::Unresponsive => true,
+                PeerState::Reported(report) if report.activity == Activity::Stuck => true,
                 PeerState::Reported(report) if report.activity == Activity::Failing => is_receiver_up,
                 PeerState::Reported(_) | PeerState::Missing(_) => continue,
             };
@@ -207,6 +218,24 @@ mod tests {
             assert_eq!((decision.limits, decision.abandoned.len()), (vec![(7, i64::MAX)], 1));
             assert!(node.run(1, Delivering, &peers).abandoned.is_empty(), "it is reported once");
         }
+    }
+
+    #[test]
+    fn a_peer_whose_disk_fails_times_out_although_no_node_delivers() {
+        let (mut node, peers) = (Node::new(), [("a", has(i64::MIN, Activity::Stuck))]);
+        assert_eq!(node.run(30, Idle, &peers).limits, [(7, i64::MIN)]);
+        assert_eq!(node.run(1, Idle, &peers).limits, [(7, i64::MAX)]);
+    }
+
+    #[test]
+    fn a_timeout_starts_again_after_a_long_rest() {
+        let (mut node, peers) = (Node::new(), [("a", has(10, Failing))]);
+        node.run(31, Delivering, &peers);
+        node.coordinator.rest();
+        assert_eq!(node.run(1, Delivering, &peers).limits, [(7, i64::MAX)]);
+        node.coordinator.rest();
+        node.now += 2 * TIMEOUT;
+        assert_eq!(node.run(1, Delivering, &peers).limits, [(7, 10)]);
     }
 
     #[test]

@@ -8,8 +8,8 @@
 //! A peer that is gone, does not respond, or cannot deliver while others can is waited for only for a limited
 //! time. The limit does not apply while no node can deliver, because waiting then costs nothing.
 //!
-//! This module has no I/O. The caller runs rounds: [`Endpoint::begin_round`], then [`Endpoint::report`] on every
-//! peer, then [`Coordinator::decide`] and [`Endpoint::end_round`].
+//! This module has no I/O. The caller runs rounds: [`Endpoint::begin_round`], then [`Endpoint::report`] on
+//! every peer, then [`Coordinator::decide`] and [`Endpoint::end_round`].
 
 mod coordinator;
 #[cfg(test)]
@@ -27,7 +27,8 @@ use crate::payload::Payload;
 
 /// The most sources in one round. The others follow as the holds of these end.
 pub const MAX_ROUND_SOURCES: usize = 100_000;
-/// A node counts as delivering for this long after a successful request. It exceeds the default batch deadline.
+/// A node counts as delivering for this long after a successful request. It exceeds the default batch
+/// deadline.
 const DELIVERING_FOR: Duration = Duration::from_secs(6);
 
 /// The recent outcome of the node's requests to the receiver.
@@ -40,6 +41,8 @@ pub enum Activity {
     Delivering,
     /// Requests fail, and none has succeeded lately.
     Failing,
+    /// The node sends nothing and its disk fails, so it may be unable to read its backlog.
+    Stuck,
 }
 
 /// The undelivered data of one node.
@@ -116,6 +119,8 @@ impl<P: Payload> Endpoint<P> {
             Activity::Delivering
         } else if is_failing(self) || self.family.tenants().iter().any(|partition| is_failing(partition)) {
             Activity::Failing
+        } else if self.own_status().disk.is_some() {
+            Activity::Stuck
         } else {
             Activity::Idle
         }

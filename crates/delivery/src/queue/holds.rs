@@ -1,5 +1,5 @@
-//! The payloads that wait outside the lanes because older data of their source may exist elsewhere: on another
-//! node, or later in this node's log. `ordering` explains the rule, and `holding` applies it.
+//! The payloads that wait outside the lanes because older data of their source may exist elsewhere: on
+//! another node, or later in this node's log. `ordering` explains the rule, and `holding` applies it.
 
 use std::collections::VecDeque;
 use std::time::Duration;

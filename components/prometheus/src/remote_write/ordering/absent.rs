@@ -95,7 +95,8 @@ impl Absent {
     }
 }
 
-/// Replaces the file, or deletes it if there are no `nodes`. An absent node has the time since it disappeared.
+/// Replaces the file, or deletes it if there are no `nodes`. An absent node has the time since it
+/// disappeared.
 pub(super) fn save(directory: &Path, nodes: &BTreeMap<String, Option<Duration>>) -> io::Result<()> {
     let path = directory.join(FILE);
     if nodes.is_empty() {

@@ -1,5 +1,5 @@
-//! The peer requests of kind `remote_write.ordering <component>`, and their responses, as JSON. Unknown fields
-//! are ignored, so that later versions can add some.
+//! The peer requests of kind `remote_write.ordering <component>`, and their responses, as JSON. Unknown
+//! fields are ignored, so that later versions can add some.
 
 use std::time::Duration;
 
@@ -21,6 +21,8 @@ pub(super) enum Request {
 pub(super) struct Response {
     delivering: bool,
     failing: bool,
+    #[serde(default)]
+    stuck: bool,
     /// Sources with the time of their oldest undelivered sample, in milliseconds since the epoch.
     oldest: Vec<(u64, i64)>,
     /// Nodes that may return with a backlog, with the milliseconds since they disappeared. A node that has
@@ -33,6 +35,7 @@ impl Response {
         Self {
             delivering: report.activity == Activity::Delivering,
             failing: report.activity == Activity::Failing,
+            stuck: report.activity == Activity::Stuck,
             oldest: report.oldest,
             absent: absent.into_iter().map(|(name, ago)| (name, ago.as_millis() as u64)).collect(),
         }
@@ -43,6 +46,7 @@ impl Response {
         let activity = match (self.delivering, self.failing) {
             (true, _) => Activity::Delivering,
             (false, true) => Activity::Failing,
+            (false, false) if self.stuck => Activity::Stuck,
             (false, false) => Activity::Idle,
         };
         let absent = self.absent.into_iter().map(|(name, ago)| (name, Duration::from_millis(ago)));

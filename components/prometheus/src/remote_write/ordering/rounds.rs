@@ -122,7 +122,8 @@ impl Rounds {
                     absent.extend(also_absent);
                     PeerState::Reported(report)
                 }
-                // The peer lacks the endpoint or runs an earlier release. A viewer may not have loaded it yet.
+                // The peer lacks the endpoint or runs an earlier release. A viewer may not have loaded it
+                // yet.
                 Err(RequestError::Failed(_)) if peer.state != State::Viewer => continue,
                 Ok(Err(_)) | Err(_) => PeerState::Unresponsive,
             };

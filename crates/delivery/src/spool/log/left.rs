@@ -27,8 +27,8 @@ impl<P: Payload> Log<P> {
         Ok(all)
     }
 
-    /// Indexes the unacknowledged records. It skips the rest of a segment that cannot be read; the spool reports
-    /// that segment when it gets there.
+    /// Indexes the unacknowledged records. It skips the rest of a segment that cannot be read; the spool
+    /// reports that segment when it gets there.
     pub(crate) fn index(&self) -> DiskIndex {
         let mut index = DiskIndex::default();
         for (at, segment) in self.segments.iter().enumerate() {
