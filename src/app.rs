@@ -216,6 +216,7 @@ impl App {
             cluster: cluster.clone(),
             phase: phase.clone(),
             data: self.data.clone(),
+            timeout: self.options.flags.cluster.discovery_timeout,
         }
         .start();
         let cluster = cluster.clone();

@@ -68,6 +68,8 @@ pub struct Admission {
     pub phase: Phase,
     /// Where the components are inspected, which takes time in proportion to their targets.
     pub data: Handle,
+    /// The longest wait for discovery. Zero means no limit.
+    pub timeout: Duration,
 }
 
 impl Admission {
@@ -116,6 +118,14 @@ impl Admission {
                 continue;
             };
             unsettled_since = None;
+            if !self.timeout.is_zero() && started.elapsed() >= self.timeout {
+                tracing::warn!(
+                    component_id = component,
+                    cause,
+                    "timed out waiting for discovery; this node takes part with the targets that it has"
+                );
+                return;
+            }
             let peers = self.working_peers();
             if !peers.is_empty() && Instant::now() >= next_comparison {
                 self.phase.set_waiting(Some(format!(

@@ -152,9 +152,14 @@ pub struct ClusterFlags {
     /// How long it waits at most; 0s for ever
     #[arg(long = "cluster.wait-timeout", env = "COLLECTOR_CLUSTER_WAIT_TIMEOUT", default_value = "0s", value_parser = go_duration, value_name = "DURATION")]
     pub wait_timeout: Duration,
-    /// How long newer samples of a target wait for a node that is gone and may return with older ones; 0s never waits
+    /// How long newer samples of a target wait for a node that is gone and may return with older ones; 0s
+    /// never waits
     #[arg(long = "cluster.backlog-wait", env = "COLLECTOR_CLUSTER_BACKLOG_WAIT", default_value = "30s", value_parser = go_duration, value_name = "DURATION")]
     pub backlog_wait: Duration,
+    /// How long a node that joins a working cluster waits for its discovery before it is ready; 0s has no
+    /// limit
+    #[arg(long = "cluster.discovery-timeout", env = "COLLECTOR_CLUSTER_DISCOVERY_TIMEOUT", default_value = "0s", value_parser = go_duration, value_name = "DURATION")]
+    pub discovery_timeout: Duration,
     /// Speak TLS with the other nodes, and let nobody join without a certificate of the same authority
     #[arg(long = "cluster.enable-tls", env = "COLLECTOR_CLUSTER_ENABLE_TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = go_bool, value_name = "BOOL")]
     pub enable_tls: Option<bool>,

@@ -89,6 +89,10 @@ async fn a_node_is_ready_once_the_discovery_behind_its_modules_has_a_result() {
     let (_third, unclustered) = node_of_folder(directory.path(), "third", Some(&seed), &[], &environment);
     until_ready(&unclustered).await;
 
+    let environment = [("SOURCE", broken.url("/")), ("COLLECTOR_CLUSTER_DISCOVERY_TIMEOUT", "1s".to_owned())];
+    let (_fourth, limited) = node_of_folder(directory.path(), "fourth", Some(&seed), &[], &environment);
+    until_ready(&limited).await;
+
     denied.store(false, Ordering::Relaxed);
     until_ready(&address).await;
     let (_, targets) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
