@@ -12,8 +12,8 @@ use crate::encode::Tally;
 /// The bytes charged per batch in addition to its columns, for queue entries and allocation headers.
 const OVERHEAD: usize = 256;
 
-/// The first of the 256 sources of pushed samples. The time of a pushed batch is that of its first sample only,
-/// so these batches keep their order of arrival.
+/// The first of the 256 sources of pushed samples. The time of a pushed batch is that of its first sample
+/// only, so these batches keep their order of arrival.
 pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
 
 /// A queued batch.

@@ -23,7 +23,8 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let parts = Parts {
 //!     sink: Arc::new(Receiver),
-//!     transport: Arc::new(net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default())?),
+//!     transport: Arc::new(net::Client::new(&net::HttpClientConfig::default(),
+//! net::ClientOptions::default())?),
 //!     slots: Arc::new(Solo),
 //!     clock: Arc::new(SystemClock::default()),
 //!     metrics: Metrics::register(&prometheus::Registry::new())?,

@@ -1,12 +1,12 @@
 //! Starts the ordering of a target's samples when this node acquires the target.
 //!
-//! The remote-write endpoints do the ordering (`remote_write::ordering`); a pause of the target's source makes
-//! them begin. Nodes of release 2fdb45e4 and earlier do not take part in it. For them, this module keeps their
-//! handshake: the new owner polls the previous one until that has delivered the target's samples.
+//! The remote-write endpoints do the ordering (`remote_write::ordering`); a pause of the target's source
+//! makes them begin. Nodes of release 2fdb45e4 and earlier do not take part in it. For them, this module
+//! keeps their handshake: the new owner polls the previous one until that has delivered the target's samples.
 //!
-//! The request `scrape.acknowledged <domain>` is a list of keys, as little-endian u64. The response has one byte
-//! per key, 1 if it is delivered, and then any number of earlier owners to poll as well:
-//! `name length u8 │ name │ count u16 │ count × index of a key u16`.
+//! The request `scrape.acknowledged <domain>` is a list of keys, as little-endian u64. The response has one
+//! byte per key, 1 if it is delivered, and then any number of earlier owners to poll as well: `name length u8
+//! │ name │ count u16 │ count × index of a key u16`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,11 +1,10 @@
 //! Encodes the details of a batch. Lists are length-prefixed, and rows are deltas from the previous row.
 //!
 //! ```text
-//! histograms ( step, kind u8, schema, zero threshold f64, sum f64, count, zero count, spans and counts of both sides, custom values )
-//! exemplars  ( step, value f64, timestamp or none, labels ( name, value ) )
-//! created    ( step, timestamp )
-//! ```
-//! Integers are varints, and signed integers use zigzag encoding. The counts of float histograms are f64.
+//! histograms ( step, kind u8, schema, zero threshold f64, sum f64, count, zero count, spans and counts of
+//! both sides, custom values ) exemplars  ( step, value f64, timestamp or none, labels ( name, value ) )
+//! created    ( step, timestamp ) ``` Integers are varints, and signed integers use zigzag encoding. The
+//! counts of float histograms are f64.
 
 use model::{Counts, Details, Exemplar, Histogram, ResetHint, Span};
 
