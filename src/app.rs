@@ -1,8 +1,8 @@
-//! A running collector: what is started in which order, what happens meanwhile, and in which order it ends.
+//! The lifecycle of a running collector.
 //!
-//! Nothing is started before the configuration has passed the static check. Then: listener, cluster (as a
-//! viewer), components, and only when those run is the node admitted to its cluster. It ends the other way
-//! round: hand over, flush, say goodbye, close.
+//! Nothing starts until the configuration passes static validation. Startup order: the listener, the cluster
+//! (as a viewer), the components, and finally admission to the cluster. Shutdown reverses it: hand over
+//! targets, flush, leave the cluster, close the listener.
 
 mod admission;
 pub mod clustering;
@@ -41,27 +41,26 @@ use crate::spans::Spans;
 use admission::Admission;
 pub use reload::Reloads;
 
-/// What a leaving node may take to hand its keys over; then it goes anyway.
+/// How long a leaving node waits for its keys to be handed over.
 const HANDOVER_DEADLINE: Duration = Duration::from_secs(10);
-/// What components may take to flush when the process ends, unless `--feature.component-shutdown-deadline` is
-/// less. Together with the handover it stays below the 25 s that a leave may take and the 30 s that
-/// Kubernetes gives.
+/// How long components may flush at exit, unless `--feature.component-shutdown-deadline` is lower. Together
+/// with the handover, it stays below the 25 s budget for leaving and Kubernetes' 30 s grace period.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(13);
 
-/// What a run needs to know.
+/// The options of a run.
 pub struct Options {
     /// The command line.
     pub flags: RunFlags,
-    /// File or folder.
+    /// The configuration file or directory.
     pub config: PathBuf,
-    /// Whether stderr tells how the joining goes.
+    /// Whether to print the progress of joining to stderr.
     pub narrate: bool,
 }
 
-/// Runs until a signal ends it.
+/// Runs the collector until it receives an exit signal.
 ///
 /// # Errors
-/// What keeps it from starting, other than the configuration's diagnostics, which are printed here.
+/// Startup failed. Configuration diagnostics are printed instead of returned.
 pub fn run(options: Options) -> Result<ExitCode> {
     let source = Source::read(&options.config)?;
     let findings = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
@@ -76,21 +75,22 @@ pub fn run(options: Options) -> Result<ExitCode> {
     let outcome = control.block_on(
         App { options, logging: logging.clone(), spans, data: data.handle().clone() }.run(source, socket),
     );
-    // Whatever ended it before the `logging` block was read.
+    // Flush buffered logs, in case the run ended before the `logging` block was applied.
     logging.release();
     data.shutdown_timeout(Duration::from_secs(1));
     control.shutdown_timeout(Duration::from_secs(1));
     outcome
 }
 
-/// Says why the configuration does not run: all of it at once.
+/// Prints all configuration errors, and returns the failure exit code.
 fn refused(findings: &str) -> ExitCode {
     tell(findings);
     tell("Error: could not perform the initial load successfully");
     ExitCode::FAILURE
 }
 
-/// The control runtime has one thread of its own, so that load on the other never makes the node look dead.
+/// Builds the control and data runtimes. The control runtime has its own thread, so that data load never
+/// makes the node appear dead.
 fn runtimes() -> Result<(Runtime, Runtime)> {
     let control = Builder::new_multi_thread()
         .worker_threads(1)
@@ -181,7 +181,7 @@ impl App {
         phase.leaving();
         tokio::select! {
             () = self.end(&controller, cluster.as_ref()) => {}
-            // What was not sent is on disk, but for the last half second.
+            // Unsent data is on disk, except for the last half second.
             () = signals.second_exit() => tracing::warn!("told to exit a second time: stopping at once"),
         }
         stop.send_replace(true);
@@ -189,7 +189,7 @@ impl App {
         Ok(code)
     }
 
-    /// First load: with any error, nothing runs.
+    /// Loads the initial configuration. Any error prevents startup.
     async fn load(&self, controller: &Controller, source: &Source) -> Result<(), ExitCode> {
         match controller.load(source.clone()).await {
             Ok(report) => {
@@ -250,9 +250,8 @@ impl App {
         ExitCode::SUCCESS
     }
 
-    /// Hands over while the components still run, then lets them flush. The node stays in the cluster
-    /// meanwhile: what can't be flushed goes to others, who hold back what is newer until this one says
-    /// goodbye.
+    /// Hands targets over while the components still run, then flushes the components. The node leaves the
+    /// cluster last: it transfers unsent data to peers, which hold back newer samples until it has left.
     async fn end(&self, controller: &Controller, cluster: Option<&cluster::Cluster>) {
         if let Some(cluster) = cluster {
             tracing::info!("leaving the cluster");
@@ -330,9 +329,9 @@ impl App {
     }
 }
 
-/// Where the own listener is reached from inside, whatever address it is bound to.
+/// Returns the address at which the process can reach its own listener.
 fn loopback_of(address: std::net::SocketAddr) -> std::net::SocketAddr {
-    // A listener on all addresses takes IPv4 as well, and containers often have no `::1`.
+    // A wildcard listener also accepts IPv4, and containers often lack `::1`.
     let ip = if address.ip().is_unspecified() { std::net::Ipv4Addr::LOCALHOST.into() } else { address.ip() };
     (ip, address.port()).into()
 }

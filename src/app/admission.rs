@@ -64,9 +64,9 @@ pub struct Admission {
     pub controller: Controller,
     /// The node.
     pub cluster: Cluster,
-    /// Receives the reason for `/-/ready`.
+    /// Receives the reason that `/-/ready` reports.
     pub phase: Phase,
-    /// Where the components are inspected, which takes time in proportion to their targets.
+    /// The runtime that inspects the components, which takes time in proportion to their targets.
     pub data: Handle,
     /// The longest wait for discovery. Zero means no limit.
     pub timeout: Duration,

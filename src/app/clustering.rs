@@ -1,5 +1,5 @@
-//! The node of the cluster as the command line describes it: name, addresses, where its peers are. Whom it
-//! trusts is in `trust`.
+//! Configures the cluster node from the command line: its name, addresses and peer discovery. `trust` handles
+//! credentials.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
@@ -18,15 +18,15 @@ use crate::cli::{ClusterFlags, VERSION};
 pub struct Clustering {
     /// The node.
     pub cluster: Cluster,
-    /// TLS, if peers speak it.
+    /// The TLS configuration, if peers use TLS.
     pub tls: Option<Arc<MutualTls>>,
 }
 
-/// Starts the node as a viewer; `None` if clustering is off. Runs on the present runtime, the control
-/// runtime.
+/// Starts the node as a viewer on the current runtime, which must be the control runtime. Returns `None` if
+/// clustering is disabled.
 ///
 /// # Errors
-/// A flag that can't work, with its name.
+/// A flag is invalid. The message names it.
 pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> Result<Option<Clustering>> {
     let flags = &options.flags.cluster;
     if !flags.enabled {
@@ -62,13 +62,13 @@ pub fn start(options: &Options, listening: SocketAddr, registry: &Registry) -> R
     Ok(Some(Clustering { cluster, tls }))
 }
 
-/// Whether this node takes its share of the work.
+/// Whether this node is a ready participant with quorum.
 pub fn is_admitting(cluster: &Cluster) -> bool {
     cluster.has_majority()
         && cluster.peers().iter().any(|peer| peer.is_self && peer.ready && peer.state == State::Participant)
 }
 
-/// What this node is called, in a cluster or alone: as the flag says, or else like its machine.
+/// Returns the node's name from the flag, or else the host name.
 pub fn node_name(flags: &ClusterFlags) -> String {
     flags.node_name.clone().unwrap_or_else(hostname)
 }
@@ -81,8 +81,7 @@ fn hostname() -> String {
     }
 }
 
-/// The address under which peers reach this node: the flag, else the address that the listener is bound to,
-/// else that of an interface.
+/// Returns the address to advertise to peers: the flag, else the listener's address, else an interface's.
 fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr> {
     if let Some(given) = &flags.advertise_address {
         let parsed =
@@ -121,8 +120,8 @@ fn advertised(flags: &ClusterFlags, listening: SocketAddr) -> Result<SocketAddr>
     }
 }
 
-/// The address that this machine sends from to others, by its routes. Addresses for documentation (RFC 5737
-/// and 3849) lie behind the default route, and connecting UDP sends nothing.
+/// Returns the source address of the default route. It connects a UDP socket to a documentation address (RFC
+/// 5737 and 3849), which sends no packets.
 fn routed() -> Option<IpAddr> {
     let from = |own: &str, other: &str| {
         let socket = UdpSocket::bind((own, 0)).ok()?;
@@ -132,8 +131,8 @@ fn routed() -> Option<IpAddr> {
     from("0.0.0.0", "192.0.2.1").or_else(|| from("::", "2001:db8::1"))
 }
 
-/// The first address of the first interface in `wanted` that has one; `all` takes any that is no loopback.
-/// IPv4 goes before IPv6, and link-local addresses, which need a zone to be reached, don't count.
+/// Returns an address of the first interface in `wanted` that has one; `all` matches any interface. IPv4 is
+/// preferred. Loopback addresses are skipped, as are link-local ones, which need a zone.
 fn choose(interfaces: &[if_addrs::Interface], wanted: &[String]) -> Option<IpAddr> {
     let usable = |interface: &&if_addrs::Interface| match interface.ip() {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local(),

@@ -1,4 +1,4 @@
-//! Says once in the log that data flows: how many targets are scraped, and to whom it was sent.
+//! Logs once that data is being delivered, with the number of targets and the destinations.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use prometheus::proto::MetricFamily;
 use runtime::Controller;
 use scrape::TargetBoard;
 
-/// Metrics that are above 0 for an endpoint once its receiver has acknowledged something, and the label that
-/// says who that is.
+/// The metrics that become positive after an endpoint's first successful delivery, each with the label that
+/// identifies the destination.
 const ACKNOWLEDGED: [(&str, &str); 5] = [
     ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", "url"),
     ("loki_write_sent_entries_total", "host"),
@@ -16,8 +16,8 @@ const ACKNOWLEDGED: [(&str, &str); 5] = [
     ("otelcol_exporter_sent_metric_points_total", "url"),
     ("otelcol_exporter_sent_log_records_total", "url"),
 ];
-/// How often it is looked at, and after how many looks less often: a receiver that was silent for minutes may
-/// be so for days.
+/// The initial polling interval, and the number of polls before it slows down. A destination that has been
+/// unavailable for minutes may stay so for days.
 const OFTEN: (Duration, u32) = (Duration::from_secs(1), 300);
 const SELDOM: Duration = Duration::from_secs(15);
 
@@ -34,7 +34,8 @@ pub async fn tell(controller: Controller, targets: TargetBoard) {
     }
 }
 
-/// Host and port of each receiver that has acknowledged something, and whether any has samples.
+/// Returns the host and port of each destination with a successful delivery, and whether any received
+/// samples.
 fn receivers(families: &[MetricFamily]) -> (BTreeSet<String>, bool) {
     let (mut receivers, mut takes_samples) = (BTreeSet::new(), false);
     for (name, label) in ACKNOWLEDGED {
@@ -50,7 +51,8 @@ fn receivers(families: &[MetricFamily]) -> (BTreeSet<String>, bool) {
     (receivers, takes_samples)
 }
 
-/// Of a URL, or of a host without a scheme. Of anything else nothing is told: there may be a password in it.
+/// Extracts the host and port from a URL or a bare host. Returns `None` for other text, which may contain a
+/// password.
 fn address(text: &str) -> Option<String> {
     let url = url::Url::parse(text).ok().filter(url::Url::has_host);
     let Some(url) = url else { return (!text.contains(['/', '@'])).then(|| text.to_owned()) };

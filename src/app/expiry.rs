@@ -1,5 +1,5 @@
-//! How long the certificate that this node shows to the others is good for: as metrics, and in the log once a
-//! day when it is time to renew it. A renewed certificate is used without a restart, see `trust`.
+//! Exposes the validity of this node's certificate as metrics, and logs a daily warning when it is due for
+//! renewal. A renewed certificate is used without a restart; see `trust`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,18 +9,18 @@ use prometheus::{IntGauge, Registry};
 use rustls::pki_types::UnixTime;
 
 const DAY: u64 = 24 * 60 * 60;
-/// How often the dates are looked at.
+/// How often the validity is checked.
 const LOOK: Duration = Duration::from_secs(60);
-/// From so many seconds before its end on a certificate should be renewed.
+/// How many seconds before expiry the warnings start.
 const NOTICE: u64 = 14 * DAY;
-/// One that is renewed every few days is late in the last part of its time; whoever renews by itself does so
-/// after two thirds of it, as cert-manager does (cert-manager.io/docs/usage/certificate, `renewBefore`).
+/// For a short-lived certificate, warnings start only in the last third of its lifetime, since cert-manager
+/// renews after two thirds (cert-manager.io/docs/usage/certificate, `renewBefore`).
 const LAST_PART: u64 = 3;
 
-/// Shows the dates and reminds of them from now on.
+/// Registers the metrics and starts the periodic check.
 ///
 /// # Errors
-/// A metric's name is taken.
+/// A metric is already registered.
 pub fn watch(tls: Arc<MutualTls>, registry: &Registry) -> Result<(), prometheus::Error> {
     let gauge = |name: &str, help: &str| {
         let gauge = IntGauge::new(name, help)?;
@@ -57,12 +57,12 @@ fn seconds(time: UnixTime) -> i64 {
     i64::try_from(time.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// What was last told: of which certificate, and when.
+/// The certificate and time of the last warning.
 #[derive(Default)]
 struct Reminder(Option<(Validity, u64)>);
 
 impl Reminder {
-    /// Whether it is time to say that a certificate should be renewed; `now` in seconds since the epoch.
+    /// Whether a renewal warning is due. `now` is in seconds since the epoch.
     fn is_due(&mut self, validity: Validity, now: u64) -> bool {
         let (begin, end) = (validity.begin.as_secs(), validity.end.as_secs());
         let notice = NOTICE.min(end.saturating_sub(begin) / LAST_PART);
@@ -84,7 +84,7 @@ mod tests {
         Validity { begin: at(0), end: at(days) }
     }
 
-    /// Days with a reminder, if it is looked every hour.
+    /// Returns the days with a warning, with hourly checks.
     fn reminders(validity: impl Fn(u64) -> Validity, days: u64) -> Vec<u64> {
         let mut reminder = Reminder::default();
         (0..days * 24)

@@ -1,10 +1,9 @@
-//! How many files the process may have open: connections, targets and receivers are files too. Most systems
-//! allow 1,024 and let a process that needs more say so.
+//! Raises the limit on open files, which includes sockets. Most systems have a soft limit of 1,024 that a
+//! process may raise.
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// Raises the soft limit to the hard one, as programs in Go do by themselves. What can't be raised stays as
-/// it is.
+/// Raises the soft limit to the hard limit, as the Go runtime does. A failure is only logged.
 pub fn raise_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     if limit.current == limit.maximum {

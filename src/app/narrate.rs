@@ -1,5 +1,5 @@
-//! `collector join` tells on stderr how the joining goes: resolved, reached, ring, owned, admitting; and on
-//! failure which peer failed at which step, and what to do about it.
+//! Prints the progress of `collector join` to stderr. On failure, prints the peer, the failed step and a
+//! remedy.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use scrape::TargetBoard;
 
 use crate::cli::tell as say;
 
-/// After admission, keys arrive within a few rounds of gossip; then it is told how many. Where others hold
-/// all targets it takes longer: they hand over the first ones once the table of placement counts this node
-/// in.
+/// The delay after admission before the target count is printed, since keys arrive within a few gossip
+/// rounds. If peers hold all targets, the first handover takes longer: it waits until the placement table
+/// includes this node.
 const SETTLED: Duration = Duration::from_secs(2);
 const FIRST_SHARE: Duration = Duration::from_secs(20);
 
-/// Tells until the node has been admitted and has its share. What happens later is in the log.
+/// Prints events until the node is admitted and has its share. Later events appear in the log.
 pub async fn tell(cluster: Cluster, targets: TargetBoard) {
     let mut events = cluster.join_events();
     loop {
@@ -33,7 +33,7 @@ pub async fn tell(cluster: Cluster, targets: TargetBoard) {
     }
 }
 
-/// What this node owns, as soon as that is anything.
+/// Waits until this node owns a target, or until a timeout, and describes its share.
 async fn share(targets: &TargetBoard) -> String {
     let deadline = tokio::time::Instant::now() + FIRST_SHARE;
     loop {

@@ -1,28 +1,27 @@
-//! Loads the configuration again because somebody asked for it, and logs what came of it: who asked, and what
-//! is wrong where.
+//! Reloads the configuration on request, and logs the trigger and the outcome.
 
 use std::sync::Arc;
 
 use runtime::{Controller, LoadError, LoadReport};
 
-/// What loads again; clones are the same.
+/// A cloneable handle for triggering reloads.
 #[derive(Clone)]
 pub struct Reloads {
     controller: Controller,
-    /// The file or folder, as it was given.
+    /// The configuration path, as it was given.
     config: Arc<str>,
 }
 
 impl Reloads {
-    /// For a controller that was given the configuration at `config`.
+    /// Creates a handle for a controller that was loaded from `config`.
     pub fn new(controller: Controller, config: &std::path::Path) -> Self {
         Self { controller, config: config.display().to_string().into() }
     }
 
-    /// Loads again for `asked_by`: a signal, a path.
+    /// Reloads the configuration. `asked_by` is the signal or HTTP path that triggered it.
     ///
     /// # Errors
-    /// As [`Controller::reload`].
+    /// See [`Controller::reload`].
     pub async fn reload(&self, asked_by: &str) -> Result<LoadReport, LoadError> {
         let outcome = self.controller.reload().await;
         let config = &*self.config;
@@ -33,7 +32,7 @@ impl Reloads {
                     tracing::warn!(asked_by, config, warning = warning.to_string(), "configuration");
                 }
             }
-            // It ends.
+            // The process is shutting down.
             Err(LoadError::Stopped) => {}
             Err(error) if error.is_adopted() => {
                 tracing::error!(

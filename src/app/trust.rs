@@ -1,6 +1,5 @@
-//! Whom this node's cluster trusts: certificates and key from the files that the command line names, read
-//! again as they change, so that neither a new certificate nor a new key needs a restart. What they are
-//! checked against is the cluster's part and that of `net`.
+//! Loads the cluster's certificates and shared key from files, and reloads them on change, so that rotation
+//! needs no restart. `cluster` and `net` do the verification.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,17 +14,17 @@ use rustls::pki_types::ServerName;
 
 use crate::cli::ClusterFlags;
 
-/// How often the files are looked at; a new certificate is due weeks before the old one expires.
+/// How often the files are checked for changes.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// The trusted, as the files say.
+/// The cluster's credentials.
 #[derive(Clone)]
 pub struct Trust {
     tls: Option<Arc<Tls>>,
     key: Option<KeyFile>,
 }
 
-/// TLS towards peers.
+/// The TLS configuration for peers.
 #[derive(Debug)]
 struct Tls {
     files: Arc<MutualTls>,
@@ -49,38 +48,38 @@ impl PeerTls for Tls {
 }
 
 impl Trust {
-    /// Reads the files for the first time.
+    /// Loads the TLS files.
     ///
     /// # Errors
-    /// One of them is of no use; names the flag and the file.
+    /// A file is invalid. The message names the flag and the file.
     pub fn new(flags: &ClusterFlags) -> Result<Self> {
         let tls = if flags.tls() { Some(Arc::new(Tls::new(flags)?)) } else { None };
         Ok(Self { tls, key: flags.key_file.clone().map(|path| KeyFile { path, seen: None }) })
     }
 
-    /// For connections to peers.
+    /// Returns the TLS configuration for outgoing connections.
     pub fn peers(&self) -> Option<Arc<dyn PeerTls>> {
         self.tls.clone().map(|tls| tls as Arc<dyn PeerTls>)
     }
 
-    /// For connections that are accepted.
+    /// Returns the TLS configuration for incoming connections.
     pub fn listener(&self) -> Option<Arc<MutualTls>> {
         self.tls.as_ref().map(|tls| tls.files.clone())
     }
 
-    /// The key, read for the first time.
+    /// Reads the shared key.
     ///
     /// # Errors
-    /// The file can't be read or holds no key.
+    /// The file is unreadable or contains no key.
     pub fn key(&mut self) -> Result<Option<Key>> {
         self.key.as_mut().map(KeyFile::read).transpose()
     }
 
-    /// Looks after the files from now on: what they hold anew is used, and what is of no use is told, while
-    /// the last good content stays in force. Ends with the process.
+    /// Watches the files for the lifetime of the process. Invalid content is logged, and the last valid
+    /// content stays in use.
     ///
     /// # Errors
-    /// A metric's name is taken.
+    /// A metric is already registered.
     pub fn watch(self, cluster: Cluster, registry: &Registry) -> Result<()> {
         let help = "1 while a file with certificates or the key has changed and is of no use, so that the last good content stays in force.";
         let stale = IntGaugeVec::new(Opts::new("collector_cluster_credentials_stale", help), &["kind"])?;
@@ -98,8 +97,8 @@ impl Trust {
     }
 }
 
-/// Reads again and again, off the control thread, and hands on what is new. Files are replaced one after the
-/// other, so a failure is told when it is there the second time.
+/// Polls `read` on a blocking thread, and passes changes to `renew`. Files are replaced one at a time, so
+/// only the second consecutive failure is reported.
 async fn look_after<T, R, U>(kind: &'static str, stale: IntGaugeVec, read: R, mut renew: U)
 where
     T: Send + 'static,
@@ -163,7 +162,7 @@ impl KeyFile {
         let shown = self.path.display();
         let found = std::fs::metadata(&self.path)
             .with_context(|| format!("can't read --cluster.key-file {shown}"))?;
-        // Line breaks come on top, of whatever kind, and all may be in UTF-16.
+        // Allow for line endings of any kind, and for UTF-16.
         let limit = 2 * (MAX_KEYS * (MAX_KEY_BYTES + 2) + 1);
         if found.len() > limit as u64 {
             bail!("--cluster.key-file {shown} has {} bytes; a key has at most {MAX_KEY_BYTES}", found.len());

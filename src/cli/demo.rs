@@ -1,5 +1,4 @@
-//! `collector demo`: the default scenario of `collector loadtest` with fewer options, to see a cluster at
-//! work.
+//! `collector demo`: runs the default `collector loadtest` scenario with fewer options.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -15,22 +14,22 @@ use super::play::{engine_options, play};
 
 #[derive(Args)]
 pub struct Demo {
-    /// Collectors at the start; a fourth joins, one leaves, one is killed on the way
+    /// Initial number of nodes; during the run, one joins, one leaves and one is killed
     #[arg(long, default_value_t = 3)]
     nodes: usize,
-    /// Synthetic targets
+    /// Number of synthetic targets
     #[arg(long, default_value_t = 60)]
     targets: usize,
-    /// Series of each target
+    /// Number of series per target
     #[arg(long, default_value_t = 500)]
     series: usize,
-    /// How often each target is scraped
+    /// Scrape interval
     #[arg(long, default_value = "2s", value_parser = go_duration, value_name = "DURATION")]
     interval: Duration,
-    /// How long it runs
+    /// Duration of the run
     #[arg(long = "for", default_value = "60s", value_parser = go_duration, value_name = "DURATION")]
     for_: Duration,
-    /// Print lines instead of a table that is redrawn
+    /// Print plain lines instead of a live table
     #[arg(long)]
     plain: bool,
 }

@@ -1,13 +1,13 @@
-//! Two texts as a difference that `patch` reads.
+//! Produces unified diffs.
 
 use std::ops::Range;
 
 use imara_diff::{Algorithm, Diff, Hunk, InternedInput, Token};
 
-/// Lines around a change that are shown with it.
+/// The number of context lines around a change.
 const CONTEXT: u32 = 3;
 
-/// The lines that differ, with those around them. The names are those of the two texts.
+/// Returns the unified diff of two texts, with the given names in its header.
 pub fn unified([before, after]: [&str; 2], old: &str, new: &str) -> String {
     let input = InternedInput::new(old, new);
     let mut diff = Diff::compute(Algorithm::Histogram, &input);
@@ -18,7 +18,7 @@ pub fn unified([before, after]: [&str; 2], old: &str, new: &str) -> String {
     format!("--- {before}\n+++ {after}\n{}", groups.collect::<String>())
 }
 
-/// Changes that are near each other, as one.
+/// Formats nearby changes as one hunk.
 fn shown(hunks: &[Hunk], input: &InternedInput<&str>) -> String {
     let (Some(first), Some(last)) = (hunks.first(), hunks.last()) else { return String::new() };
     let lead = first.before.start.min(CONTEXT);
@@ -44,7 +44,7 @@ fn shown(hunks: &[Hunk], input: &InternedInput<&str>) -> String {
     text
 }
 
-/// Lines count from one, and an empty range is named by the line before it.
+/// Formats a hunk range. Lines are 1-based, and an empty range uses the preceding line.
 fn counted(lines: &Range<u32>) -> String {
     match lines.end - lines.start {
         0 => format!("{},0", lines.start),

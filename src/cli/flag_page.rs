@@ -1,4 +1,4 @@
-//! `docs/reference/flags.md`: every command with its flags, from the definition that reads them.
+//! Generates `docs/reference/flags.md` from the clap definitions.
 
 use std::fmt::Write as _;
 
@@ -19,7 +19,7 @@ fn commands(page: &mut String, command: &Command, path: &str) {
         let path = format!("{path} {}", sub.get_name());
         let flags: Vec<&Arg> = sub.get_arguments().filter(|flag| is_shown(flag)).collect();
         let about = sub.get_about().map(ToString::to_string).unwrap_or_default();
-        let _ = write!(page, "\n## {path}\n\n{about}.\n"); // writing to a string never fails
+        let _ = write!(page, "\n## {path}\n\n{about}.\n"); // writing to a string cannot fail
         if !flags.is_empty() {
             page.push_str("\n| flag | default | variable | |\n|---|---|---|---|\n");
             flags.into_iter().for_each(|flag| page.push_str(&row(flag)));

@@ -1,5 +1,5 @@
-//! The flags of `run`, `join` and `validate`: Alloy's under their own names, each also as a `COLLECTOR_*`
-//! environment variable.
+//! The flags of `run`, `join` and `validate`. Alloy's flags keep their names, and each flag has a
+//! `COLLECTOR_*` environment variable.
 
 mod foreign;
 mod values;
@@ -17,7 +17,7 @@ pub use values::{byte_size, go_bool, go_duration};
 /// Flags of a running collector.
 #[derive(Args, Clone)]
 pub struct RunFlags {
-    /// Address of the one listener: API, /metrics, health, cluster
+    /// Address to listen on for the API, /metrics, health checks and cluster traffic
     #[arg(
         long = "server.http.listen-addr",
         env = "COLLECTOR_SERVER_HTTP_LISTEN_ADDR",
@@ -25,7 +25,7 @@ pub struct RunFlags {
         value_name = "HOST:PORT"
     )]
     pub listen_addr: String,
-    /// Name under which components reach this collector's own listener without the network
+    /// In-memory address at which components reach this collector's own listener
     #[arg(
         long = "server.http.memory-addr",
         env = "COLLECTOR_SERVER_HTTP_MEMORY_ADDR",
@@ -33,7 +33,7 @@ pub struct RunFlags {
         value_name = "HOST:PORT"
     )]
     pub memory_addr: String,
-    /// Path below which UI and API are served
+    /// Path prefix of the UI and API
     #[arg(
         long = "server.http.ui-path-prefix",
         env = "COLLECTOR_SERVER_HTTP_UI_PATH_PREFIX",
@@ -41,13 +41,13 @@ pub struct RunFlags {
         value_name = "PATH"
     )]
     pub ui_path_prefix: String,
-    /// Answer below /debug/pprof with CPU time and memory of this process
+    /// Serve CPU and memory data of this process at /debug/pprof
     #[arg(long = "server.http.enable-pprof", env = "COLLECTOR_SERVER_HTTP_ENABLE_PPROF", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, value_name = "BOOL")]
     pub enable_pprof: bool,
-    /// Refuse /-/support
+    /// Disable the /-/support endpoint
     #[arg(long = "server.http.disable-support-bundle", env = "COLLECTOR_SERVER_HTTP_DISABLE_SUPPORT_BUNDLE", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, value_name = "BOOL")]
     pub disable_support_bundle: bool,
-    /// Folder for what must outlive a restart
+    /// Directory for data that persists across restarts
     #[arg(
         long = "storage.path",
         env = "COLLECTOR_STORAGE_PATH",
@@ -55,7 +55,7 @@ pub struct RunFlags {
         value_name = "FOLDER"
     )]
     pub storage_path: PathBuf,
-    /// Lowest stability of components that may be used
+    /// Minimum stability level of the components and features that may be used
     #[arg(
         long = "stability.level",
         env = "COLLECTOR_STABILITY_LEVEL",
@@ -63,17 +63,17 @@ pub struct RunFlags {
         value_name = "LEVEL"
     )]
     pub stability_level: syntax::Stability,
-    /// How long components may take to stop
+    /// Maximum time to wait for components to stop
     #[arg(long = "feature.component-shutdown-deadline", env = "COLLECTOR_FEATURE_COMPONENT_SHUTDOWN_DEADLINE", default_value = "10m",
           value_parser = go_duration, value_name = "DURATION")]
     pub component_shutdown_deadline: Duration,
-    /// Largest body of one scrape after decompression; a component's body_size_limit applies below it
+    /// Maximum decompressed size of a scrape response; a component's body_size_limit can lower it
     #[arg(long = "scrape.max-body-size", env = "COLLECTOR_SCRAPE_MAX_BODY_SIZE", default_value = "256MiB", value_parser = byte_size, value_name = "SIZE")]
     pub scrape_max_body_size: u64,
-    /// Series that this node can take, for autoscalers [default: by the memory that it may use]
+    /// Series capacity of this node, for autoscalers [default: derived from the memory limit]
     #[arg(long = "scale.series", env = "COLLECTOR_SCALE_SERIES", value_name = "N")]
     pub scale_series: Option<u64>,
-    /// Samples a second that this node can take, for autoscalers [default: by the CPU that it may use]
+    /// Samples-per-second capacity of this node, for autoscalers [default: derived from the CPU limit]
     #[arg(long = "scale.samples", env = "COLLECTOR_SCALE_SAMPLES", value_name = "N")]
     pub scale_samples: Option<u64>,
     #[command(flatten)]
@@ -85,20 +85,20 @@ pub struct RunFlags {
 /// Flags of clustering.
 #[derive(Args, Clone)]
 pub struct ClusterFlags {
-    /// Share the scraping with the other nodes of a cluster
+    /// Run as a cluster node and share the scrape targets with other nodes
     #[arg(long = "cluster.enabled", env = "COLLECTOR_CLUSTER_ENABLED", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, value_name = "BOOL")]
     pub enabled: bool,
     /// Name of this node, unique in the cluster [default: the host's name]
     #[arg(long = "cluster.node-name", env = "COLLECTOR_CLUSTER_NODE_NAME", value_name = "NAME")]
     pub node_name: Option<String>,
-    /// Address under which the others reach this node [default: from the interfaces]
+    /// Address at which other nodes reach this node [default: from the interfaces]
     #[arg(
         long = "cluster.advertise-address",
         env = "COLLECTOR_CLUSTER_ADVERTISE_ADDRESS",
         value_name = "HOST:PORT"
     )]
     pub advertise_address: Option<String>,
-    /// Interfaces whose address is advertised, first match; `all` for any
+    /// Interfaces to take the advertised address from, in order; `all` for any
     #[arg(
         long = "cluster.advertise-interfaces",
         env = "COLLECTOR_CLUSTER_ADVERTISE_INTERFACES",
@@ -107,7 +107,7 @@ pub struct ClusterFlags {
         value_name = "NAMES"
     )]
     pub advertise_interfaces: Vec<String>,
-    /// Nodes to join: HOST[:PORT], also with dns+, dnssrv+ or dnssrvnoa+ before it
+    /// Nodes to join: HOST[:PORT], optionally prefixed with dns+, dnssrv+ or dnssrvnoa+
     #[arg(
         long = "cluster.join-addresses",
         env = "COLLECTOR_CLUSTER_JOIN_ADDRESSES",
@@ -115,7 +115,7 @@ pub struct ClusterFlags {
         value_name = "ADDRESSES"
     )]
     pub join_addresses: Vec<String>,
-    /// Where to ask for nodes instead, as in `provider=k8s label_selector="app=collector"`
+    /// Discover nodes instead of listing them, as in `provider=k8s label_selector="app=collector"`
     #[arg(
         long = "cluster.discover-peers",
         env = "COLLECTOR_CLUSTER_DISCOVER_PEERS",
@@ -124,10 +124,10 @@ pub struct ClusterFlags {
         value_name = "PAIRS"
     )]
     pub discover_peers: String,
-    /// How often the join addresses are tried again; 0s for never
+    /// Interval between attempts to rejoin the join addresses; 0s disables it
     #[arg(long = "cluster.rejoin-interval", env = "COLLECTOR_CLUSTER_REJOIN_INTERVAL", default_value = "60s", value_parser = go_duration, value_name = "DURATION")]
     pub rejoin_interval: Duration,
-    /// How many of the discovered addresses are joined; 0 for all
+    /// Maximum number of discovered addresses to join; 0 for all
     #[arg(
         long = "cluster.max-join-peers",
         env = "COLLECTOR_CLUSTER_MAX_JOIN_PEERS",
@@ -135,13 +135,13 @@ pub struct ClusterFlags {
         value_name = "N"
     )]
     pub max_join_peers: usize,
-    /// Name of the cluster; nodes of another name are refused
+    /// Name of the cluster; nodes with a different name are rejected
     #[arg(long = "cluster.name", env = "COLLECTOR_CLUSTER_NAME", default_value = "", value_name = "NAME")]
     pub name: String,
-    /// Where this node is, such as an availability zone: targets prefer nodes of their zone, copies others
+    /// Availability zone of this node; targets prefer nodes in their zone, and replicas prefer other zones
     #[arg(long = "cluster.zone", env = "COLLECTOR_CLUSTER_ZONE", default_value = "", value_name = "NAME")]
     pub zone: String,
-    /// A new cluster waits for this many nodes before it scrapes; 0 for no wait
+    /// Number of nodes that a new cluster waits for before scraping; 0 disables the wait
     #[arg(
         long = "cluster.wait-for-size",
         env = "COLLECTOR_CLUSTER_WAIT_FOR_SIZE",
@@ -149,7 +149,7 @@ pub struct ClusterFlags {
         value_name = "N"
     )]
     pub wait_for_size: usize,
-    /// How long it waits at most; 0s for ever
+    /// Maximum time to wait for that number of nodes; 0s for no limit
     #[arg(long = "cluster.wait-timeout", env = "COLLECTOR_CLUSTER_WAIT_TIMEOUT", default_value = "0s", value_parser = go_duration, value_name = "DURATION")]
     pub wait_timeout: Duration,
     /// How long newer samples of a target wait for a node that is gone and may return with older ones; 0s
@@ -163,7 +163,7 @@ pub struct ClusterFlags {
     /// Speak TLS with the other nodes, and let nobody join without a certificate of the same authority
     #[arg(long = "cluster.enable-tls", env = "COLLECTOR_CLUSTER_ENABLE_TLS", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = go_bool, value_name = "BOOL")]
     pub enable_tls: Option<bool>,
-    /// File with the authority's certificate
+    /// File with the CA certificate
     #[arg(long = "cluster.tls-ca-path", env = "COLLECTOR_CLUSTER_TLS_CA_PATH", value_name = "FILE")]
     pub tls_ca_path: Option<String>,
     /// File with this node's certificate
@@ -172,29 +172,29 @@ pub struct ClusterFlags {
     /// File with this node's private key
     #[arg(long = "cluster.tls-key-path", env = "COLLECTOR_CLUSTER_TLS_KEY_PATH", value_name = "FILE")]
     pub tls_key_path: Option<String>,
-    /// Name that the nodes' certificates bear [default: the address of each]
+    /// Name to expect in the nodes' certificates [default: each node's address]
     #[arg(long = "cluster.tls-server-name", env = "COLLECTOR_CLUSTER_TLS_SERVER_NAME", value_name = "NAME")]
     pub tls_server_name: Option<String>,
-    /// What the sides of a split cluster do: `both` work, or only the one with a `majority` of the nodes
+    /// Which sides of a partitioned cluster keep scraping: `both`, or only the `majority`
     #[arg(long = "cluster.partition-policy", env = "COLLECTOR_CLUSTER_PARTITION_POLICY", default_value_t = cluster::PartitionPolicy::Both, value_name = "POLICY")]
     pub partition_policy: cluster::PartitionPolicy,
-    /// With `majority`: after how long a node that is gone without a goodbye no longer counts; 0s for never
+    /// With `majority`, how long a node that disappeared still counts toward the cluster size; 0s for forever
     #[arg(long = "cluster.forget-after", env = "COLLECTOR_CLUSTER_FORGET_AFTER", default_value = "1h", value_parser = go_duration, value_name = "DURATION")]
     pub forget_after: Duration,
-    /// File with the key that all nodes share; peers without it are refused
+    /// File with the key that all nodes share; peers without it are rejected
     #[arg(long = "cluster.key-file", env = "COLLECTOR_CLUSTER_KEY_FILE", value_name = "FILE")]
     pub key_file: Option<PathBuf>,
-    /// Let anybody who reaches the listener join, though it is not on loopback
+    /// Allow unauthenticated nodes to join even if the listener is not on loopback
     #[arg(long = "cluster.insecure", env = "COLLECTOR_CLUSTER_INSECURE", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, value_name = "BOOL")]
     pub insecure: bool,
 }
 
 impl RunFlags {
-    /// Checks what clap can't: flags without their feature, and flags that contradict each other. Depends on
-    /// nothing but the flags, so it says the same on every machine.
+    /// Rejects unsupported and conflicting flags, which clap cannot detect. The result depends only on the
+    /// flags, not on the host.
     ///
     /// # Errors
-    /// Names the flag, the reason and the remedy.
+    /// A flag is invalid. The message has the flag, the reason and a remedy.
     pub fn checked(mut self) -> Result<Self> {
         self.cluster.drop_empty();
         self.check().map(|()| self)
@@ -218,13 +218,13 @@ impl RunFlags {
 }
 
 impl ClusterFlags {
-    /// Whether nodes speak TLS with each other.
+    /// Whether nodes use TLS.
     pub fn tls(&self) -> bool {
         self.enable_tls == Some(true)
     }
 
-    /// An empty value is none, as in Alloy: `--cluster.node-name=$NAME` with an unset variable, a list with a
-    /// comma at its end.
+    /// Treats empty values as unset, as Alloy does. They result from `--cluster.node-name=$NAME` with an
+    /// unset variable, or from a trailing comma.
     fn drop_empty(&mut self) {
         let texts = [
             &mut self.node_name,
@@ -264,7 +264,7 @@ impl ClusterFlags {
             .chain([("--cluster.tls-server-name", &self.tls_server_name)])
             .find(|(_, value)| value.is_some());
         match given {
-            // Told explicitly that there is to be no TLS, one need not take the files away.
+            // An explicit `--cluster.enable-tls=false` allows the other TLS flags to stay.
             Some((flag, _)) if self.enable_tls.is_none() => {
                 bail!(
                     "{flag} has no effect without --cluster.enable-tls; give that too, or --cluster.enable-tls=false"

@@ -1,4 +1,4 @@
-//! `collector fmt`: the canonical form of configurations.
+//! `collector fmt`: formats configuration files.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -19,13 +19,13 @@ pub struct Fmt {
     /// Write the result back into the files
     #[arg(short, long, conflicts_with = "test", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, hide_default_value = true, value_name = "BOOL")]
     write: bool,
-    /// Only tell which files are not formatted: exit 1 if there are any
+    /// Only report unformatted files, and exit with 1 if there are any
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", value_parser = go_bool, action = ArgAction::Set, hide_default_value = true, value_name = "BOOL")]
     test: bool,
-    /// Print what would change instead of the result
+    /// Print a diff instead of the formatted text
     #[arg(short, long)]
     diff: bool,
-    /// Files, and folders whose *.alloy files are meant; `-` or nothing for standard input
+    /// Files, or directories of *.alloy files; `-` or none for standard input
     #[arg(value_name = "FILE|DIR")]
     files: Vec<PathBuf>,
 }
@@ -52,7 +52,7 @@ impl Fmt {
         Ok(if all_good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 
-    /// Whether all is well with it.
+    /// Formats one input, and returns whether it succeeded.
     fn one(&self, input: &Input) -> Result<bool> {
         if self.write && input.file.is_none() {
             bail!("-w needs a file to write to; standard input has none");
@@ -86,8 +86,7 @@ impl Fmt {
     }
 }
 
-/// What a name on the command line stands for: standard input, a file, or the files of a folder that `run`
-/// would read.
+/// Resolves an argument to standard input, a file, or the files of a directory that `run` would read.
 fn inputs(named: &Path) -> Result<Vec<Result<Input>>> {
     if named.as_os_str() == "-" {
         let mut bytes = Vec::new();
@@ -121,7 +120,7 @@ fn configurations(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-/// Writes beside the file and renames, so that a full disk leaves the old one. A link stays a link.
+/// Replaces a file atomically, so that a full disk leaves the old content. Symbolic links are preserved.
 fn replace(file: &Path, text: &str) -> Result<()> {
     let changed = || -> std::io::Result<()> {
         let file = file.canonicalize()?;

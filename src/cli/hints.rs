@@ -1,5 +1,5 @@
-//! What to write instead of a wrong command line. clap finds what is wrong and suggests whatever looks alike;
-//! here are the words that users of other collectors type, and suggestions only where little differs.
+//! Hints for invalid command lines. They replace clap's loose suggestions with hints for other collectors'
+//! flags and commands, and with close matches only.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 use clap::{Arg, Command};
 
-/// Flags of other collectors and guesses, without dashes, and what to do instead.
+/// Flags of other collectors and common guesses, without dashes, each with a hint.
 const FLAGS: &[(&[&str], &str)] = &[
     (
         &[
@@ -72,10 +72,10 @@ const FLAGS: &[(&[&str], &str)] = &[
     (&["web.config.file"], "leave it out: certificates are those of `--cluster.enable-tls`"),
 ];
 
-/// Commands that only the whole program has.
+/// Commands that exist only with the feature `all`.
 const OF_THE_WHOLE: [&str; 7] = ["completion", "convert", "loadtest", "man", "queue", "rbac", "test"];
 
-/// Commands of other collectors and guesses, and what to do instead.
+/// Commands of other collectors and common guesses, each with a hint.
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["start", "serve", "server", "agent", "daemon", "up"], "to run a configuration: `collector run FILE`"),
     (&["lint", "verify", "test", "dry-run"], "to check a configuration: `collector validate FILE`"),
@@ -99,7 +99,7 @@ const COMMANDS: &[(&[&str], &str)] = &[
     (&["gql", "otel"], "of Alloy's commands there are run, fmt and validate"),
 ];
 
-/// The error with what helps in place of clap's guesses. `command` must have been built.
+/// Replaces clap's suggestions in an error with hints. `command` must have been built.
 pub fn better(mut error: Error, arguments: &[OsString], command: &Command) -> Error {
     let hints = match error.kind() {
         ErrorKind::UnknownArgument => unknown_argument(&error, arguments, command),
@@ -112,13 +112,13 @@ pub fn better(mut error: Error, arguments: &[OsString], command: &Command) -> Er
     if let Some(hint) = hints {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));
     }
-    // clap's own has the flag that it guessed.
+    // clap's usage line would include the flag that it guessed.
     error
         .insert(ContextKind::Usage, ContextValue::StyledStr(used(arguments, command).clone().render_usage()));
     error
 }
 
-/// The command that the arguments name, or the nearest to it.
+/// Returns the innermost valid subcommand in the arguments.
 fn used<'a>(arguments: &[OsString], command: &'a Command) -> &'a Command {
     let names = arguments.iter().skip(1).filter_map(|argument| argument.to_str());
     names.fold(command, |used, name| used.find_subcommand(name).unwrap_or(used))
@@ -142,7 +142,7 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
         return (used.get_name() == "run" || used.get_name() == "join")
             .then(|| "one file or folder is run; put several files in a folder and name that".to_owned());
     }
-    // clap takes `-verbose` for several flags of one letter.
+    // clap parses `-verbose` as several short flags.
     let typed = arguments
         .iter()
         .filter_map(|argument| argument.to_str())
@@ -150,7 +150,7 @@ fn unknown_argument(error: &Error, arguments: &[OsString], command: &Command) ->
         .unwrap_or(wrong);
     let name = typed.trim_start_matches('-');
     let name = name.split_once('=').map_or(name, |(name, _)| name);
-    // `validate` takes the flags of `run` without listing them.
+    // `validate` accepts the flags of `run` without listing them.
     let of_run = || {
         command
             .find_subcommand("run")
@@ -196,7 +196,7 @@ fn unknown_command(error: &Error, arguments: &[OsString], command: &Command) -> 
         std::iter::once((wrong, known.get_name())).chain(aliases)
     });
     let Some(known) = syntax::nearest(names) else { return listed(COMMANDS, wrong) };
-    // Flags may hold secrets, which are not repeated.
+    // Omit flags, which may contain secrets.
     let has_flags = after.iter().any(|argument| argument.as_encoded_bytes().starts_with(b"-"));
     let rest = if has_flags {
         " …".to_owned()

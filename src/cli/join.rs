@@ -1,4 +1,4 @@
-//! `collector join`: `run` as a node of a cluster, telling on stderr how the joining goes.
+//! `collector join`: `run` with clustering enabled, printing the join progress to stderr.
 
 use std::process::ExitCode;
 
@@ -9,7 +9,7 @@ use super::run::Run;
 
 #[derive(Args)]
 pub struct Join {
-    /// Nodes to join: HOST:PORT, also with dns+ or dnssrv+ before it; all nodes may be given the same list
+    /// Nodes to join: HOST:PORT, optionally prefixed with dns+ or dnssrv+; all nodes may use the same list
     #[arg(long, value_delimiter = ',', required = true, env = "COLLECTOR_PEERS", value_name = "HOST:PORT")]
     peers: Vec<String>,
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! `collector loadtest`: plays a scenario on a cluster on this machine and judges every sample; or serves
-//! only the targets, or only the judge, for a cluster elsewhere.
+//! `collector loadtest`: runs a scenario on a local cluster and verifies every sample. It can also serve only
+//! the targets or only the verifying receiver, for an external cluster.
 
 mod chaos;
 
@@ -30,7 +30,7 @@ Examples:
 
 Exit codes: 0 all promises kept, 1 one was broken or something could not run, 2 wrong usage or a broken scenario, 130 Ctrl-C.";
 
-/// Without options: 60 targets of 500 series every 2 s, three nodes, and the story of `collector demo`
+/// By default: 60 targets of 500 series every 2 s, three nodes, and the scenario of `collector demo`
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
 pub struct Loadtest {
@@ -42,50 +42,49 @@ pub struct Loadtest {
 
 #[derive(Args)]
 pub struct Options {
-    /// Collectors at the start [default: 3, or what the scenario says]
+    /// Initial number of nodes [default: 3, or the scenario's value]
     #[arg(long, value_name = "COUNT")]
     nodes: Option<usize>,
     #[command(flatten)]
     load: Load,
-    /// How long it runs from the first samples on [default: 60s, or what the scenario needs]
+    /// Duration of the run, from the first samples [default: 60s, or what the scenario needs]
     #[arg(long = "for", value_parser = go_duration, value_name = "DURATION")]
     for_: Option<Duration>,
-    /// What happens when, and what it may cost: a YAML file (docs/loadtest.md)
+    /// YAML file with the scenario's steps and limits (docs/loadtest.md)
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
-    /// Configuration of the nodes instead of a written one: {{SD_URL}}, {{WRITE_URL}} and {{INTERVAL}} in it
-    /// are filled in
+    /// Node configuration to use instead of the generated one; {{SD_URL}}, {{WRITE_URL}} and {{INTERVAL}} are
+    /// substituted
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// One more argument for every node; may be repeated
+    /// Additional argument for every node; may be repeated
     #[arg(long = "node-arg", value_name = "ARGUMENT", allow_hyphen_values = true)]
     node_args: Vec<String>,
-    /// One more environment variable for every node; may be repeated
+    /// Additional environment variable for every node; may be repeated
     #[arg(long = "node-env", value_name = "NAME=VALUE", value_parser = variable)]
     node_env: Vec<(String, String)>,
-    /// Keep configurations, logs and storage in this folder
+    /// Keep configurations, logs and storage in this directory
     #[arg(long, value_name = "FOLDER")]
     dir: Option<PathBuf>,
-    /// Grafana Alloy's binary: the same is played on a cluster of Alloy nodes afterwards, and both are
-    /// compared
+    /// Grafana Alloy binary; the scenario is repeated with Alloy nodes and the results are compared
     #[arg(long, value_name = "PATH", value_parser = absolute)]
     alloy: Option<PathBuf>,
-    /// Another version's binary: the first nodes run it until a step restarts them
+    /// Binary of another version, which the initial nodes run until a step restarts them
     #[arg(long, value_name = "PATH", value_parser = program)]
     upgrade_from: Option<PathBuf>,
-    /// How the report is printed
+    /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Table)]
     output: Output,
-    /// Print lines instead of a table that is redrawn
+    /// Print plain lines instead of a live table
     #[arg(long)]
     plain: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Output {
-    /// For people
+    /// Human-readable table
     Table,
-    /// For programs; what goes on goes to standard error
+    /// Machine-readable JSON; progress goes to standard error
     Json,
 }
 
@@ -93,74 +92,74 @@ enum Output {
 enum Alone {
     /// Serve only the targets, listed for HTTP service discovery at /sd
     Targets {
-        /// Where
+        /// Address to listen on
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9800")]
         listen: SocketAddr,
-        /// Where collectors reach them [default: where they asked for the list]
+        /// Address at which collectors reach the targets [default: the address used to request the list]
         #[arg(long, value_name = "HOST:PORT")]
         advertise: Option<String>,
         #[command(flatten)]
         load: Load,
     },
-    /// Write log lines to files that are rotated, and judge what the collector makes of them
+    /// Write log lines to rotating files, and verify what the collector delivers
     Logs {
         #[command(flatten)]
         lines: LogLines,
-        /// Keep configuration, logs and storage in this folder
+        /// Keep configuration, logs and storage in this directory
         #[arg(long, value_name = "FOLDER")]
         dir: Option<PathBuf>,
-        /// Grafana Alloy's binary: it gets the same lines afterwards
+        /// Grafana Alloy binary; the test is repeated with Alloy
         #[arg(long, value_name = "PATH", value_parser = absolute)]
         alloy: Option<PathBuf>,
-        /// How the report is printed
+        /// Output format
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Everything at once, for hours: metrics and logs on three to five nodes through every kind of change
+    /// Run an hours-long test of metrics and logs on three to five nodes, with every kind of change
     Endurance(Endurance),
     /// Combine restarts, kills, outages and reloads at random, and verify every sample
     Chaos(chaos::Chaos),
-    /// Serve only the judge: remote write at /api/v1/write, its report at /report
+    /// Serve only the verifying receiver: remote write at /api/v1/write, the report at /report
     Receiver {
-        /// Where
+        /// Address to listen on
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9801")]
         listen: SocketAddr,
-        /// The scrape interval of what it judges
+        /// Scrape interval of the series to verify
         #[arg(long, value_name = "DURATION", value_parser = go_duration)]
         interval: Duration,
-        /// Judge only series of this job [default: all]
+        /// Verify only the series of this job [default: all]
         #[arg(long)]
         job: Option<String>,
-        /// Where the targets are listed that must be there, such as http://targets:9800/sd
+        /// URL of the list of expected targets, such as http://targets:9800/sd
         #[arg(long, value_name = "URL")]
         expect: Option<String>,
-        /// How long it judges [default: until Ctrl-C]
+        /// Duration of the run [default: until Ctrl-C]
         #[arg(long = "for", value_parser = go_duration, value_name = "DURATION")]
         for_: Option<Duration>,
-        /// How the report is printed
+        /// Output format
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
 }
 
-/// Without options: 2,000 targets of 100 series every 15 s
+/// By default: 2,000 targets of 100 series every 15 s
 #[derive(Args)]
 struct Endurance {
     #[command(flatten)]
     load: Load,
-    /// Log lines that are written in a second
+    /// Log lines to write per second
     #[arg(long, value_name = "COUNT", default_value_t = 5_000)]
     rate: usize,
-    /// How long it runs; a shorter run has the same steps, closer together
+    /// Duration of the run; a shorter run has the same steps, closer together
     #[arg(long = "for", value_parser = go_duration, value_name = "DURATION", default_value = "2h")]
     for_: Duration,
-    /// Keep configurations, logs and storage in this folder
+    /// Keep configurations, logs and storage in this directory
     #[arg(long, value_name = "FOLDER")]
     dir: Option<PathBuf>,
-    /// How the report is printed
+    /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Table)]
     output: Output,
-    /// Print lines instead of a table that is redrawn
+    /// Print plain lines instead of a live table
     #[arg(long)]
     plain: bool,
 }
@@ -222,8 +221,7 @@ impl Options {
         }
     }
 
-    /// The file's scenario, or the default story; what was given on the command line goes before what the
-    /// file says.
+    /// Returns the scenario from the file, or the default one. Flags override the file's settings.
     fn scenario(self) -> Result<Scenario, scenario::ScenarioError> {
         let mut scenario = match &self.scenario {
             Some(file) => scenario::read(file)?,
@@ -239,7 +237,7 @@ impl Options {
     }
 }
 
-/// Judges what becomes of log lines, with Alloy too if its binary was given. The exit code is that of the
+/// Runs the log test, and repeats it with Alloy if its binary was given. The exit code reflects only the
 /// collector's run.
 fn read_logs(
     lines: &LogLines,
@@ -276,7 +274,7 @@ fn variable(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
-/// Nodes run in folders of their own, from where a relative path leads nowhere.
+/// Makes a path absolute, because nodes run in their own working directories.
 fn absolute(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
 }

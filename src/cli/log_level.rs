@@ -1,4 +1,4 @@
-//! `collector log-level`: the level of a running collector's log, without a change of its configuration.
+//! `collector log-level`: shows or sets a running collector's log level without changing its configuration.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -11,22 +11,22 @@ use serde_json::Value;
 
 use super::flags::go_duration;
 
-/// The answer is a line.
+/// The response size limit. The response is a single line.
 const MAX_ANSWER: usize = 64 << 10;
-/// The collector has nothing to wait for.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Where collectors listen if nobody says otherwise.
+/// The default port.
 const PORT: u16 = 12345;
 
 #[derive(Args)]
 pub struct LogLevel {
-    /// The level to set; without it the present one is shown
+    /// Level to set; if omitted, the current level is shown
     #[arg(value_enum)]
     level: Option<Level>,
-    /// For how long; 0 until the next start
+    /// How long the level applies; 0 for until the next restart
     #[arg(long = "for", value_parser = go_duration, default_value = "10m", value_name = "DURATION")]
     lasting: Duration,
-    /// The collector, on this machine: HOST[:PORT], or the URL of its UI
+    /// Address of the collector on this machine: HOST[:PORT], or the URL of its UI
     #[arg(long, env = "COLLECTOR_SERVER", default_value = "127.0.0.1:12345", value_name = "HOST:PORT|URL")]
     server: String,
 }
@@ -37,7 +37,7 @@ enum Level {
     Warn,
     Info,
     Debug,
-    /// The one of the `logging` block
+    /// The level from the `logging` block
     Configured,
 }
 

@@ -1,5 +1,4 @@
-//! `collector completion` and `collector man`: what shells and `man` know of the command line, made from the
-//! same definition.
+//! `collector completion` and `collector man`: shell completions and manual pages from the clap definitions.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -18,9 +17,9 @@ pub struct Completion {
 
 #[derive(Args)]
 pub struct Man {
-    /// Of this command, such as `run` [default: of all together]
+    /// Command to document, such as `run` [default: the whole program]
     command: Option<String>,
-    /// Write a page for each command into this folder instead of one to standard output
+    /// Write one page per command to this directory, instead of one page to standard output
     #[arg(long, value_name = "FOLDER", conflicts_with = "command")]
     folder: Option<PathBuf>,
 }

@@ -1,5 +1,5 @@
-//! The command line. One file per subcommand; this one only lists them and turns their outcome into an exit
-//! code: 0 for success, 1 for a failure, 2 for wrong usage.
+//! The command line. Each subcommand has its own module. This one dispatches them and sets the exit code: 0
+//! for success, 1 for a failure, 2 for a usage error.
 
 mod cluster;
 #[cfg(feature = "all")]
@@ -52,28 +52,27 @@ Every flag can be given as an environment variable: --server.http.listen-addr is
 #[derive(Parser)]
 #[command(name = "collector", version = crate::release::LINE.as_str(), about = "A telemetry collector: a drop-in for Grafana Alloy with a clustered scraping service")]
 #[command(after_help = EXAMPLES, max_term_width = 110, arg_required_else_help = true)]
-// As with Go's flags: whoever adds to a command line that somebody else has written has the last word.
+// As with Go's flags, the last occurrence wins, so appended flags override earlier ones.
 #[command(args_override_self = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// Arguments that have no effect.
+    /// Warnings about ignored arguments.
     #[arg(skip)]
     warnings: Vec<String>,
 }
 
 #[derive(Subcommand)]
 enum Command {
-    /// Run the configuration in a file or folder
+    /// Run the configuration in a file or directory
     Run(run::Run),
     /// Run as a node of a cluster: the same as `run --cluster.enabled --cluster.join-addresses=…`
     Join(join::Join),
-    /// Ask a cluster who is in it and who scrapes what
+    /// Inspect the nodes and targets of a cluster
     Cluster(cluster::Cluster),
-    /// Start a cluster on this machine, with targets and a receiver, change it, and judge every sample
+    /// Run a local demo cluster with targets and a receiver, change its nodes, and verify every sample
     Demo(demo::Demo),
-    /// Play a scenario on a cluster on this machine and judge every sample: to size a cluster, or to see what
-    /// a change costs
+    /// Run a scenario on a local cluster and verify every sample, to size a cluster or measure a change
     #[cfg(feature = "all")]
     Loadtest(Box<loadtest::Loadtest>),
     /// Format a configuration
@@ -82,22 +81,21 @@ enum Command {
     /// Check a configuration without running it
     #[command(alias = "check")]
     Validate(validate::Validate),
-    /// Try a configuration on data that is written down beside it
+    /// Test a configuration with sample data and expected results
     #[cfg(feature = "all")]
     Test(test::Test),
-    /// Turn a configuration of Prometheus, Promtail, the OpenTelemetry Collector or Grafana Agent into one of
-    /// the collector
+    /// Convert a Prometheus, Promtail, OpenTelemetry Collector or Grafana Agent configuration
     #[cfg(feature = "all")]
     Convert(convert::Convert),
-    /// Print the rights that a configuration needs in Kubernetes
+    /// Print the Kubernetes RBAC roles that a configuration needs
     #[cfg(feature = "all")]
     Rbac(rbac::Rbac),
     /// List, verify or drain the disk queues in a storage directory
     #[cfg(feature = "all")]
     Queue(queue::Queue),
-    /// Show or set the level of the log of a collector that runs on this machine
+    /// Show or set the log level of a collector on this machine
     LogLevel(log_level::LogLevel),
-    /// Print a script that completes commands and flags in a shell
+    /// Print a shell completion script
     #[cfg(feature = "all")]
     Completion(manual::Completion),
     /// Print the manual page, or write one for each command
@@ -106,12 +104,12 @@ enum Command {
     /// Print the version
     #[command(hide = true)]
     Version,
-    /// Chores for people who work on the collector
+    /// Tools for developers of the collector
     #[command(hide = true)]
     Tools(tools::Tools),
 }
 
-/// Reads the command line, the program's name first.
+/// Parses the command line, which starts with the program's name.
 fn parse(arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
     let unbuilt = spelling::without_empty_variables(Cli::command());
     let mut command = unbuilt.clone();
@@ -123,15 +121,15 @@ fn parse(arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
     Ok(Cli { warnings: repeated::warnings(unbuilt, &arguments), ..Cli::from_arg_matches(&matches)? })
 }
 
-/// What a program exits with that is ended by SIGPIPE, which Rust ignores: 128 and the signal's number.
+/// The exit code of a process killed by SIGPIPE (128 + 13). Rust ignores that signal.
 const NOBODY_READS: i32 = 141;
 
-/// Ends as other programs do if the output can't be written: without a word when its reader has seen enough,
-/// as in `collector cluster targets | head`.
+/// Handles output errors like other command-line tools: a closed pipe, as in `collector cluster targets |
+/// head`, causes a silent exit.
 fn end_with_the_reader() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        // The words of `print` and `eprint`.
+        // The panic message of `print` and `eprint`.
         let Some(failure) = panic.payload_as_str().filter(|text| text.starts_with("failed printing to std"))
         else {
             return report(panic);
@@ -144,7 +142,7 @@ fn end_with_the_reader() {
     }));
 }
 
-/// A line for the person at the terminal of a collector that runs, and goes on running if there is nobody.
+/// Writes a line to stderr without panicking if stderr is closed.
 pub fn tell(line: impl Display) {
     crate::logging::stderr::write(format!("{line}\n"));
 }
@@ -192,7 +190,7 @@ pub fn main() -> ExitCode {
     code
 }
 
-/// An error and its causes, without those that it names itself.
+/// Formats an error with its causes, omitting those that its message already includes.
 fn with_causes(error: &anyhow::Error) -> String {
     error.chain().map(ToString::to_string).fold(String::new(), |told, cause| match told.as_str() {
         "" => cause,

@@ -1,4 +1,4 @@
-//! Playing a scenario with nodes of this program, for `demo` and `loadtest`.
+//! Runs scenarios with nodes of this binary, for `demo` and `loadtest`.
 
 use std::process::ExitCode;
 
@@ -6,12 +6,12 @@ use anyhow::{Context as _, Result};
 use loadtest::engine::{self, EngineError, EngineOptions, Outcome};
 use loadtest::scenario::Scenario;
 
-/// Ended by Ctrl-C, as shells count it.
+/// The conventional exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
-/// Wrong usage, as clap counts it.
+/// clap's exit code for usage errors.
 const USAGE: u8 = 2;
 
-/// Runs the program itself, bound to this process.
+/// Returns options that run this binary as nodes that exit with this process.
 pub(super) fn engine_options() -> Result<EngineOptions> {
     let binary = std::env::current_exe().context("can't find the running program")?;
     let runner =
@@ -20,7 +20,7 @@ pub(super) fn engine_options() -> Result<EngineOptions> {
     Ok(EngineOptions { runner, ..EngineOptions::new(binary) })
 }
 
-/// Plays a scenario and turns its outcome into an exit code.
+/// Runs a scenario and converts its outcome to an exit code.
 pub(super) fn play(options: EngineOptions, scenario: Scenario) -> Result<ExitCode> {
     match runtime()?.block_on(engine::run(options, scenario)) {
         Ok(outcome) => Ok(code(outcome.interrupted, Outcome::passed(&outcome))),

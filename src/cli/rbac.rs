@@ -1,4 +1,4 @@
-//! `collector rbac`: the least rights that a configuration needs in Kubernetes, as roles and bindings.
+//! `collector rbac`: prints the minimal Kubernetes roles and bindings that a configuration needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -17,7 +17,7 @@ use crate::registry;
 
 #[derive(Args)]
 pub struct Rbac {
-    /// File, or folder whose *.alloy files are one configuration; `-` for standard input
+    /// Configuration file, or directory of *.alloy files; `-` for standard input
     #[arg(value_name = "FILE|DIR")]
     config: PathBuf,
     /// The namespace that the collector runs in
@@ -28,7 +28,8 @@ pub struct Rbac {
     service_account: String,
 }
 
-/// Rules of one role: what is done with which group's objects of which names, the kinds, and for whom.
+/// The rules of a role: maps an API group, verbs and resource names to the resources and the components that
+/// need them.
 type Rules = BTreeMap<
     (&'static str, &'static [&'static str], Vec<String>),
     (BTreeSet<&'static str>, BTreeSet<String>),
@@ -85,7 +86,7 @@ impl Rbac {
             None => ("ClusterRole", format!("{home}-{service_account}")),
             Some(_) => ("Role", service_account.clone()),
         };
-        // JSON's texts are YAML's too.
+        // JSON strings are valid YAML.
         let place = namespace.map(|name| format!("\n  namespace: {}", json!(name))).unwrap_or_default();
         let head = |kind: &str| {
             let name = json!(name);

@@ -1,4 +1,4 @@
-//! `collector run`: the program as a service.
+//! `collector run`: runs the collector.
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -14,16 +14,16 @@ use crate::app;
 pub struct Run {
     #[command(flatten)]
     pub flags: RunFlags,
-    /// File, or folder whose *.alloy files are one configuration
+    /// Configuration file, or directory of *.alloy files
     #[arg(value_name = "FILE|DIR")]
     config: PathBuf,
-    /// Tell on stderr how the joining goes
+    /// Print the join progress to stderr
     #[arg(skip)]
     narrate: bool,
 }
 
 impl Run {
-    /// The same, telling how the joining goes.
+    /// Enables printing the join progress.
     pub fn narrate(self) -> Self {
         Self { narrate: true, ..self }
     }

@@ -1,5 +1,5 @@
-//! Other spellings of the command line that Go's tools take: `-flag` for `--flag`, and `--flag true` for
-//! `--flag=true`; and an environment variable that is empty, which is one that is not set.
+//! Accepts Go-style command lines: `-flag` for `--flag`, and `--flag true` for `--flag=true`. Empty
+//! environment variables are treated as unset.
 
 use std::ffi::{OsStr, OsString};
 
@@ -7,10 +7,10 @@ use clap::{Arg, Command};
 
 type IsValue = fn(&str) -> bool;
 
-/// Subcommands whose arguments belong to others.
+/// The subcommand whose arguments are passed through unchanged.
 const VERBATIM: &str = "tools";
-/// Words that are taken for the value of a flag before them which need not have one. A file of such a name
-/// can be given as `./true`.
+/// The words that are treated as the value of a preceding flag with an optional value. A file with such a
+/// name can be given as `./true`.
 const VALUES: [&str; 2] = ["true", "false"];
 /// The same for flags that are not boolean, by their names.
 const VALUES_OF: [(&str, IsValue); 2] = [
@@ -20,8 +20,7 @@ const VALUES_OF: [(&str, IsValue); 2] = [
     }),
 ];
 
-/// The command without environment variables that are empty: templates and unit files set such for what is
-/// not wanted.
+/// Unbinds empty environment variables, which templates and unit files use for unset options.
 pub fn without_empty_variables(command: Command) -> Command {
     let is_empty = |arg: &Arg| {
         arg.get_env().is_some_and(|name| std::env::var_os(name).is_some_and(|value| value.is_empty()))
@@ -30,12 +29,12 @@ pub fn without_empty_variables(command: Command) -> Command {
     command.mut_args(forget).mut_subcommands(without_empty_variables)
 }
 
-/// The arguments as clap takes them. `command` must have been built.
+/// Normalizes the arguments for clap. `command` must have been built.
 pub fn unified(arguments: impl IntoIterator<Item = OsString>, command: &Command) -> Vec<OsString> {
     let mut arguments = arguments.into_iter();
     let mut unified: Vec<OsString> = arguments.next().into_iter().collect();
     let mut command = command;
-    // The flag right before, if a value may follow it.
+    // The preceding flag, if a value may follow it.
     let mut open: Option<&Arg> = None;
     for argument in arguments.by_ref() {
         if argument == "--" {
@@ -73,19 +72,19 @@ pub fn unified(arguments: impl IntoIterator<Item = OsString>, command: &Command)
     unified
 }
 
-/// Whether a word behind such a flag is its value.
+/// Whether a word is the value of the preceding flag.
 fn is_value(flag: &Arg, word: &str) -> bool {
     VALUES.contains(&word)
         || VALUES_OF.iter().any(|(name, is_value)| flag.get_long() == Some(name) && is_value(word))
 }
 
-/// Whether a flag stands for itself and can have a value only after `=`.
+/// Whether a flag's value is optional, and so must follow `=`.
 fn is_optional(flag: &Arg) -> bool {
     flag.get_num_args().is_some_and(|values| values.min_values() == 0 && values.max_values() > 0)
 }
 
-/// A long flag with both of its dashes, and which one it is if it still may take a value. None for what is no
-/// known flag.
+/// Normalizes a long flag to two dashes, and returns its definition if a value may follow. Returns `None` for
+/// anything but a known flag.
 fn flag<'a>(argument: &OsStr, command: &'a Command) -> Option<(OsString, Option<&'a Arg>)> {
     let text = argument.to_str()?;
     let name = text.strip_prefix("--").or_else(|| text.strip_prefix('-')).filter(|name| name.len() > 1)?;

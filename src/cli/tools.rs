@@ -1,4 +1,4 @@
-//! `collector tools`: chores for people who work on the collector. Hidden from the help.
+//! `collector tools`: commands for developers of the collector. Hidden from the help.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
@@ -20,10 +20,10 @@ pub struct Tools {
 enum Tool {
     /// Write a reference page for each component, and one of all flags
     Reference {
-        /// Where to write them
+        /// Output directory
         folder: PathBuf,
     },
-    /// Become another program that is killed when its parent ends, however that ends
+    /// Execute a program that is killed when its parent exits for any reason
     WithParent {
         /// The parent's process id
         parent: u32,
@@ -52,13 +52,14 @@ fn reference(folder: &Path, command: clap::Command) -> Result<ExitCode> {
         std::fs::write(&page, registry::reference::page(registration, &example, &metrics))
             .with_context(|| format!("can't write {}", page.display()))?;
     }
-    let _ = std::fs::remove_dir_all(&storage); // nobody may have written anything
+    let _ = std::fs::remove_dir_all(&storage); // it may not exist
     std::fs::write(folder.join("README.md"), registry::reference::index())?;
     std::fs::write(folder.join("flags.md"), super::flag_page::page(command))?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// The configuration that shows a component, from its family's folder in the checkout, where this is run.
+/// Reads a component's example from its family's directory. The working directory must be the repository
+/// root.
 fn example(name: &str) -> Result<String> {
     let family = name.split_once('.').map_or(name, |(family, _)| family);
     let path = PathBuf::from(format!("components/{family}/examples/{name}.alloy"));
@@ -66,11 +67,11 @@ fn example(name: &str) -> Result<String> {
         .with_context(|| format!("{name} needs an example: can't read {}", path.display()))
 }
 
-/// The kernel keeps the wish over the change of programs, so that the program need not know of it.
+/// Sets the parent-death signal and executes the program. The kernel preserves the setting across `exec`.
 fn with_parent(parent: u32, program: Vec<OsString>) -> Result<ExitCode> {
     #[cfg(target_os = "linux")]
     rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
-    // It may have ended before the wish was heard.
+    // The parent may have exited before the signal was set.
     if std::os::unix::process::parent_id() != parent {
         bail!("the parent {parent} has ended");
     }

@@ -1,5 +1,5 @@
-//! `collector validate`: everything that can be said of configurations without building their components. It
-//! takes the flags of `run`, so that the same command line can be checked first and then run.
+//! `collector validate`: checks configurations without building their components. It accepts the flags of
+//! `run`, so that one command line can be validated and then run.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -22,24 +22,23 @@ use crate::registry;
 pub struct Validate {
     #[command(flatten)]
     flags: RunFlags,
-    /// Files, or folders whose *.alloy files are one configuration; `-` for standard input
+    /// Configuration files, or directories of *.alloy files; `-` for standard input
     #[arg(value_name = "FILE|DIR", required = true)]
     configs: Vec<PathBuf>,
-    /// How findings are printed
+    /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Output {
-    /// For people, on standard error
+    /// Human-readable text on standard error
     Text,
-    /// For editors and CI, on standard output: one array of findings
+    /// A JSON array of diagnostics on standard output, for editors and CI
     Json,
 }
 
-/// Most flags of `run` change nothing about what a configuration may say; listing them would hide those that
-/// do.
+/// Hides the flags of `run` that do not affect validation.
 fn only_what_matters(arg: Arg) -> Arg {
     let hidden = arg.get_long().is_some_and(|name| !["stability.level", "output"].contains(&name));
     arg.hide(hidden)
@@ -68,11 +67,11 @@ impl Validate {
     }
 }
 
-/// What is found in a configuration.
+/// Validates a configuration.
 fn findings(config: &Path, stability: Stability) -> Findings {
     match runtime::Source::read(config) {
         Ok(source) => runtime::validate(&source, registry::families(), stability, super::VERSION),
-        // It names the file itself.
+        // The error already names the file.
         Err(error) => {
             let unreadable = Diagnostic::error(&"".into(), syntax::Span::default(), error.to_string());
             Findings { diagnostics: unreadable.into(), ..Findings::default() }

@@ -1,8 +1,8 @@
-//! What to do about common errors of others: written for whoever sees one for the first time.
+//! Advice for common errors, written for users who see them for the first time.
 
-/// Parts of errors in lower case, and what to do about them. The first one that fits counts. A status alone
-/// might be a port or a label's value, and words such as "no space left" those of a receiver: errors of this
-/// machine have Linux' numbers (`errno.h`).
+/// Lowercase error fragments with their advice. The first match wins. A bare status code could be a port or
+/// label value, and text such as "no space left" could come from a remote server, so local errors are matched
+/// by their Linux number (`errno.h`).
 const ADVICE: [(&[&str], &str); 16] = [
     (
         &["os error 111"],
@@ -14,7 +14,7 @@ const ADVICE: [(&[&str], &str); 16] = [
         "The name is not known: look for a slip, and ask this machine's DNS for it.",
     ),
     (
-        // Alerts come from the other side, so these are about the certificate that it was shown.
+        // TLS alerts come from the peer, so these refer to the client certificate.
         &["alert: certificate", "alert: badcertificate", "alert: unsupportedcertificate", "alert: unknownca"],
         "The other side wants a client certificate that it trusts: look at cert_file and key_file in tls_config.",
     ),
@@ -54,7 +54,7 @@ const ADVICE: [(&[&str], &str); 16] = [
     (&["_limit exceeded"], "Raise this limit in the component, or drop what is not needed at the target."),
 ];
 
-/// What to do about an error, if its words tell.
+/// Returns the advice for an error message, if there is any.
 pub(super) fn on(error: &str) -> Option<&'static str> {
     let error = error.to_lowercase();
     let fits = |parts: &[&str]| parts.iter().any(|part| error.contains(part));

@@ -1,4 +1,4 @@
-//! Questions to the nodes of the cluster. An answer of the API names those that did not tell in time.
+//! Sends a request to every cluster node. Nodes that do not respond in time become warnings.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Api;
 
-/// Nodes that are asked at a time: each may answer with megabytes.
+/// The number of concurrent requests. Each response may be megabytes in size.
 const ASKED_AT_ONCE: usize = 16;
-/// What a node may take to answer.
+/// The timeout for one node.
 const PATIENCE_FOR_ONE: Duration = Duration::from_secs(2);
-/// For all of them: whoever asks this node waits for 5 s (`cli::cluster::ask`).
+/// The timeout for all nodes. It is below the CLI's timeout of 5 s (`cli::cluster::ask`).
 pub const PATIENCE: Duration = Duration::from_secs(4);
 
-/// With this begins the warning about a node.
+/// The prefix of a warning about a node.
 pub(super) const PARTIAL: &str = "partial answer: ";
 
-/// The answers by node, and a warning for each that is missing.
+/// The responses by node, and a warning for each missing one.
 type Answers<T> = (Vec<(String, T)>, Vec<String>);
 
-/// Asks the other nodes. `what` ends the sentence "a node did not tell".
+/// Queries the other nodes. `what` names the requested data in warnings.
 pub(super) async fn others<T: DeserializeOwned>(
     api: &Api,
     kind: &'static str,
@@ -33,7 +33,7 @@ pub(super) async fn others<T: DeserializeOwned>(
     read(ask(api, kind, question, false).await, what)
 }
 
-/// Asks this node too.
+/// Queries all nodes, including this one.
 pub(super) async fn all<T: DeserializeOwned>(
     api: &Api,
     kind: &'static str,

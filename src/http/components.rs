@@ -16,13 +16,13 @@ use tokio::runtime::Handle;
 
 use super::{Api, answered, failed, on_data};
 
-/// Digits of a configuration's hash that are shown: enough to tell apart what one cluster runs.
+/// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
 const SHORT_HASH: usize = 8;
 
-/// Largest request body that a component is given.
+/// The maximum size of a request body for a component.
 const MAX_REQUEST: usize = 32 << 20;
 
-/// The module that the server of `remotecfg` fills.
+/// The module that holds the `remotecfg` configuration.
 const SERVER: &str = "remotecfg";
 
 /// All components of the root module, without bodies.
@@ -30,7 +30,7 @@ pub async fn list(State(api): State<Api>) -> Response {
     list_of(api, String::new()).await
 }
 
-/// `/modules/{id}/components`: the same of another module, such as a custom component's inside.
+/// `/modules/{id}/components`: the components of a module, such as the body of a custom component.
 pub async fn in_module(State(api): State<Api>, Path(path): Path<String>) -> Response {
     match path.strip_suffix("/components") {
         Some(module) => list_of(api, module.to_owned()).await,
@@ -38,17 +38,17 @@ pub async fn in_module(State(api): State<Api>, Path(path): Path<String>) -> Resp
     }
 }
 
-/// What the server of `remotecfg` lets run here, as [`list`].
+/// Like [`list`], for the `remotecfg` components.
 pub async fn of_server(State(api): State<Api>) -> Response {
     list_of(api, SERVER.to_owned()).await
 }
 
-/// As [`one`], by the ID that it has in the server's configuration.
+/// Like [`one`], with an ID relative to the `remotecfg` configuration.
 pub async fn one_of_server(state: State<Api>, Path(id): Path<String>) -> Response {
     one(state, Path(format!("{SERVER}/{id}"))).await
 }
 
-/// As [`in_module`], by the path that it has in the server's configuration.
+/// Like [`in_module`], with a path relative to the `remotecfg` configuration.
 pub async fn in_module_of_server(state: State<Api>, Path(path): Path<String>) -> Response {
     in_module(state, Path(format!("{SERVER}/{path}"))).await
 }
@@ -70,7 +70,7 @@ async fn list_of(api: Api, module: String) -> Response {
 /// One component with arguments, exports and debug info.
 pub async fn one(State(api): State<Api>, Path(id): Path<String>) -> Response {
     let data = api.data.clone();
-    // Rendered there too: a component may have ten thousand targets.
+    // Also serialize off the control runtime: a component may have ten thousand targets.
     let found = async move {
         api.controller.component_json(&id).await.map(|component| Json(component).into_response())
     };
@@ -78,7 +78,7 @@ pub async fn one(State(api): State<Api>, Path(id): Path<String>) -> Response {
     found.unwrap_or_else(|| (StatusCode::NOT_FOUND, "no such component\n").into_response())
 }
 
-/// `/api/v1/log/{id}`: what the log has last said of a component, the newest first.
+/// `/api/v1/log/{id}`: a component's recent log lines, newest first.
 pub async fn log(State(api): State<Api>, Path(id): Path<String>) -> Response {
     if api.controller.components().iter().all(|component| component.id != id) {
         return failed(StatusCode::NOT_FOUND, "not_found", &format!("there is no component {id:?}"));
@@ -91,11 +91,12 @@ pub async fn log(State(api): State<Api>, Path(id): Path<String>) -> Response {
     Json(json!({ "status": "success", "data": { "lines": lines } })).into_response()
 }
 
-/// The nodes of the cluster; without clustering this node alone, as in Alloy, with `clustered` false. Beyond
-/// what Alloy tells: how many keys of targets each has discovered and whether they differ from this node's,
-/// its version, zone and load (samples in a minute), by how much its clock is ahead of this node's, and the
-/// first digits of its configuration's hash, with whether it is another one than most have. This node's own
-/// entry has the nodes that were lost within the last hour.
+/// Lists the cluster's nodes. Without clustering, lists only this node, as Alloy does, with `clustered`
+/// false.
+///
+/// In addition to Alloy's fields, each node has its number of discovered target keys and whether they differ
+/// from this node's, its version, zone, load (samples per minute), clock skew, and a short configuration hash
+/// with whether it differs from the majority. This node's entry lists the nodes lost within the last hour.
 pub async fn peers(State(api): State<Api>) -> Json<Value> {
     let Some(cluster) = &api.cluster else {
         return Json(
@@ -132,7 +133,7 @@ fn lost(node: &LostNode) -> Value {
     json!({ "name": node.name, "addr": node.addr.to_string(), "lostSecondsAgo": node.ago.as_secs() })
 }
 
-/// The hash of the configuration that most nodes have; of several with as many, this node's.
+/// Returns the most common configuration hash. This node's hash wins a tie.
 fn usual_config(peers: &[Peer]) -> String {
     let mut counts: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
     for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
@@ -143,7 +144,7 @@ fn usual_config(peers: &[Peer]) -> String {
     counts.into_iter().max_by_key(|(_, rank)| *rank).map(|(hash, _)| hash.to_owned()).unwrap_or_default()
 }
 
-/// The same as [`proxy`] to the collector's own components, without a connection.
+/// Like [`proxy`], for in-process requests from the collector's own components.
 pub fn answered_by_component(
     controller: &Controller,
     data: &Handle,
@@ -171,7 +172,7 @@ fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
     format!("{path}{query}").parse().ok()
 }
 
-/// A request below a component's path, answered by the component.
+/// Forwards a request below a component's path to the component.
 pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Request) -> Response {
     let Some((handler, below)) = api.controller.http_handler(&rest) else {
         return (StatusCode::NOT_FOUND, "no such component, or it answers no requests\n").into_response();

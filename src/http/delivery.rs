@@ -1,6 +1,5 @@
-//! `/api/v1/cluster/delivery`: what every node of the cluster still has to send, where, and why it does not
-//! get on. Read from the metrics and the health of its writers, so that a new kind of writer shows up as soon
-//! as it has Alloy's metrics.
+//! `/api/v1/cluster/delivery`: the unsent data and errors of each node's endpoints. It is derived from the
+//! writers' metrics and health, so any writer with Alloy's metrics appears automatically.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,9 +15,9 @@ use serde_json::{Value, json};
 
 use super::{Api, Flows, answered, asking, success};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "delivery";
-/// Metrics of an endpoint and the fields that they are; those with the same field are added up.
+/// Endpoint metrics and the fields that they map to. Metrics with the same field are summed.
 const FIGURES: [(&str, &str); 35] = [
     ("prometheus_remote_storage_samples_total", "attempts"),
     ("prometheus_remote_storage_histograms_total", "attempts"),
@@ -57,7 +56,7 @@ const FIGURES: [(&str, &str); 35] = [
     ("otelcol_exporter_enqueue_failed_log_records_total", "lost"),
 ];
 
-/// Lets other nodes ask what this one has to send.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data.clone());
     cluster.on_request(KIND, move |_| {
@@ -73,7 +72,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// Answers `/api/v1/cluster/delivery`.
+/// Handles `/api/v1/cluster/delivery`.
 pub(super) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
     answered(&data, async move { Json(answer(&api).await).into_response() }).await
@@ -115,7 +114,7 @@ pub(super) fn own(controller: &Controller, flows: &Flows) -> Vec<Value> {
     endpoints
 }
 
-/// What a writer's health says of one endpoint; all of it if that names none.
+/// Extracts one endpoint's part of a writer's health message, or all of it if it names no endpoint.
 fn about<'a>(name: &str, message: &'a str) -> &'a str {
     const START: &str = "endpoint ";
     let mut parts = message.strip_prefix(START).into_iter().flat_map(|rest| rest.split("; endpoint "));
@@ -125,17 +124,17 @@ fn about<'a>(name: &str, message: &'a str) -> &'a str {
     parts.find_map(|part| part.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
 }
 
-/// How late the samples are that wait longest, in seconds.
+/// Returns the largest delivery lag of any endpoint, in seconds.
 pub(super) fn behind(controller: &Controller) -> u64 {
     let endpoints = endpoints(&controller.gather_receivers());
     endpoints.iter().filter_map(|endpoint| endpoint["behindSeconds"].as_u64()).max().unwrap_or(0)
 }
 
-/// What is known of an endpoint.
+/// The statistics of an endpoint.
 #[derive(Default)]
 struct Endpoint {
     url: String,
-    /// What it sends.
+    /// The name of the items that it sends.
     items: &'static str,
     figures: BTreeMap<&'static str, f64>,
 }
@@ -145,7 +144,7 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
     for family in families {
         let Some((_, field)) = FIGURES.iter().find(|(name, _)| *name == family.name()) else { continue };
         for metric in family.get_metric() {
-            // What rules of the endpoint drop is not meant to arrive.
+            // Series dropped by write relabeling are not lost.
             if metric
                 .get_label()
                 .iter()
@@ -157,7 +156,7 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
                 let found = metric.get_label().iter().find(|label| names.contains(&label.name()));
                 found.map(|label| label.value().to_owned())
             };
-            // Writers have Alloy's names, which differ.
+            // The label names follow Alloy and differ between writers.
             let kind = label(&["data_type"]);
             let name = label(&["remote_name", "endpoint"]);
             let name = match (name, &kind) {
@@ -181,7 +180,7 @@ fn endpoints(families: &[MetricFamily]) -> Vec<Value> {
                 None if has_lines || endpoint.items == "log entries" => "log entries",
                 None => "samples",
             };
-            // One of the two is there.
+            // A metric is either a counter or a gauge, so the other value is 0.
             let value = metric.get_counter().get_value() + metric.get_gauge().get_value();
             *endpoint.figures.entry(field).or_default() += value;
         }

@@ -1,4 +1,4 @@
-//! `/api/v1/dropped`: what was discovered and is not scraped, and which rule has decided that.
+//! `/api/v1/dropped`: discovered targets that are not scraped, and the rule that dropped each.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,7 +17,7 @@ use super::listing::has_words;
 use super::{Api, answered, origin};
 
 const ADDRESS: &str = "__address__";
-/// What is shown unless more is asked for, and at most.
+/// The default and maximum page size.
 const SHOWN: usize = 100;
 const MAX_SHOWN: usize = 10_000;
 
@@ -26,12 +26,12 @@ const MAX_SHOWN: usize = 10_000;
 pub(super) struct Dropped {
     /// The component that has dropped it.
     pub component: String,
-    /// The rule, from 1, if it was one.
+    /// The 1-based index of the rule, if a rule dropped it.
     pub rule: Option<usize>,
-    /// Why, for people.
+    /// A human-readable reason.
     pub why: String,
     pub address: String,
-    /// Whether the very same target is scraped by way of another component.
+    /// Whether the same target is scraped through another component.
     #[serde(rename = "scrapedElsewhere")]
     pub is_scraped: bool,
     #[serde(skip)]
@@ -42,10 +42,10 @@ pub(super) struct Dropped {
 #[derive(Deserialize)]
 #[serde(default)]
 pub(super) struct Question {
-    /// A part of a label or reason, in any case.
+    /// Case-insensitive text to find in labels or the reason.
     pub q: String,
     pub limit: usize,
-    /// So many are passed over.
+    /// The number of results to skip.
     pub after: usize,
 }
 
@@ -55,7 +55,7 @@ impl Default for Question {
     }
 }
 
-/// Answers `/api/v1/dropped`.
+/// Handles `/api/v1/dropped`.
 pub(super) async fn list(State(api): State<Api>, Query(question): Query<Question>) -> Response {
     let data = api.data.clone();
     let answer = async move {
@@ -77,7 +77,8 @@ fn to_json(dropped: &Dropped) -> serde_json::Value {
     json
 }
 
-/// How many nobody scrapes, and the first of them. Whoever searches also finds what only some jobs drop.
+/// Returns the count and a page of unscraped targets. A search also includes targets that only some jobs
+/// drop.
 pub(super) fn all(api: &Api, question: &Question) -> (usize, Vec<Dropped>) {
     page(api, question, !question.q.is_empty())
 }
@@ -87,12 +88,13 @@ fn page(api: &Api, question: &Question, with_scraped: bool) -> (usize, Vec<Dropp
     let wanted = &question.q;
     let fits = |one: &Dropped| has_words(&format!("{} {} {}", one.component, one.why, one.labels), wanted);
     all.retain(|one| (with_scraped || !one.is_scraped) && (wanted.is_empty() || fits(one)));
-    // Of those that are not remembered one by one, nobody knows whether they are wanted.
+    // Targets that are only counted cannot be matched against a search.
     let count = if wanted.is_empty() { all.len() + unlisted } else { all.len() };
     (count, all.into_iter().skip(question.after).take(question.limit.min(MAX_SHOWN)).collect())
 }
 
-/// What was dropped, first what nobody scrapes, and how many more there are. All nodes discover the same.
+/// Returns the dropped targets, unscraped ones first, and the number of unlisted ones. All nodes discover the
+/// same targets, so no peer is queried.
 fn listed(api: &Api) -> (Vec<Dropped>, usize) {
     let pools = api.targets.pools();
     let scraped = pools.iter().flat_map(|pool| pool.targets.iter()).map(|target| target.discovered.clone());
@@ -114,7 +116,7 @@ fn listed(api: &Api) -> (Vec<Dropped>, usize) {
     (all, unlisted)
 }
 
-/// Where a target with this address, URL or instance is dropped, or one of this job.
+/// Finds dropped targets by address, URL, instance or job.
 pub(super) fn find(api: &Api, wanted: &str) -> Vec<Dropped> {
     let place = wanted.split_once("://").map_or(wanted, |(_, place)| place);
     let address = place.split('/').next().unwrap_or_default();
@@ -129,7 +131,7 @@ pub(super) fn find(api: &Api, wanted: &str) -> Vec<Dropped> {
     listed(api).0.into_iter().filter(fits).collect()
 }
 
-/// The scrapes with this `job_name` or ID, and the components that their targets come through.
+/// Returns the scrape components with this `job_name` or ID, and all components upstream of them.
 fn components_of(controller: &Controller, job: &str) -> HashSet<String> {
     let components = controller.components();
     let is_job = |id: &str| {
@@ -148,18 +150,18 @@ fn components_of(controller: &Controller, job: &str) -> HashSet<String> {
 }
 
 impl Dropped {
-    /// Who drops what, and why.
+    /// Describes the component, the target and the reason.
     pub(super) fn in_words(&self) -> String {
         let rule = self.rule.map(|rule| format!("rule {rule}, ")).unwrap_or_default();
         format!("{} drops {}: {rule}{}", self.component, self.address, self.why)
     }
 }
 
-/// What the rules of each `discovery.relabel` do.
+/// The results of all `discovery.relabel` components.
 #[derive(Default)]
 struct Relabelled {
     dropped: Vec<Dropped>,
-    /// Of the targets that are kept, what they were before.
+    /// Maps each kept target to its labels before relabeling.
     made_of: HashMap<Labels, Vec<Labels>>,
 }
 
@@ -202,8 +204,8 @@ impl Relabelled {
         }
     }
 
-    /// Several components may share out what one has discovered: what one drops may be scraped by way of
-    /// another. Those are marked.
+    /// Marks the dropped targets that are scraped through another component. This happens when several
+    /// components split one discovery's targets.
     fn marked(mut self, mut next: Vec<Labels>) -> Vec<Dropped> {
         let mut scraped = HashSet::new();
         while let Some(target) = next.pop() {

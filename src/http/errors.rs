@@ -1,16 +1,16 @@
-//! Errors below `/api/v1` have one shape, also those that a route's extractors give as plain text.
+//! Gives all errors below `/api/v1` the same JSON format, including the plain-text errors of extractors.
 
 use axum::http::{StatusCode, header};
 use axum::response::Response;
 
 use super::failed;
 
-/// Such a text is a sentence, and at worst repeats the request's address.
+/// The size limit of an error text, which is at worst a sentence with the request's URL.
 const MAX_TEXT: usize = 1 << 20;
-/// With this axum begins what it says of a query that does not fit.
+/// The prefix of axum's error for an invalid query.
 const OF_QUERY: &str = "Failed to deserialize query string: ";
 
-/// The same answer; an error in plain text becomes one of Prometheus' API, with the same status.
+/// Converts a plain-text error response to the Prometheus API format, with the same status.
 pub(super) async fn as_json(answer: Response) -> Response {
     let status = answer.status();
     let kind = answer.headers().get(header::CONTENT_TYPE);

@@ -1,5 +1,5 @@
-//! `/api/v1/cluster/explain?target=…`: everything that the cluster knows of a target, from any node: where it
-//! comes from, who scrapes it, why, and who would be next.
+//! `/api/v1/cluster/explain?target=…`: a target's origin, its owner, the reason for the assignment, and the
+//! next candidates. Any node can serve it.
 
 use std::collections::BTreeMap;
 
@@ -17,9 +17,9 @@ use serde_json::{Value, json};
 use super::dropped::Dropped;
 use super::{Api, answered, asking, bad_request, dropped, failed, holding, origin, success, targets};
 
-/// The question to other nodes: how do these keys stand with you?
+/// The kind of the peer request for the state of keys.
 const KIND: &str = "views";
-/// Targets that are explained at most; of the others the number is told.
+/// The maximum number of explained targets. Further matches are only counted.
 const MAX_MATCHES: usize = 10;
 
 /// The query of a request.
@@ -30,16 +30,16 @@ pub(super) struct Question {
     target: String,
 }
 
-/// A target that fits the question.
+/// A target that matches the query.
 struct Match {
     pool: String,
     target: std::sync::Arc<Target>,
 }
 
-/// What is asked of other nodes and answered: component ID and key.
+/// The body of the peer request: pairs of claim domain and key.
 type Asked = Vec<(String, u64)>;
 
-/// Lets other nodes ask how keys stand here.
+/// Registers the handler for peer requests.
 pub fn answer_peers(api: &Api, cluster: &Cluster) {
     let status = cluster.status();
     let board = api.targets.clone();
@@ -57,8 +57,8 @@ pub fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// How keys stand on this node, each `null` if it does not know it; of those that it owns also how their
-/// targets do.
+/// Returns this node's view of each key, or `null` if it is unknown. Owned keys include their targets'
+/// status.
 async fn views(status: &StatusReader, board: &TargetBoard, me: &str, asked: &Asked) -> Vec<Value> {
     let owners: BTreeMap<(String, u64), Owner> = status
         .owners()
@@ -77,7 +77,7 @@ async fn views(status: &StatusReader, board: &TargetBoard, me: &str, asked: &Ask
     asked.iter().map(view).collect()
 }
 
-/// Answers `/api/v1/cluster/explain`.
+/// Handles `/api/v1/cluster/explain`.
 pub(super) async fn explain(State(api): State<Api>, Query(question): Query<Question>) -> Response {
     let data = api.data.clone();
     answered(&data, async move { answer(&api, question.target.trim()).await }).await
@@ -124,7 +124,7 @@ async fn answer(api: &Api, wanted: &str) -> Response {
     Json(success(json!({ "targets": explained, "found": found, "dropped": drops }), warnings)).into_response()
 }
 
-/// What is known of the target of a component with this key.
+/// Explains the target with this key in a pool.
 pub(super) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
     let pools = api.targets.pools();
     let targets = &pools.iter().find(|known| known.pool == pool)?.targets;
@@ -134,8 +134,7 @@ pub(super) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Value> {
     Some(one(api, &Match { pool: pool.to_owned(), target }, views).await)
 }
 
-/// Targets whose URL, address, instance or key is what was asked for; if there are none, those of a job
-/// or component of that name, or else those whose URL contains it.
+/// Finds targets by exact URL, address, instance or key; else by job or component; else by URL substring.
 fn find(api: &Api, wanted: &str) -> Vec<Match> {
     let all = || {
         let pools = api.targets.pools();
@@ -182,7 +181,7 @@ async fn one(api: &Api, found: &Match, views: Vec<Value>) -> Value {
     explained["owner"] = owners.first().map(|view| view["node"].clone()).unwrap_or_default();
     take_status(&mut explained, &owners);
     if owners.len() > 1 {
-        // After a partition, or while a change spreads.
+        // Possible after a partition, or while a change propagates.
         explained["owners"] = owners.iter().map(|view| view["node"].clone()).collect();
     }
     let way = origin::way(&api.controller, cluster::domain_without_rank(pool), &target.discovered);
@@ -199,8 +198,8 @@ async fn one(api: &Api, found: &Match, views: Vec<Value>) -> Value {
     explained
 }
 
-/// A node in line. What it says itself goes before what this node remembers of it, which may be from before
-/// it had discovered its targets.
+/// Describes a candidate. The candidate's own view overrides this node's record, which may predate its
+/// discovery.
 fn candidate(candidacy: &Candidacy, views: &[Value]) -> Value {
     let mut candidate = holding::candidate(candidacy);
     if let Some(view) = views.iter().find(|view| view["node"] == candidate["node"]) {
@@ -209,10 +208,10 @@ fn candidate(candidacy: &Candidacy, views: &[Value]) -> Value {
     candidate
 }
 
-/// How the last scrape went is known to the owner alone; one of an older version does not tell.
+/// Copies the last scrape's status from the owner, which alone has it. Older versions do not report it.
 fn take_status(explained: &mut Value, owners: &[&Value]) {
     let all = || owners.iter().flat_map(|view| view["targets"].as_array().into_iter().flatten());
-    // Several targets may have one key, and nodes may know a target under other labels.
+    // Several targets may share a key, and nodes may have different labels for a target.
     let same = |fields: &'static [&'static str]| {
         let explained = explained.clone();
         move |target: &&Value| fields.iter().all(|field| target[field] == explained[field])
@@ -227,7 +226,7 @@ fn take_status(explained: &mut Value, owners: &[&Value]) {
     }
 }
 
-/// When the target is scraped: the same on every node.
+/// Returns the target's scrape schedule, which is the same on every node.
 fn slots(api: &Api, target: &Target) -> Value {
     let interval_ms = u64::try_from(target.interval.as_millis()).unwrap_or(u64::MAX).max(1);
     let name = api.cluster.as_ref().map_or("", |cluster| cluster.name());

@@ -1,6 +1,5 @@
-//! `/api/v1/cluster/flows`: what came in, went out, waited and was lost in the last half hour, by kind of
-//! items, and how fast disks fill. It is counted whether or not somebody looks: who looks wants to know how
-//! it began.
+//! `/api/v1/cluster/flows`: the items received, sent, queued and lost in the last half hour, by kind, and the
+//! growth of disk queues. It is recorded continuously, so that the start of a problem is visible afterwards.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,33 +17,33 @@ use serde_json::{Value, json};
 
 use super::{Api, answered, asking, delivery, success};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "flows";
-/// Steps end at the same time on all nodes, so that they can be added up.
+/// The length of a step in seconds. Steps are aligned on all nodes, so that they can be summed.
 const STEP: u64 = 30;
 const STEPS: u64 = 60;
-/// A node whose clock is a bit behind would be missing from the last step until then.
+/// How long the latest step is hidden, so that it includes nodes whose clock is slightly behind.
 const LATE: Duration = Duration::from_secs(2);
-/// A component may give each of these to other receivers, so that nobody knows how many of them one has got.
+/// A component may route each of these to different receivers, so the count per receiver is unknown.
 pub(super) const OPEN_TELEMETRY: [&str; 3] = ["spans", "data points", "log records"];
-/// When a disk is full after this many seconds, somebody has to think of it: a week.
+/// A disk queue is reported if it will be full within this many seconds: one week.
 const SOON: u64 = 7 * 24 * 3600;
-/// So many steps say how fast a disk fills.
+/// The number of steps used to estimate disk growth.
 const TREND: usize = 10;
 
-/// What flowed in a step, of one kind of items.
+/// The counts of one kind of item in one step.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Flow {
-    /// Handed on by components that nobody gives data to.
+    /// Emitted by source components.
     pub came: u64,
-    /// Taken by receivers.
+    /// Accepted by destinations.
     pub sent: u64,
-    /// What components on the way have not handed on: they drop, join or hold it. Less than nothing if they
-    /// have handed on what they had held. Not known of OpenTelemetry's items.
+    /// Dropped, merged or buffered by intermediate components. Negative if they released buffered items. Not
+    /// measured for OpenTelemetry items.
     pub left_out: i64,
     pub lost: u64,
-    /// What waited at the end of the step.
+    /// Queued at the end of the step.
     pub waiting: u64,
 }
 
@@ -58,33 +57,33 @@ impl Flow {
     }
 }
 
-/// By kind of items, and by the number of the step since the epoch.
+/// Flows by kind of item, and by step number since the epoch.
 type Steps = BTreeMap<String, BTreeMap<u64, Flow>>;
-/// A component or endpoint, and what it counts.
+/// A component or endpoint, and the name of its counter.
 type Counter = (String, String);
 
-/// How a component stands in the flow.
+/// A component's position in the pipeline.
 struct Way {
     takes_data: bool,
-    /// Whom it gives data to.
+    /// The components that it forwards to.
     to: Vec<String>,
 }
 
-/// See the module. Clones are the same.
+/// A cloneable handle to the flow history.
 #[derive(Clone, Default)]
 pub struct Flows(Arc<Mutex<Noted>>);
 
 #[derive(Default)]
 struct Noted {
     steps: Steps,
-    /// Counters as they stood at the end of the last step.
+    /// The counter values at the end of the last step.
     counted: HashMap<Counter, u64>,
     /// Bytes on disk at the end of each of the last steps, the newest last.
     disks: VecDeque<HashMap<Counter, u64>>,
 }
 
 impl Flows {
-    /// Counts for as long as the controller runs.
+    /// Records a step periodically until the controller stops.
     pub async fn run(self, controller: Controller) {
         loop {
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -107,7 +106,7 @@ impl Flows {
         self.0.lock().note(number, &ways.collect(), &controller.sent(), &endpoints);
     }
 
-    /// In how many seconds an endpoint's disk is full, if it goes on like this.
+    /// Estimates the seconds until an endpoint's disk queue is full at its current growth rate.
     pub(super) fn full_in(&self, component: &str, endpoint: &str, most: u64) -> Option<u64> {
         let noted = self.0.lock();
         let key = (component.to_owned(), endpoint.to_owned());
@@ -135,14 +134,14 @@ impl Noted {
         endpoints: &[Value],
     ) {
         let before = std::mem::take(&mut self.counted);
-        // `least`: whoever has counted less since was built anew, and counts from nothing.
+        // A total below `least(before)` means that the counter was reset.
         let mut grown = |of: &str, what: &str, total: u64, least: fn(u64) -> u64| {
             let key = (of.to_owned(), what.to_owned());
             let since = before.get(&key).copied().filter(|before| least(*before) <= total).unwrap_or(0);
             self.counted.insert(key, total.max(since));
             total.saturating_sub(since)
         };
-        // What does not flow any more is seen to have stopped.
+        // Record zeros for kinds that have stopped flowing.
         let known = self.steps.keys().map(|kind| (kind.clone(), Flow::default()));
         let mut flows: BTreeMap<String, Flow> = known.collect();
         let went: Vec<(&str, &str, u64)> = sent
@@ -170,7 +169,7 @@ impl Noted {
             let figure = |name: &str| endpoint[name].as_u64().unwrap_or_default();
             let of = format!("{} {}", word("component"), word("name"));
             let flow = flows.entry(word("items").to_owned()).or_default();
-            // What is under way counts as sent until it fails.
+            // In-flight items count as sent until they fail, so this total can decrease.
             flow.sent += grown(&of, "sent", figure("sentSamples"), |before| before / 2);
             flow.lost += grown(&of, "lost", figure("lostSamples"), |before| before);
             flow.waiting += figure("waitingSamples");
@@ -188,7 +187,7 @@ impl Noted {
     }
 }
 
-/// Lets other nodes ask what flowed through this one.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let flows = api.flows.clone();
     cluster.on_request(KIND, move |_| {
@@ -197,7 +196,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// Answers `/api/v1/cluster/flows`.
+/// Handles `/api/v1/cluster/flows`.
 pub(super) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
     let answer = async move {
@@ -214,7 +213,7 @@ pub(super) async fn list(State(api): State<Api>) -> Response {
     answered(&data, answer).await
 }
 
-/// What flowed through all nodes, and who did not tell.
+/// Returns the summed flows of all nodes, and warnings for those that did not respond.
 pub(super) async fn everywhere(api: &Api) -> (Steps, Vec<String>) {
     let mut all = api.flows.own();
     let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "what flows").await;
@@ -233,23 +232,23 @@ fn merge(all: &mut Steps, other: Steps) {
     }
 }
 
-/// What pages show of one kind.
+/// The summary of one kind of item for the UI.
 #[derive(Debug, PartialEq)]
 pub(super) struct Summary {
-    /// In a second, as the last two steps had it: most scrapes come once in that time.
+    /// The rate per second over the last two steps, which cover most scrape intervals.
     pub came: f64,
     pub sent: f64,
     /// Sent in each step.
     pub history: Vec<u64>,
-    /// At the end of the last step.
+    /// Queued at the end of the last step.
     pub waiting: u64,
-    /// In all steps.
+    /// The total over all steps.
     pub left_out: u64,
     pub lost: u64,
 }
 
 impl Summary {
-    /// None without steps.
+    /// Returns `None` if there are no steps.
     pub fn of(steps: &BTreeMap<u64, Flow>) -> Option<Self> {
         let last = steps.values().next_back()?;
         let latest: Vec<&Flow> = steps.values().rev().take(2).collect();
@@ -303,7 +302,7 @@ mod tests {
         assert_eq!(steps[&101], Flow { came: 600, sent: 600, left_out: 100, lost: 0, waiting: 0 });
         let summary = Summary::of(steps).unwrap();
         assert_eq!((summary.came, summary.left_out, summary.lost), (1600.0 / 60.0, 300, 3));
-        // It was built anew; some that had been sent did not arrive.
+        // The source was rebuilt, and some items that counted as sent have failed.
         noted.note(102, &ways(), &sent(50, 50), &[endpoint(1250, 0, 0)]);
         noted.note(103, &ways(), &sent(50, 50), &[endpoint(1310, 0, 0)]);
         let steps = &noted.steps["samples"];

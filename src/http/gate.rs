@@ -1,4 +1,4 @@
-//! The block `http`: who may ask the collector's own server, and over which kind of connection.
+//! The `http` block: authentication and TLS for the collector's own server.
 
 use std::sync::Arc;
 
@@ -15,56 +15,56 @@ use syntax::{Block, Secret};
 
 use super::{ALIASED_PATHS, base_path};
 
-/// What answers whoever has to say who it is, as in Alloy.
+/// The authentication challenge, as in Alloy.
 const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"Restricted\"");
 
-/// The collector's own HTTP server.
+/// Configures authentication and TLS for the collector's own HTTP server.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Arguments {
-    /// Who may ask.
+    /// Authentication settings.
     #[syntax(block)]
     auth: Option<Auth>,
-    /// TLS instead of plain connections.
+    /// Serves TLS instead of plaintext connections.
     #[syntax(block)]
     tls: Option<Tls>,
 }
 
-/// Who may ask.
+/// Authentication settings.
 #[derive(Block, Clone, Debug, PartialEq)]
 struct Auth {
-    /// A name and a password.
+    /// Credentials for HTTP basic authentication.
     #[syntax(block)]
     basic: Option<Basic>,
-    /// For which paths; without the block for all.
+    /// Selects the paths that require authentication. Without this block, all paths do.
     #[syntax(block)]
     filter: Option<Filter>,
 }
 
-/// A name and a password.
+/// Credentials for HTTP basic authentication.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Basic::check")]
 struct Basic {
-    /// The name.
+    /// User name that clients must send.
     #[syntax(required)]
     username: String,
-    /// The password.
+    /// Password that clients must send. Must not be empty.
     #[syntax(required)]
     password: Secret,
 }
 
 impl Basic {
-    /// A password of a variable that is not set would let everybody in.
+    /// Rejects an empty password, which an unset variable would produce and anyone could use.
     fn check(&self) -> Result<(), String> {
         if self.password.expose().is_empty() { Err("password must not be empty".to_owned()) } else { Ok(()) }
     }
 }
 
-/// For which paths.
+/// Selects the paths that require authentication.
 #[derive(Block, Clone, Debug, PartialEq)]
 struct Filter {
-    /// What the paths begin with.
+    /// Path prefixes to match.
     paths: Vec<String>,
-    /// Whether these are the protected paths, or those that are open.
+    /// If true, only matching paths require authentication. If false, all other paths do.
     #[syntax(default = true)]
     authenticate_matching_paths: bool,
 }
@@ -88,32 +88,32 @@ impl Filter {
     }
 }
 
-/// TLS instead of plain connections.
+/// Serves TLS instead of plaintext connections.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Tls::check")]
 struct Tls {
-    /// PEM data of the server's certificate.
+    /// PEM-encoded server certificate.
     cert_pem: String,
-    /// File of the server's certificate. It is read again when it changes.
+    /// Path to the server certificate. It is reloaded when it changes.
     cert_file: String,
-    /// PEM data of the server's key.
+    /// PEM-encoded private key of the server.
     key_pem: Secret,
-    /// File of the server's key. It is read again when it changes.
+    /// Path to the server's private key. It is reloaded when it changes.
     key_file: String,
-    /// PEM data of the authority that clients' certificates are checked against.
+    /// PEM-encoded CA certificate for verifying clients.
     client_ca_pem: String,
-    /// File of that authority. It is read again when it changes.
+    /// Path to the CA certificate for verifying clients. It is reloaded when it changes.
     client_ca_file: String,
-    /// Which certificates clients need: `NoClientCert` (the default), `RequestClientCert`,
-    /// `RequireAnyClientCert`, `VerifyClientCertIfGiven` or `RequireAndVerifyClientCert`.
+    /// Client certificate policy: `NoClientCert` (the default), `RequestClientCert`, `RequireAnyClientCert`,
+    /// `VerifyClientCertIfGiven` or `RequireAndVerifyClientCert`.
     client_auth_type: Option<ClientAuth>,
-    /// The cipher suites for TLS 1.2, as Go names them.
+    /// Allowed TLS 1.2 cipher suites, by their Go names.
     cipher_suites: Vec<String>,
-    /// Has no effect: the best curve that both sides know is used.
+    /// Has no effect: the curve is negotiated automatically.
     curve_preferences: Vec<String>,
-    /// The oldest version that is spoken: `TLS10` to `TLS13`. Older ones than `TLS12` never are.
+    /// Minimum TLS version: `TLS10` to `TLS13`. Versions below `TLS12` are never used.
     min_version: String,
-    /// Has no effect: the newest version that both sides know is spoken.
+    /// Has no effect: the newest version that both sides support is used.
     max_version: String,
 }
 
@@ -122,7 +122,7 @@ impl Tls {
         self.config().check()
     }
 
-    /// The same as the server takes it.
+    /// Converts the block to the server's TLS configuration.
     fn config(&self) -> ServerTlsConfig {
         let min_version = match &*self.min_version {
             "" => String::new(),
@@ -143,8 +143,8 @@ impl Tls {
     }
 }
 
-/// What the block says, for the listener. Clones are the same. Shut until the configuration was read, and as
-/// long as it has a block that is not in force.
+/// A cloneable handle to the listener's access rules. The gate is closed until the configuration is loaded,
+/// and while an `http` block exists but is not in effect.
 #[derive(Clone, Default)]
 pub struct Gate {
     rules: Arc<ArcSwap<Rules>>,
@@ -159,11 +159,11 @@ struct Rules {
     tls: Option<TlsSource>,
 }
 
-/// What is answered while the gate is shut, as it tells nothing.
+/// The paths served while the gate is closed, because they expose nothing sensitive.
 const OPEN: [&str; 2] = ["/-/ready", "/-/healthy"];
 
 struct Login {
-    /// Hashes, so that the time that a comparison takes tells nothing.
+    /// A hash of the credentials, so that comparison time leaks nothing.
     expected: [u8; 32],
     filter: Option<Filter>,
 }
@@ -177,7 +177,7 @@ impl Login {
 
     fn guards(&self, path: &str, base: &str) -> bool {
         let Some(filter) = &self.filter else { return true };
-        // Both spellings lead to the same page.
+        // The encoded and the decoded path reach the same handler.
         let decoded = percent_decode_str(path).decode_utf8_lossy();
         // Handlers of wildcard routes can ignore repeated slashes.
         let mut collapsed: Vec<char> = decoded.chars().collect();
@@ -202,7 +202,7 @@ impl Gate {
         Self { rules: Arc::default(), base: base_path(prefix).into() }
     }
 
-    /// How a connection in TLS that begins now is served; none if the block does not want TLS.
+    /// Returns the TLS configuration for a new connection, or `None` if the block does not enable TLS.
     pub fn tls(&self) -> Option<Arc<rustls::ServerConfig>> {
         let (config, error) = self.rules.load().tls.as_ref()?.current();
         if let Some(error) = error {
@@ -214,8 +214,8 @@ impl Gate {
         Some(config)
     }
 
-    /// Opens the gate if the configuration that runs has no block `http`, and shuts it if it has one that
-    /// could not be built yet.
+    /// Opens the gate if the running configuration has no `http` block, and closes it if the block failed to
+    /// build.
     pub fn settle(&self, controller: &Controller) {
         let has_block = controller.components().iter().any(|component| component.id == Http::NAME);
         let is_in_force = controller.arguments(Http::NAME).is_some();
@@ -231,7 +231,7 @@ impl Gate {
         }
     }
 
-    /// Does so after each load.
+    /// Updates the gate after each load.
     pub async fn follow(self, controller: Controller) {
         let mut loads = controller.loads();
         while loads.changed().await.is_ok() {
@@ -239,7 +239,8 @@ impl Gate {
         }
     }
 
-    /// What answers a request that may not pass. `is_fit`: it came over TLS as the block wants it.
+    /// Returns the response for a rejected request. `is_fit` is whether its connection meets the block's TLS
+    /// requirements.
     pub fn refusal<B, A: Default>(&self, request: &Request<B>, is_fit: bool) -> Option<Response<A>> {
         let rules = self.rules.load();
         if !rules.is_open {
@@ -273,7 +274,7 @@ fn refusal<A: Default>(status: StatusCode) -> Response<A> {
     response
 }
 
-/// The block, for as long as the configuration has it.
+/// The component that applies the block.
 pub struct Http(Gate);
 
 impl Component for Http {

@@ -1,4 +1,4 @@
-//! `/api/v0/web/graph`: how much each component hands on, said again and again, as Alloy's UI reads it
+//! `/api/v0/web/graph`: streams each component's throughput in the format of Alloy's UI
 //! (`internal/web/api/api.go`, `graph`).
 
 use std::collections::HashMap;
@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep_until};
 use super::watch::{ALLOY_END, LOOK, VIEWERS, flowing};
 use super::{Api, bad_request};
 
-/// Seconds between two answers, unless `window` says otherwise.
+/// The default of `window`, the seconds between two updates.
 const WINDOW: u64 = 5;
 const MAX_WINDOW: u64 = 60;
-/// Kinds of items, and what Alloy calls them (`internal/service/livedebugging/data.go`).
+/// Kinds of items, with Alloy's names for them (`internal/service/livedebugging/data.go`).
 const TYPES: [(&str, &str); 5] = [
     ("samples", "prometheus_metric"),
     ("log entries", "loki_log"),
@@ -26,7 +26,7 @@ const TYPES: [(&str, &str); 5] = [
     ("log records", "otel_log"),
 ];
 
-/// What may be asked.
+/// The query parameters.
 #[derive(Deserialize)]
 pub(super) struct Asked {
     window: Option<String>,
@@ -34,12 +34,12 @@ pub(super) struct Asked {
 
 type Sent = HashMap<(String, &'static str), u64>;
 
-/// Of all components in the root module.
+/// Streams the rates of the components in the root module.
 pub(super) async fn all(state: State<Api>, asked: Query<Asked>) -> Response {
     of_module(state, Path(String::new()), asked).await
 }
 
-/// Of the components in a module.
+/// Streams the rates of the components in a module.
 pub(super) async fn of_module(
     State(api): State<Api>,
     Path(module): Path<String>,
@@ -80,10 +80,10 @@ fn sent(api: &Api, module: &str) -> Sent {
         .collect()
 }
 
-/// Of components that have handed something on.
+/// Returns the rates of the components that have forwarded anything.
 fn rates(before: &Sent, now: &Sent, seconds: u64) -> Vec<Value> {
     let rate = |(key, total): (&(String, &'static str), &u64)| {
-        // Whoever was built anew counts from nothing.
+        // A rebuilt component's counter restarts at zero.
         let since = before.get(key).filter(|since| *since <= total).unwrap_or(&0);
         let count = total - since;
         let (id, kind) = key;

@@ -1,13 +1,13 @@
-//! What the cluster says of a key, in the API's words: who holds it, how it came there, who is next in line.
+//! Formats a key's ownership for the API: its owner, how it was acquired, and the next candidates.
 
 use cluster::Basis;
 use cluster::ownership::{Candidacy, Owner, Phase, StartReason};
 use serde_json::{Value, json};
 
-/// How a key stands on a node that only ends its series.
+/// The state of a key on a node that only marks its series stale.
 pub const NOT_DISCOVERED: &str = "no longer discovered here";
 
-/// Adds to a target what the cluster knows of its key. Without clustering there is nothing to add.
+/// Adds a key's ownership details to a target. Does nothing without clustering.
 pub fn add_to(target: &mut Value, owner: Option<&Owner>) {
     let Some(owner) = owner else { return };
     target["ownerReason"] = reason(owner).into();
@@ -20,7 +20,7 @@ pub fn add_to(target: &mut Value, owner: Option<&Owner>) {
     }
 }
 
-/// How a key stands on the node that tells.
+/// Formats a node's view of a key.
 pub fn view(node: &str, owner: &Owner) -> Value {
     json!({
         "node": node,
@@ -32,12 +32,12 @@ pub fn view(node: &str, owner: &Owner) -> Value {
     })
 }
 
-/// A node in line for a key.
+/// Formats a candidate for a key.
 pub fn candidate(candidacy: &Candidacy) -> Value {
     json!({ "node": &*candidacy.name, "because": basis(candidacy.basis), "knowsTarget": candidacy.knows })
 }
 
-/// Whether an explained target is scraped from its own zone; none unless it and its owner have one.
+/// Describes whether a target is scraped from its own zone. `None` unless both it and its owner have a zone.
 pub fn zones_in_words(target: &Value) -> Option<String> {
     let (its, owners) = (target["zone"].as_str()?, target["ownerZone"].as_str()?);
     Some(match its == owners {
@@ -73,7 +73,7 @@ fn phase(phase: Phase) -> &'static str {
     }
 }
 
-/// How it came to its owner, in words; empty where it is not held.
+/// Describes how the owner acquired the key. Empty if it is not held.
 fn reason(owner: &Owner) -> String {
     match &owner.reason {
         None => String::new(),

@@ -1,5 +1,5 @@
-//! Accepting connections: HTTP/1.1 and HTTP/2 (with prior knowledge) on one port, bounded in number, none of
-//! them able to delay another.
+//! Serves HTTP/1.1 and HTTP/2 (with prior knowledge) on one port. The number of connections is bounded, and
+//! none can delay another.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,40 +26,40 @@ use super::gate::Gate;
 use super::places::{Held, Place, Places, Purpose};
 use crate::app::clustering::Clustering;
 
-/// A client must have shaken hands by then, and sent its request's head in as long again.
+/// The timeout for the TLS handshake, and separately for the request headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// With this byte begins a connection in TLS, and none in HTTP.
+/// The first byte of a TLS connection. No HTTP request starts with it.
 const TLS_HANDSHAKE: u8 = 0x16;
-/// What a client whose handshake failed may take to read why, and how much of what it sends meanwhile is read
-/// away: closing on unread data would take the answer away.
+/// The time and bytes spent draining a connection after a failed handshake. Closing with unread data would
+/// discard the alert before the client reads it.
 const LINGER: (Duration, u64) = (Duration::from_secs(1), 64 << 10);
 /// Streams in one HTTP/2 connection: a peer needs two.
 const MAX_STREAMS: u32 = 64;
-/// How long to wait after the system refused a connection, for want of file descriptors usually.
+/// The delay after a failed accept, usually caused by a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// Between two lines in the log about connections that can't be accepted.
+/// The minimum interval between log messages about failed accepts.
 const QUIET: Duration = Duration::from_secs(60);
 
-/// Binds the address, synchronously, before anything is started.
+/// Binds the address synchronously, before anything else starts.
 ///
 /// # Errors
-/// The address is in use or not ours; names the flag.
+/// The address is in use or not local. The message names the flag.
 pub fn bind(address: &str) -> Result<std::net::TcpListener> {
     net::server::listen(address).with_context(|| {
         format!("can't listen on {address}; give another HOST:PORT with --server.http.listen-addr")
     })
 }
 
-/// Who may come in.
+/// The listener's access control.
 #[derive(Clone, Default)]
 pub struct Door {
-    /// The block `http`.
+    /// The rules of the `http` block.
     pub gate: Gate,
-    /// Connections of the collector's own components, which may always.
+    /// Connections from the collector's own components, which are always allowed.
     pub own: OwnConnections,
 }
 
-/// Serves connections until told to stop.
+/// Serves connections until it is stopped.
 pub struct Listener {
     router: Router,
     cluster: Option<cluster::Cluster>,
@@ -76,10 +76,10 @@ impl Listener {
         Arc::new(Self { router, cluster, tls, places, door })
     }
 
-    /// Accepts until `stop` turns true. Must run on the control runtime.
+    /// Accepts connections until `stop` becomes true. Must run on the control runtime.
     ///
     /// # Errors
-    /// The socket can't be used.
+    /// The socket cannot be registered with the runtime.
     pub async fn serve(
         self: Arc<Self>,
         socket: std::net::TcpListener,
@@ -101,7 +101,7 @@ impl Listener {
                             // Lets an evicted connection close before the next descriptor is taken.
                             tokio::task::yield_now().await;
                         }
-                        // It is closed, and its address may soon be another's.
+                        // The connection is closed, and another may reuse its address.
                         None => self.door.own.closed(from),
                     }
                 }
@@ -116,7 +116,7 @@ impl Listener {
         }
     }
 
-    /// Serves a connection until it ends or its place is needed.
+    /// Serves a connection until it ends or is evicted.
     async fn admitted(
         self: Arc<Self>,
         stream: TcpStream,
@@ -139,7 +139,7 @@ impl Listener {
         place: &Arc<Place>,
         mut stop: watch::Receiver<bool>,
     ) {
-        let _ = stream.set_nodelay(true); // only latency is lost
+        let _ = stream.set_nodelay(true); // a failure only adds latency
         let greeting = tokio::time::timeout(HEADER_TIMEOUT, self.greet(stream, from));
         let greeted = tokio::select! {
             greeted = greeting => greeted,
@@ -150,18 +150,18 @@ impl Listener {
                 self.requests(stream, (from, cluster::Channel::Plain, Fit(false)), place, stop).await
             }
             Ok(Greeted::Tls(stream, is_as_node)) => {
-                // A certificate that a node has got has been checked against the cluster's authority.
+                // With the cluster's TLS configuration, a client certificate was verified against its CA.
                 let is_known = is_as_node && stream.get_ref().1.peer_certificates().is_some();
                 let channel = if is_known { cluster::Channel::Verified } else { cluster::Channel::Encrypted };
                 let fit = Fit(is_known || !is_as_node);
                 self.requests(*stream, (from, channel, fit), place, stop).await;
             }
-            // Whoever connects and says nothing must not hold a place.
+            // A silent client must not hold a connection slot.
             Ok(Greeted::Gone) | Err(_) => {}
         }
     }
 
-    /// Finds out by the first byte which protocol it is, and shakes hands if it is TLS.
+    /// Detects the protocol from the first byte, and performs the handshake if it is TLS.
     async fn greet(&self, stream: TcpStream, from: SocketAddr) -> Greeted {
         let mut byte = [0];
         if !matches!(stream.peek(&mut byte).await, Ok(1)) {
@@ -174,8 +174,8 @@ impl Listener {
         match hello.into_stream(config).into_fallible().await {
             Ok(stream) => Greeted::Tls(Box::new(stream), is_as_node),
             Err((error, stream)) => {
-                // Another failure is most often a person's tool that does not trust the cluster's authority.
-                // A peer says itself what it does not like.
+                // Other failures usually come from tools that do not trust the cluster's CA. A peer logs its
+                // own errors.
                 let cause = error.get_ref().and_then(|error| error.downcast_ref());
                 if let Some(rustls::Error::InvalidCertificate(problem)) = cause {
                     self.refuse_tls(from, &format!("its certificate is refused: {problem}"));
@@ -187,8 +187,8 @@ impl Listener {
         }
     }
 
-    /// Reads what a client says first, which tells as whom to answer: to peers, which speak HTTP/2 alone, as
-    /// a node of the cluster, and to others as the block `http` says.
+    /// Reads the ClientHello and selects the TLS configuration: the cluster's for peers, which offer only
+    /// HTTP/2, and that of the `http` block for other clients.
     async fn hello(
         &self,
         stream: TcpStream,
@@ -212,7 +212,7 @@ impl Listener {
         }
     }
 
-    /// Answers requests until the connection ends.
+    /// Serves requests until the connection ends.
     async fn requests<S>(
         self: Arc<Self>,
         stream: S,
@@ -271,7 +271,7 @@ impl Listener {
     }
 }
 
-/// Nobody knows who may see pages before the configuration runs. A browser is told so, and asks again.
+/// Adds an explanation and a refresh header to the 503 response of a closed gate.
 fn explained(mut refusal: Response<Body>) -> Response<Body> {
     if refusal.status() == StatusCode::SERVICE_UNAVAILABLE {
         refusal.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
@@ -281,17 +281,17 @@ fn explained(mut refusal: Response<Body>) -> Response<Body> {
     refusal
 }
 
-/// Whether a connection is one over TLS as the block `http` wants it. One that was answered as a node answers
-/// is, if the client has shown a node's certificate.
+/// Whether a connection meets the TLS requirements of the `http` block. A connection with the cluster's TLS
+/// configuration does if the client presented a node certificate.
 #[derive(Clone, Copy)]
 struct Fit(bool);
 
 /// A connection after its first bytes.
 enum Greeted {
     Plain(TcpStream),
-    /// And whether it was answered as a node of the cluster answers.
+    /// A TLS stream, and whether it uses the cluster's TLS configuration.
     Tls(Box<TlsStream<TcpStream>>, bool),
-    /// It has ended, or is not wanted.
+    /// The connection was closed or rejected.
     Gone,
 }
 
@@ -309,12 +309,12 @@ fn builder() -> auto::Builder<TokioExecutor> {
 /// Lets a client read why its handshake failed.
 async fn linger(mut stream: TcpStream) {
     let (time, bytes) = LINGER;
-    let _ = stream.shutdown().await; // it may be gone
+    let _ = stream.shutdown().await; // may be closed already
     let away = async { tokio::io::copy(&mut stream.take(bytes), &mut tokio::io::sink()).await };
-    let _ = tokio::time::timeout(time, away).await; // whoever does not listen has missed it
+    let _ = tokio::time::timeout(time, away).await; // best effort
 }
 
-/// Waits for the stop; a vanished program counts as one.
+/// Waits for the stop signal. A dropped sender counts as one.
 async fn stopping(stop: &mut watch::Receiver<bool>) {
     let _ = stop.wait_for(|stop| *stop).await;
 }

@@ -1,5 +1,5 @@
-//! Targets as pages list them. Each node looks through its own and sends counts and the first rows, so that a
-//! page costs little however many targets there are.
+//! Searches targets for the UI. Each node filters its own targets and returns counts and the first rows, so a
+//! page stays cheap with any number of targets.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,20 +13,20 @@ use serde::{Deserialize, Serialize};
 
 use super::{Api, asking, targets};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "target listing";
-/// Causes that a node tells.
+/// The maximum number of failure causes per job and node.
 const MAX_CAUSES: usize = 100;
-/// Bytes of labels that a row shows; the target's own page has all.
+/// The maximum size of the labels in a row. The target's page shows all of them.
 const LABELS: usize = 400;
-/// Rows that a node sends at most.
+/// The maximum number of rows from one node.
 const MAX_ROWS: usize = 100_000;
 
-/// Which targets; what is empty does not matter.
+/// A target filter. Empty fields match everything.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(super) struct Wanted {
-    /// A part of URL, labels or error, in lower case.
+    /// Lowercase text to find in the URL, labels or error.
     pub q: String,
     pub job: String,
     pub node: String,
@@ -34,16 +34,16 @@ pub(super) struct Wanted {
     pub health: String,
     /// The key, in hexadecimal.
     pub key: String,
-    /// The URL as a whole.
+    /// The exact URL.
     pub url: String,
-    /// Rows that are needed.
+    /// The number of rows to return.
     pub rows: usize,
     pub order: Order,
-    /// Whether rows bring all that the API says of a target.
+    /// Whether rows include the target's full API representation.
     pub is_whole: bool,
 }
 
-/// Which come first; equals go by their URLs.
+/// The sort order. Ties are sorted by URL.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(super) enum Order {
     #[default]
@@ -53,7 +53,7 @@ pub(super) enum Order {
 }
 
 impl Order {
-    /// By its word in a query.
+    /// Parses the `sort` query parameter.
     pub fn named(sort: &str) -> Option<Self> {
         match sort {
             "" | "health" => Some(Self::Down),
@@ -72,22 +72,22 @@ impl Order {
     }
 }
 
-/// What there is.
+/// The result of a search.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(super) struct Listing {
     pub all: usize,
-    /// Those that fit, whatever their health.
+    /// The number of matches, ignoring the health filter.
     pub found: usize,
-    /// Those of them that are down.
+    /// How many of those are down.
     pub down: usize,
-    /// Those that fit in every respect.
+    /// The number of matches, including the health filter.
     pub shown: usize,
     pub jobs: BTreeSet<String>,
     pub pools: BTreeSet<String>,
     /// Failures by job and cause.
     pub causes: BTreeMap<String, BTreeMap<String, usize>>,
-    /// The first ones.
+    /// The first rows.
     pub rows: Vec<Row>,
 }
 
@@ -100,7 +100,7 @@ pub(super) struct Row {
     pub url: String,
     pub job: String,
     pub instance: String,
-    /// The others.
+    /// The labels other than `job`.
     pub labels: String,
     pub health: String,
     pub error: String,
@@ -108,7 +108,7 @@ pub(super) struct Row {
     pub samples: usize,
     /// Milliseconds since the epoch; 0 if it was not scraped yet.
     pub last_ms: i64,
-    /// Since when its health is this; 0 if that is not known.
+    /// When its health last changed, or 0 if unknown.
     pub since_ms: i64,
     pub node: String,
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
@@ -121,7 +121,7 @@ impl Row {
     }
 }
 
-/// Lets other nodes look through this one's targets.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let (board, name, data) = (api.targets.clone(), api.name.clone(), api.data.clone());
     cluster.on_request(KIND, move |wanted: Bytes| {
@@ -138,7 +138,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// The targets of all nodes, and who did not tell its own.
+/// Searches all nodes, and returns warnings for those that did not respond.
 pub(super) async fn everywhere(api: &Api, wanted: &Wanted) -> (Listing, Vec<String>) {
     let mut listing = own(&api.targets, &api.name, wanted);
     let question = serde_json::to_vec(wanted).unwrap_or_default();
@@ -202,7 +202,7 @@ impl Listing {
     }
 }
 
-/// A target that fits.
+/// A matching target.
 struct Found<'a> {
     target: &'a Target,
     status: Status,
@@ -267,19 +267,19 @@ fn others(labels: &Labels) -> String {
     if end < text.len() { format!("{}…", &text[..end]) } else { text }
 }
 
-/// Whether a target has all of the words, in its URL, its labels as pages show them, or its error.
+/// Whether all words occur in a target's URL, displayed labels or error.
 fn has(target: &Target, error: &str, wanted: &str) -> bool {
     has_words(&format!("{} {error} {}", target.url, shown_labels(&target.labels)), wanted)
 }
 
-/// Whether a text has all of the words, in any case, with or without quotes.
+/// Whether a text contains all words, ignoring case and optionally quotes.
 pub(super) fn has_words(text: &str, wanted: &str) -> bool {
     let text = text.to_lowercase();
     let plain = text.replace(['"', '\\'], "");
     wanted.to_lowercase().split_whitespace().all(|word| text.contains(word) || plain.contains(word))
 }
 
-/// An error without the target's address: errors that differ in that only are one.
+/// Removes the target's address from an error, so that equal causes are grouped.
 fn cause(url: &str, error: &str) -> String {
     let place = url.split_once("://").map_or(url, |(_, rest)| rest).split('/').next().unwrap_or_default();
     error.replace(url, "…").replace(place, "…").trim_start_matches("…: ").to_owned()

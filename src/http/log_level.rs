@@ -1,6 +1,5 @@
-//! `/-/log-level`: reads and sets the level of the program's log while it runs. Only this machine and nodes
-//! of the cluster may: whoever sets `debug` from afar could fill a disk, and whoever sets `error` could hide
-//! what he does.
+//! `/-/log-level`: reads and sets the log level at run time. Only local clients and cluster nodes may set it,
+//! because `debug` could fill a disk and `error` could hide an attacker's activity.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -18,27 +17,27 @@ use super::{Api, bad_request, failed};
 use crate::cli::go_duration;
 use crate::logging::Logging;
 
-/// How long a level lasts if nobody says: a forgotten `debug` must not fill a disk.
+/// The default duration of an override, so that a forgotten `debug` cannot fill a disk.
 const LASTING: Duration = Duration::from_secs(600);
-/// Headers that a proxy sets when it asks for somebody who may be elsewhere.
+/// Headers that indicate a proxied request, whose client may be remote.
 const PROXIED: [&str; 3] = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
-/// What is wished for.
+/// The query parameters.
 #[derive(Deserialize)]
 pub struct Wish {
     /// `error`, `warn`, `info`, `debug`; `configured` for the one of the `logging` block.
     level: String,
-    /// For how long; 0 until the next start.
+    /// The duration of the override; 0 for until the next restart.
     #[serde(rename = "for")]
     lasting: Option<String>,
 }
 
-/// The level that counts.
+/// Returns the current level.
 pub async fn show(State(api): State<Api>) -> Response {
     shown(&api.logging)
 }
 
-/// Sets it. A `PUT`, which no web page can have a browser send here unasked.
+/// Sets the level. It uses `PUT`, which a browser does not send cross-origin without a preflight.
 pub async fn set(
     State(api): State<Api>,
     Extension(from): Extension<SocketAddr>,
@@ -71,7 +70,7 @@ pub async fn set(
             return bad_request(&format!("level: {other:?} is none of error, warn, info, debug, configured"));
         }
     };
-    // In the old level and in the new one, so that one of them shows it.
+    // Log the change before the new level can hide it.
     let seconds = lasting.as_secs();
     tracing::info!(to = wish.level, seconds, from = %from.ip(), "the log's level is set");
     api.logging.set_level(level, (!lasting.is_zero()).then_some(lasting));

@@ -1,5 +1,4 @@
-//! `/metrics`: the program's own metrics, those of the runtime and of every component, of the cluster, and of
-//! the process.
+//! `/metrics`: the metrics of the process, the runtime, all components and the cluster.
 
 use std::time::SystemTime;
 
@@ -13,7 +12,7 @@ use prometheus::{Encoder as _, GaugeVec, Opts, Registry, TextEncoder};
 use super::{Api, on_data};
 use crate::release;
 
-/// What the program says of itself, whatever its configuration.
+/// The metrics that do not depend on the configuration.
 pub struct Metrics {
     registry: Registry,
 }
@@ -51,7 +50,7 @@ impl Metrics {
         Ok(Self { registry })
     }
 
-    /// Where other parts of the program (the cluster) register theirs.
+    /// Returns the registry for other parts of the program, such as the cluster.
     pub fn registry(&self) -> &Registry {
         &self.registry
     }
@@ -73,7 +72,7 @@ pub async fn exposition(State(api): State<Api>) -> Response {
     ([(CONTENT_TYPE, prometheus::TEXT_FORMAT)], text).into_response()
 }
 
-/// What `/metrics` shows, families sorted by name; also what `prometheus.exporter.self` serves.
+/// Encodes all metrics, sorted by name, for `/metrics` and `prometheus.exporter.self`.
 pub fn exposition_of(controller: &runtime::Controller, own: &Metrics) -> Bytes {
     let mut families = controller.gather();
     families.extend(own.registry.gather());
@@ -177,17 +176,17 @@ mod process {
         }
     }
 
-    /// What each interface had received and sent when it was last looked at.
+    /// The bytes received and sent by each interface at the last reading.
     #[derive(Default)]
     struct Interfaces(BTreeMap<String, [u64; 2]>);
 
     impl Interfaces {
-        /// By how much all of them have grown. Counted by interface, for on a node of Kubernetes they come
-        /// and go with the pods, and a sum that falls looks like a counter that began again.
+        /// Returns the total growth since the last reading. It is computed per interface, because interfaces
+        /// come and go with pods, and a falling sum would look like a counter reset.
         fn grow(&mut self, now: BTreeMap<String, [u64; 2]>) -> [u64; 2] {
             let grown = now.iter().fold([0, 0], |[received, sent], (name, new)| {
                 let old = self.0.get(name).copied().unwrap_or_default();
-                // One that has fewer bytes than before is another one of the same name.
+                // A lower count means that the interface was recreated.
                 let growth = |index: usize| new[index].checked_sub(old[index]).unwrap_or(new[index]);
                 [received + growth(0), sent + growth(1)]
             });

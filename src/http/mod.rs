@@ -1,5 +1,5 @@
-//! The one listener: UI, API, `/metrics`, health, and the cluster's streams. Lives on the control runtime;
-//! what takes time is done on the data runtime.
+//! The HTTP server for the UI, API, `/metrics`, health checks and cluster streams. It runs on the control
+//! runtime, and moves slow work to the data runtime.
 
 mod advice;
 mod asking;
@@ -53,7 +53,7 @@ pub use rates::Rates;
 #[cfg(feature = "all")]
 use support::bundle;
 
-/// Lets other nodes ask what this one scrapes and how it sees keys.
+/// Registers the handlers for all peer requests of the API.
 pub fn answer_peers(api: &Api, cluster: &cluster::Cluster) {
     targets::answer_peers(api, cluster);
     explain::answer_peers(api, cluster);
@@ -66,42 +66,42 @@ pub fn answer_peers(api: &Api, cluster: &cluster::Cluster) {
     nodes::answer_peers(api, cluster);
 }
 
-/// What the routes need of the program.
+/// The state shared by the routes.
 #[derive(Clone)]
 pub struct Api {
     /// The components.
     pub controller: runtime::Controller,
-    /// What this node is called.
+    /// This node's name.
     pub name: Arc<str>,
-    /// What loads the configuration again.
+    /// Triggers configuration reloads.
     pub reloads: crate::app::Reloads,
     /// The program's own log.
     pub logging: crate::logging::Logging,
     /// The cluster, if clustering is on.
     pub cluster: Option<cluster::Cluster>,
-    /// How long its nodes may take to answer; pages wait less than [`PATIENCE`].
+    /// The timeout for peer requests. UI pages use less than [`PATIENCE`].
     pub patience: std::time::Duration,
     /// Targets of all scraping components.
     pub targets: scrape::TargetBoard,
-    /// What components hand on.
+    /// The throughput of the components.
     pub rates: Rates,
-    /// What flowed in the last half hour.
+    /// The flow history of the last half hour.
     pub flows: Flows,
-    /// How full this node is.
+    /// This node's load and capacity.
     pub node: crate::scale::Node,
     /// The program's own metrics.
     pub metrics: Arc<Metrics>,
-    /// How far the program has come.
+    /// The lifecycle phase.
     pub phase: Phase,
-    /// Whether only this machine reaches the listener.
+    /// Whether the listener is bound to a loopback address.
     pub is_private: bool,
-    /// Whether there are support bundles.
+    /// Whether support bundles are enabled.
     pub has_support: bool,
-    /// Where work is done that may take time.
+    /// The runtime for slow work.
     pub data: tokio::runtime::Handle,
 }
 
-/// How far the program has come; shared with whoever moves it on.
+/// A shared handle to the process's lifecycle phase.
 #[derive(Clone, Default)]
 pub struct Phase {
     step: Arc<AtomicU8>,
@@ -112,10 +112,10 @@ pub struct Phase {
 impl Phase {
     const READY: u8 = 1;
     const LEAVING: u8 = 2;
-    /// It has been seen to be ready.
+    /// `/-/ready` has succeeded at least once.
     const SEEN: u8 = 3;
 
-    /// The configuration runs and work is admitted.
+    /// Records that the configuration is running.
     pub fn ready(&self) {
         self.step.store(Self::READY, Ordering::Relaxed);
     }
@@ -125,7 +125,7 @@ impl Phase {
         *self.waiting.lock() = reason;
     }
 
-    /// The process hands over and flushes: no more work is admitted.
+    /// Records that the process is shutting down and accepts no more work.
     pub fn leaving(&self) {
         self.step.store(Self::LEAVING, Ordering::Relaxed);
     }
@@ -192,9 +192,9 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
     };
     let all = match &*base {
         "" => unprefixed.merge(prefixed),
-        // Alloy leads to the address with the slash; bookmarks have it.
+        // Alloy redirects to the path with a trailing slash, so bookmarks have it.
         base => {
-            // Pages lead to these two, and a proxy may let through only what is below the prefix.
+            // UI pages link to these two, and a proxy may forward only paths below the prefix.
             let [metrics_path, reload_path] = ALIASED_PATHS;
             let prefixed = prefixed
                 .route(metrics_path, get(metrics::exposition))
@@ -205,8 +205,8 @@ pub fn routes(api: Api, prefix: &str, pprof: bool) -> Router {
     all.fallback(unknown).layer(axum::middleware::from_fn(traced::answer)).with_state(api)
 }
 
-/// 200 while work is admitted: the configuration runs, what it refers to is there, and in a cluster this node
-/// is a participant.
+/// Responds with 200 if the configuration is running, its dependencies are loaded, and this node participates
+/// in its cluster, if any.
 async fn ready(State(api): State<Api>) -> Response {
     if let Some(why) = why_not_ready(&api) {
         return (StatusCode::SERVICE_UNAVAILABLE, format!("Collector is not ready: {why}.\n"))
@@ -216,7 +216,7 @@ async fn ready(State(api): State<Api>) -> Response {
     "Collector is ready.\n".into_response()
 }
 
-/// What this node waits for, if it admits no work.
+/// Returns why this node is not ready, if it is not.
 fn why_not_ready(api: &Api) -> Option<String> {
     let outside = api.cluster.as_ref().filter(|cluster| !crate::app::clustering::is_admitting(cluster));
     match (api.phase.step.load(Ordering::Relaxed), outside) {
@@ -229,8 +229,8 @@ fn why_not_ready(api: &Api) -> Option<String> {
             let (id, health) = api.controller.awaited()?;
             Some(format!("{id} does not run yet: {}", health.message))
         }
-        // Later on, what a reload adds and can't have yet is a matter of health: all nodes of a cluster get
-        // the same file, and whoever pushes to them needs some that are ready.
+        // Once ready, a dependency added by a reload affects only health. All nodes get the same file, and
+        // push clients need some of them to stay ready.
         (Phase::SEEN, None) => None,
         (Phase::LEAVING, _) => Some("it is leaving".to_owned()),
         _ => Some("the configuration is not loaded yet".to_owned()),
@@ -247,15 +247,15 @@ async fn healthy(State(api): State<Api>) -> Response {
         .into_response()
 }
 
-/// Reads the configuration again: 200, or 400 with what is wrong with it; the old one runs on then. Pages of
-/// other sites can't have a browser do that.
+/// Reloads the configuration. Responds with 200, or with 400 and the errors, in which case the old
+/// configuration keeps running. Cross-origin browser requests are rejected.
 async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
     if is_from_elsewhere(&headers, &uri) {
         return (StatusCode::FORBIDDEN, "another site's page may not reload the configuration\n")
             .into_response();
     }
     let answer = on_data(&api.data, async move { api.reloads.reload("/-/reload").await }).await;
-    // So asks the button of a page: there it says how it went.
+    // The UI's reload button sends this query, and its page shows the result.
     if uri.query() == Some("back") && answer.as_ref().is_none_or(Result::is_ok) {
         let page = headers.get(header::REFERER).and_then(|page| page.to_str().ok()?.parse::<Uri>().ok());
         let page = page.map(|page| page.path().to_owned()).unwrap_or_default();
@@ -263,7 +263,7 @@ async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Respons
     }
     match answer {
         Some(Ok(report)) => {
-            // Such as a variable that is not set, for which a component keeps its old arguments.
+            // For example, an unset variable makes a component keep its old arguments.
             let warnings = report.warnings.diagnostics.iter().map(|warning| format!("warning: {warning}\n"));
             let answer: String = std::iter::once("config reloaded\n".to_owned()).chain(warnings).collect();
             answer.into_response()
@@ -273,9 +273,9 @@ async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Respons
     }
 }
 
-/// Whether a page of another origin has made a browser ask. Browsers send `Sec-Fetch-Site` only to localhost
-/// and over TLS (<https://w3c.github.io/webappsec-fetch-metadata/#sec-fetch-site-header>); `Origin` comes
-/// with every POST.
+/// Whether this is a cross-origin browser request. Browsers send `Sec-Fetch-Site` only to localhost and over
+/// TLS (<https://w3c.github.io/webappsec-fetch-metadata/#sec-fetch-site-header>), and `Origin` with every
+/// POST.
 fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
     let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     match (header("sec-fetch-site"), header("origin")) {
@@ -301,7 +301,7 @@ async fn unknown() -> Response {
         .into_response()
 }
 
-/// An answer in the shape of Prometheus' API; `warnings` say what is missing from it.
+/// Builds a response in the Prometheus API format. `warnings` describe missing data.
 fn success(data: Value, warnings: Vec<String>) -> Value {
     // `json!` would copy the data, which may have ten thousand targets.
     let mut answer = json!({ "status": "success" });
@@ -312,7 +312,7 @@ fn success(data: Value, warnings: Vec<String>) -> Value {
     answer
 }
 
-/// An error in the shape of Prometheus' API.
+/// Builds an error response in the Prometheus API format.
 fn failed(status: StatusCode, kind: &str, error: &str) -> Response {
     (status, Json(json!({ "status": "error", "errorType": kind, "error": error }))).into_response()
 }
@@ -321,7 +321,7 @@ fn bad_request(error: &str) -> Response {
     failed(StatusCode::BAD_REQUEST, "bad_data", error)
 }
 
-/// Answers with what `work` gives, see [`on_data`]; 500 if it panicked.
+/// Responds with the result of `work` (see [`on_data`]), or with 500 if it panicked.
 async fn answered(
     data: &tokio::runtime::Handle,
     work: impl Future<Output = Response> + Send + 'static,
@@ -329,8 +329,8 @@ async fn answered(
     on_data(data, work).await.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
-/// Runs `work` beside the data runtime, so that it makes neither the control runtime nor scrapes late: an
-/// answer may have a hundred megabytes. `None` if it panicked.
+/// Runs `work` on a blocking thread of the data runtime, so that a response of 100 MB delays neither the
+/// control runtime nor scrapes. Returns `None` if it panicked.
 async fn on_data<T: Send + 'static>(
     data: &tokio::runtime::Handle,
     work: impl Future<Output = T> + Send + 'static,

@@ -1,4 +1,4 @@
-//! `/api/v1/cluster/moves`: which targets have changed their node lately, why, and what that cost.
+//! `/api/v1/cluster/moves`: recent moves of targets between nodes, with their reasons and missed scrapes.
 
 use std::time::SystemTime;
 
@@ -12,25 +12,25 @@ use serde_json::json;
 
 use super::{Api, answered, asking, success};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "moves";
-/// What is told.
+/// The maximum number of moves in a response.
 const MAX_MOVES: usize = 100;
 
-/// Targets that came to a node at about the same time.
+/// Targets that moved to a node at about the same time.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Move {
     pub at_ms: i64,
     pub component: String,
     pub targets: u64,
-    /// Where they were.
+    /// The previous owner.
     pub from: String,
     pub to: String,
     pub why: String,
-    /// Scrapes that nobody has made in between, of all of them.
+    /// The total number of scrapes missed during the move.
     pub missed_scrapes: u64,
-    /// Targets of which nobody knows how many scrapes they have missed.
+    /// The number of targets whose missed scrapes are unknown.
     pub unknown: u64,
 }
 
@@ -55,7 +55,7 @@ impl Move {
     }
 }
 
-/// Lets other nodes ask what came to this one.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let (log, me) = (cluster.move_log(), api.name.clone());
     cluster.on_request(KIND, move |_| {
@@ -68,7 +68,7 @@ fn own(log: &MoveLog, me: &str) -> Vec<Move> {
     log.list().into_iter().filter_map(|moved| Move::of(moved, me)).collect()
 }
 
-/// Answers `/api/v1/cluster/moves`.
+/// Handles `/api/v1/cluster/moves`.
 pub(super) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
     let answer = async move {
@@ -78,7 +78,7 @@ pub(super) async fn list(State(api): State<Api>) -> Response {
     answered(&data, answer).await
 }
 
-/// What has moved between all nodes, the newest first, and who did not tell.
+/// Returns the moves of all nodes, newest first, and warnings for nodes that did not respond.
 pub(super) async fn everywhere(api: &Api) -> (Vec<Move>, Vec<String>) {
     let Some(cluster) = &api.cluster else { return (Vec::new(), Vec::new()) };
     let mut all = own(&cluster.move_log(), &api.name);

@@ -1,4 +1,4 @@
-//! `/api/v1/cluster/nodes`: how each node of the cluster is doing.
+//! `/api/v1/cluster/nodes`: the statistics of each cluster node.
 
 use std::collections::BTreeMap;
 
@@ -13,32 +13,32 @@ use serde_json::json;
 
 use super::{Api, answered, asking, delivery, success};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "node figures";
 
-/// What a node does.
+/// The statistics of a node.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Figures {
     /// Targets that it scrapes.
     pub targets: u64,
-    /// Those of them that the nodes share; of the others each scrapes all.
+    /// How many of them are clustered. Every node scrapes the others.
     pub shared: u64,
-    /// Those of them that are down.
+    /// How many of them are down.
     pub down: u64,
-    /// Those whose labels name another zone than its own, if it has one.
+    /// How many of them are in another zone, if the node has a zone.
     pub in_other_zones: u64,
-    /// As the last scrapes had them.
+    /// Based on the last scrapes.
     pub samples_per_second: f64,
-    /// Memory that it takes.
+    /// Resident memory.
     pub memory_bytes: u64,
-    /// How late the samples are that wait longest.
+    /// The largest delivery lag.
     pub behind_seconds: u64,
 }
 
-/// Lets other nodes ask how this one is doing.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
-    // The cluster must not keep itself alive.
+    // Avoid a reference cycle through the cluster's handler.
     let api = Api { cluster: None, ..api.clone() };
     let zone = zone(cluster);
     cluster.on_request(KIND, move |_| {
@@ -76,7 +76,7 @@ fn own(api: &Api, zone: &str) -> Figures {
     figures
 }
 
-/// Answers `/api/v1/cluster/nodes`.
+/// Handles `/api/v1/cluster/nodes`.
 pub(super) async fn list(State(api): State<Api>) -> Response {
     let data = api.data.clone();
     let answer = async move {
@@ -86,7 +86,7 @@ pub(super) async fn list(State(api): State<Api>) -> Response {
     answered(&data, answer).await
 }
 
-/// How all nodes are doing, by name, and who did not tell.
+/// Returns the statistics of all nodes by name, and warnings for those that did not respond.
 pub(super) async fn everywhere(api: &Api) -> (BTreeMap<String, Figures>, Vec<String>) {
     let own = own(api, &api.cluster.as_ref().map(zone).unwrap_or_default());
     let (answers, warnings) = asking::others(api, KIND, Bytes::new(), "how it is doing").await;

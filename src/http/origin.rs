@@ -1,6 +1,5 @@
-//! Where a target comes from: the components that it has passed, from its discovery to the scrape, and what
-//! each relabelling rule on the way has changed. Found by looking for it in what components export and by
-//! applying the rules again.
+//! Traces a target from its discovery to its scrape, with the changes that each relabeling rule made. It
+//! searches the components' exports and applies their rules again.
 
 use std::collections::BTreeSet;
 
@@ -12,33 +11,33 @@ use runtime::Controller;
 use serde_json::{Value, json};
 use syntax::FromValue as _;
 
-/// Longest chain of components that is followed; none in practice comes near.
+/// The maximum length of a traced chain, far above any real one.
 const MAX_HOPS: usize = 32;
 
 /// A component that the target has passed.
 pub struct Hop {
     /// Its ID.
     component: String,
-    /// What its rules have changed, those without effect left out.
+    /// The rules that changed the target.
     steps: Vec<Step>,
     /// How many rules it has.
     rules: usize,
 }
 
-/// What one rule has done.
+/// The effect of one rule.
 pub struct Step {
-    /// Its place among the component's rules, from 1.
+    /// Its 1-based index in the component.
     pub rule: usize,
     /// The rule.
     pub config: Config,
     /// Labels with their value before and after; `None` where there was none.
     pub changes: Vec<(String, Option<String>, Option<String>)>,
-    /// Whether it ends here.
+    /// Whether the rule drops the target.
     pub drops: bool,
 }
 
-/// The way of a target that the component `reader` has been given, its source first. Empty if none of the
-/// components that `reader` refers to has it: then it stands in `reader`'s own block.
+/// Returns the path of a target to the component `reader`, starting at its source. Empty if no referenced
+/// component has the target, which means that it is written in `reader`'s own block.
 pub fn way(controller: &Controller, reader: &str, target: &Labels) -> Vec<Hop> {
     let mut hops = Vec::new();
     let mut reader = reader.to_owned();
@@ -52,7 +51,7 @@ pub fn way(controller: &Controller, reader: &str, target: &Labels) -> Vec<Hop> {
     hops
 }
 
-/// Who has given a target to a component, and the target as it came there.
+/// Finds the component that passed a target to `reader`, and the target's labels at that component's input.
 fn giver(controller: &Controller, reader: &str, labels: &Labels) -> Option<(Hop, Labels)> {
     let components = controller.components();
     let givers = &components.iter().find(|component| component.id == reader)?.references_to;
@@ -70,7 +69,7 @@ fn giver(controller: &Controller, reader: &str, labels: &Labels) -> Option<(Hop,
     relabelled.or_else(discovered)
 }
 
-/// Of the targets that come in, the one that these labels are made of.
+/// Finds the input target that relabeling turns into these labels.
 fn relabelled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>)> {
     let configs: Vec<Config> =
         arguments.rule.iter().map(component::RuleBlock::config).collect::<Result<_, _>>().ok()?;
@@ -82,12 +81,12 @@ fn relabelled(arguments: &Relabel, labels: &Labels) -> Option<(Labels, Vec<Step>
     Some((before.0.clone(), steps(&before.0, &one_by_one(configs))))
 }
 
-/// Each rule alone.
+/// Compiles each rule separately.
 pub fn one_by_one(configs: impl IntoIterator<Item = Config>) -> Vec<Rules> {
     configs.into_iter().filter_map(|config| Rules::new(vec![config]).ok()).collect()
 }
 
-/// What each rule changes, one after the other, until one drops it.
+/// Applies the rules in order and records their changes, until one drops the target.
 pub fn steps(before: &Labels, rules: &[Rules]) -> Vec<Step> {
     let mut labels = before.clone();
     let mut steps = Vec::new();

@@ -1,7 +1,6 @@
-//! Who may stay connected when everybody wants to: a bounded number of connections, of which a further one
-//! costs the one that has been idle for longest, or else the one that has been taking its answer for longest.
-//! Streams between collectors are never the price. So ten thousand connections that say nothing keep neither
-//! a peer nor a health check out.
+//! Limits the number of connections. At the limit, a new connection evicts the one that has been idle
+//! longest, or else the one with the oldest response in progress. Cluster streams are never evicted.
+//! Thousands of silent connections therefore cannot lock out a peer or a health check.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -15,7 +14,7 @@ use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge, Registry};
 use tokio::sync::Notify;
 
-/// All places; clones share them.
+/// A cloneable connection limiter.
 #[derive(Clone)]
 pub struct Places {
     inner: Arc<Inner>,
@@ -32,29 +31,29 @@ struct Inner {
 #[derive(Default)]
 struct Taken {
     count: usize,
-    /// Connections that may be closed, the first ones first.
+    /// The evictable connections, in eviction order.
     waiting: BTreeMap<Rank, Arc<Notify>>,
 }
 
-/// The order in which connections are given up: idle ones before those that are being answered, each by age.
+/// The eviction order: idle connections before busy ones, then oldest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     busy: bool,
     since: u64,
 }
 
-/// The place of one connection.
+/// The slot of one connection.
 pub struct Place {
     places: Places,
     close: Arc<Notify>,
     standing: Mutex<Standing>,
 }
 
-/// What a connection does.
+/// The activity of a connection.
 #[derive(Default)]
 struct Standing {
     rank: Option<Rank>,
-    /// Its place belongs to another connection.
+    /// Whether it has been evicted.
     given_up: bool,
     answers: usize,
     streams: usize,
@@ -63,17 +62,17 @@ struct Standing {
 /// What a request is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// An answer that ends.
+    /// A finite response.
     Answer,
     /// A stream between collectors.
     Stream,
 }
 
 impl Places {
-    /// So many places.
+    /// Creates a limiter for `limit` connections.
     ///
     /// # Errors
-    /// The registry has these metrics already.
+    /// The metrics are already registered.
     pub fn new(limit: usize, registry: &Registry) -> Result<Self, prometheus::Error> {
         let open =
             IntGauge::new("collector_server_connections", "Open connections to the collector's listener.")?;
@@ -94,12 +93,12 @@ impl Places {
         })
     }
 
-    /// A place for a new connection; another one may lose its own. `None` if all belong to streams.
+    /// Acquires a slot, evicting a connection if needed. Returns `None` if cluster streams hold all slots.
     pub fn enter(&self) -> Option<Arc<Place>> {
         let mut taken = self.inner.taken.lock();
         if taken.count >= self.inner.limit {
             self.inner.crowded_out.inc();
-            // Its place counts as free at once: it closes within an instant.
+            // The slot is freed immediately, because the connection closes promptly.
             let (_, close) = taken.waiting.pop_first()?;
             close.notify_one();
             taken.count -= 1;
@@ -114,12 +113,12 @@ impl Places {
 }
 
 impl Place {
-    /// Ends when the connection is to be closed for another one.
+    /// Completes when the connection is evicted.
     pub async fn lost(&self) {
         self.close.notified().await;
     }
 
-    /// A request has come. Until the guard is dropped the connection is not idle.
+    /// Marks the connection as busy until the guard is dropped.
     pub fn answering(self: &Arc<Self>, purpose: Purpose) -> Answering {
         self.stand(|standing| match purpose {
             Purpose::Answer => standing.answers += 1,
@@ -128,7 +127,7 @@ impl Place {
         Answering { place: self.clone(), purpose }
     }
 
-    /// Changes what the connection does, and its rank with it.
+    /// Updates the connection's activity and eviction rank.
     fn stand(&self, change: impl FnOnce(&mut Standing)) {
         let inner = &self.places.inner;
         let mut taken = inner.taken.lock();
@@ -157,7 +156,7 @@ impl Drop for Place {
 }
 
 impl Standing {
-    /// Takes the connection out of the line of those that may be closed; if it is not there, it was chosen.
+    /// Removes the connection from the eviction queue. If its entry is missing, it has been evicted.
     fn leave_line(&mut self, taken: &mut Taken) {
         if let Some(rank) = self.rank.take() {
             self.given_up |= taken.waiting.remove(&rank).is_none();
@@ -165,7 +164,7 @@ impl Standing {
     }
 }
 
-/// A request under way.
+/// A guard for a request in progress.
 pub struct Answering {
     place: Arc<Place>,
     purpose: Purpose,
@@ -180,14 +179,14 @@ impl Drop for Answering {
     }
 }
 
-/// A body that holds its connection's standing until it has been taken.
+/// A response body that keeps its connection marked as busy until it is dropped.
 pub struct Held {
     body: Body,
     _answering: Answering,
 }
 
 impl Held {
-    /// `body`, with what lasts as long.
+    /// Attaches a guard to `body`.
     pub fn new(body: Body, answering: Answering) -> Self {
         Self { body, _answering: answering }
     }

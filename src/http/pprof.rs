@@ -1,6 +1,5 @@
-//! `/debug/pprof`: what Go's profiles are asked for most, as far as the kernel tells it for nothing: CPU time
-//! by thread, and memory. There are no profiles in pprof's format; whoever asks for one learns how to get the
-//! same.
+//! `/debug/pprof`: CPU time by thread and memory usage, which the kernel provides cheaply. There are no
+//! profiles in pprof format. Requests for one get instructions for an alternative.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -27,7 +26,7 @@ pub async fn index() -> String {
     page + "\n" + &instead(pid)
 }
 
-/// Any of Go's profiles.
+/// Handles a request for any Go profile.
 pub async fn profile() -> Response {
     let text = format!("The collector has no profiles in pprof's format.\n{}", instead(std::process::id()));
     (StatusCode::NOT_IMPLEMENTED, text).into_response()
@@ -40,11 +39,11 @@ fn instead(pid: u32) -> String {
     )
 }
 
-/// Threads by name: how many, and the CPU time that they have used, the most first.
+/// Returns the count and CPU time of threads by name, highest time first.
 fn threads() -> Vec<(String, (usize, f64))> {
     let mut names = std::collections::BTreeMap::<String, (usize, f64)>::new();
     for thread in fs::read_dir("/proc/self/task").into_iter().flatten().flatten() {
-        // It may have ended.
+        // The thread may have exited.
         let Some((name, ticks)) =
             fs::read_to_string(thread.path().join("stat")).ok().and_then(|stat| used(&stat))
         else {

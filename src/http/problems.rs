@@ -1,4 +1,4 @@
-//! `/api/v1/problems`: what does not work, worst first; with `?scope=cluster` on all nodes, answered by any.
+//! `/api/v1/problems`: this node's problems, most severe first. With `?scope=cluster`, those of all nodes.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, SystemTime};
@@ -17,47 +17,47 @@ use serde_json::json;
 use super::ui::number;
 use super::{Api, advice, answered, asking, bad_request, delivery, success};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "problems";
 
-/// How bad it is.
+/// The severity of a problem.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Severity {
-    /// Something does not work.
+    /// Something has failed.
     Unhealthy,
-    /// It works, but not all of it.
+    /// Something works only partly.
     Degraded,
 }
 
-/// Something that does not work.
+/// A failure or degradation.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(super) struct Problem {
     pub state: Severity,
-    /// The component; none if it is the configuration.
+    /// The affected component, or `None` for the configuration or the cluster.
     pub component: Option<String>,
-    /// In a few words.
+    /// A short summary.
     pub what: String,
-    /// Of a component whose targets are down: how many of how many.
+    /// For a component with failing targets: how many are down, and the total.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub down: Option<(u64, u64)>,
-    /// The error's own words.
+    /// The original error message.
     pub error: String,
-    /// Of a component that sends data: how much waits, and how much was lost since its start.
+    /// For a writer: the items queued, and those lost since it started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost: Option<u64>,
-    /// When the disk on which it waits is full, if it goes on like this.
+    /// The estimated seconds until its disk queue is full.
     #[serde(default, rename = "diskFullInSeconds", skip_serializing_if = "Option::is_none")]
     pub disk_full_in: Option<u64>,
-    /// What to do about it, if the error tells.
+    /// A remedy, if the error is recognized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
     /// Milliseconds since the epoch, if that is known.
     #[serde(rename = "sinceMs")]
     pub since_ms: Option<u64>,
-    /// Where it is so.
+    /// The affected nodes.
     pub nodes: Vec<String>,
 }
 
@@ -73,12 +73,12 @@ impl Problem {
         Some(SystemTime::UNIX_EPOCH + Duration::from_millis(self.since_ms?))
     }
 
-    /// The same on all nodes that have it.
+    /// Identifies the problem across nodes.
     fn key(&self) -> (Option<String>, Option<String>) {
         (self.component.clone(), self.down.is_none().then(|| self.what.clone()))
     }
 
-    /// Says how many of how many targets are down: all of them is worse than some.
+    /// Sets the number of failing targets. The problem is unhealthy if all are down, and otherwise degraded.
     fn count(&mut self, (down, all): (u64, u64)) {
         self.down = Some((down, all));
         self.state = if down == all { Severity::Unhealthy } else { Severity::Degraded };
@@ -90,7 +90,7 @@ impl Problem {
         };
     }
 
-    /// Takes up the same problem of another node.
+    /// Merges the same problem from another node.
     fn add(&mut self, other: Self) {
         if self.nodes.is_empty() {
             (self.error, self.advice) = (other.error, other.advice);
@@ -109,10 +109,10 @@ fn millis(at: SystemTime) -> Option<u64> {
     u64::try_from(at.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis()).ok()
 }
 
-/// Lets other nodes ask what does not work here.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let api = api.clone();
-    // The cluster must not keep itself alive.
+    // Avoid a reference cycle through the cluster's handler.
     let api = Api { cluster: None, ..api };
     cluster.on_request(KIND, move |_| {
         let api = api.clone();
@@ -125,7 +125,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// Answers `/api/v1/problems`.
+/// Handles `/api/v1/problems`.
 pub(super) async fn list(State(api): State<Api>, Query(question): Query<Question>) -> Response {
     if !["", "node", "cluster"].contains(&question.scope.as_str()) {
         return bad_request(&format!("unknown scope {:?}; use \"node\" or \"cluster\"", question.scope));
@@ -142,7 +142,7 @@ pub(super) async fn list(State(api): State<Api>, Query(question): Query<Question
     answered(&data, answer).await
 }
 
-/// The problems of all nodes, and who did not tell its own. What several have is one.
+/// Returns the merged problems of all nodes, and warnings for those that did not respond.
 pub(super) async fn everywhere(api: &Api) -> (Vec<Problem>, Vec<String>) {
     let own = share(api);
     let (answers, warnings) = asking::others::<Vec<Problem>>(api, KIND, Bytes::new(), "its problems").await;
@@ -152,7 +152,7 @@ pub(super) async fn everywhere(api: &Api) -> (Vec<Problem>, Vec<String>) {
     (all, warnings)
 }
 
-/// While a change spreads, and where somebody has forgotten a node.
+/// Reports nodes with a different configuration, as during a rollout or after a node was missed.
 fn different_configurations(api: &Api) -> Option<Problem> {
     let peers = api.cluster.as_ref()?.peers();
     let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -171,8 +171,8 @@ fn different_configurations(api: &Api) -> Option<Problem> {
     (nodes.len() > 1).then_some(Problem { nodes: others, ..found })
 }
 
-/// What this node adds to the cluster's problems: its own, and as a problem of no node its share of targets
-/// of which none is down. Others may have some that are, and all count.
+/// Returns this node's problems for merging. Healthy clustered pools are included with an empty node list, so
+/// that their targets count toward the cluster's totals.
 fn share(api: &Api) -> Vec<Problem> {
     let mut problems = own_with_data(api);
     for pool in api.targets.pools().iter().filter(|pool| pool.is_shared) {
@@ -182,7 +182,7 @@ fn share(api: &Api) -> Vec<Problem> {
     problems
 }
 
-/// What several nodes have is one problem.
+/// Merges equal problems from several nodes.
 fn merged(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
     let mut all = BTreeMap::<_, Problem>::new();
     for problem in problems {
@@ -196,12 +196,12 @@ fn merged(problems: impl IntoIterator<Item = Problem>) -> Vec<Problem> {
     all
 }
 
-/// Worst first, and of equals the newest.
+/// Sorts by severity, then newest first.
 fn sort(problems: &mut [Problem]) {
     problems.sort_by_key(|problem| (problem.state, std::cmp::Reverse(problem.since_ms)));
 }
 
-/// What does not work on this node.
+/// Returns this node's problems.
 pub(super) fn own(api: &Api) -> Vec<Problem> {
     let pools = api.targets.pools();
     let mut problems: Vec<Problem> = pools.iter().map(|pool| of_targets(api, pool)).collect();
@@ -211,7 +211,7 @@ pub(super) fn own(api: &Api) -> Vec<Problem> {
     let ids: HashSet<&str> = components.iter().map(|component| &*component.id).collect();
     for ComponentInfo { id, health, .. } in &components {
         let message = &health.message;
-        // A module repeats what a component inside it says.
+        // Skip a module that only repeats the message of one of its components.
         if message.split_once(": ").is_some_and(|(inner, _)| is_inside(inner, id) && ids.contains(inner)) {
             continue;
         }
@@ -239,7 +239,7 @@ fn is_inside(id: &str, module: &str) -> bool {
     id.strip_prefix(module).is_some_and(|rest| rest.starts_with('/'))
 }
 
-/// How many of the targets that this node scrapes are down; a problem of no node if none is.
+/// Counts this node's failing targets in a pool. The node list is empty if none is down.
 fn of_targets(api: &Api, pool: &PoolTargets) -> Problem {
     let statuses = pool.targets.iter().map(|target| target.status()).filter(|status| status.owned);
     let (down, others): (Vec<_>, Vec<_>) = statuses.partition(|status| status.health == Health::Down);
@@ -251,7 +251,7 @@ fn of_targets(api: &Api, pool: &PoolTargets) -> Problem {
     found
 }
 
-/// The same with what happens to data meanwhile, which takes longer to find out.
+/// Returns this node's problems with queue statistics, which are slower to compute.
 fn own_with_data(api: &Api) -> Vec<Problem> {
     let mut problems = own(api);
     if problems.is_empty() {
@@ -299,7 +299,7 @@ fn problem(
     }
 }
 
-/// Why this node takes no part in its cluster, if so: the reason that `/-/ready` gives.
+/// Reports why this node does not participate in its cluster, with the reason that `/-/ready` gives.
 fn of_cluster(api: &Api) -> Option<Problem> {
     let cluster = api.cluster.as_ref().filter(|cluster| !crate::app::clustering::is_admitting(cluster))?;
     let trouble = cluster.trouble()?;
@@ -307,7 +307,7 @@ fn of_cluster(api: &Api) -> Option<Problem> {
     Some(problem(api, Severity::Unhealthy, None, what, trouble.to_string(), None))
 }
 
-/// The last change of the configuration, if it was refused.
+/// Reports a failure of the last configuration load.
 fn of_configuration(api: &Api) -> Option<Problem> {
     let loads = api.controller.loads();
     let status = loads.borrow();

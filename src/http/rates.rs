@@ -1,5 +1,4 @@
-//! How much each component hands on in a second: the mean of the last minute, as most scrapes come once in
-//! that time.
+//! The throughput of each component, averaged over a minute, which covers most scrape intervals.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -8,18 +7,18 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use runtime::Controller;
 
-/// How often it is counted, and over how many counts the mean goes.
+/// The sampling interval, and the number of readings kept.
 const PAUSE: Duration = Duration::from_secs(5);
 const COUNTS: usize = 13;
 
-/// What was handed on until then, by component and kind of items.
+/// A reading: the total items forwarded, by component and kind.
 type Count = (Instant, HashMap<String, Vec<(&'static str, u64)>>);
 
-/// See the module. Clones are the same.
+/// A cloneable handle to the recent readings.
 #[derive(Clone, Default)]
 pub struct Rates(Arc<Mutex<VecDeque<Count>>>);
 
-/// What a component hands on in a second.
+/// A component's throughput for one kind of item.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Rate {
     pub items: &'static str,
@@ -27,7 +26,7 @@ pub struct Rate {
 }
 
 impl Rates {
-    /// Counts for as long as the controller runs.
+    /// Takes readings until the controller stops.
     pub async fn run(self, controller: Controller) {
         let mut ticks = tokio::time::interval(PAUSE);
         loop {
@@ -45,17 +44,17 @@ impl Rates {
         counts.push_front(count);
     }
 
-    /// What each component hands on, by its ID. Nothing in the first seconds.
+    /// Returns the rates by component ID. There are none before the second reading.
     pub fn now(&self) -> HashMap<String, Vec<Rate>> {
         let counts = self.0.lock();
         let Some((until, last)) = counts.front() else { return HashMap::new() };
         let rate = |id: &String, items: &'static str, total: u64| {
-            // A component that is new counted from nothing when it was not there yet.
+            // A new component's count is zero in the last reading before it existed.
             let first = counts.iter().rposition(|(_, count)| count.contains_key(id))?;
             let (begun, before) = counts.get(first + 1).or(counts.get(first))?;
             let before = before.get(id).into_iter().flatten().find(|(known, _)| *known == items);
             let seconds = until.duration_since(*begun).as_secs_f64();
-            // One that was built anew counts from nothing.
+            // A rebuilt component's counter restarts at zero.
             let before = before.map(|(_, total)| *total).filter(|before| *before <= total);
             let sent = total - before.unwrap_or(0);
             (seconds > 0.0).then(|| Rate { items, per_second: sent as f64 / seconds })

@@ -1,5 +1,5 @@
-//! `/api/v1/cluster/scale`: how many nodes the cluster needs, answered by any node. KEDA's `metrics-api`
-//! reads `load` from it.
+//! `/api/v1/cluster/scale`: the number of nodes that the cluster needs. Any node can serve it. KEDA's
+//! `metrics-api` scaler reads `load` from it.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use serde_json::json;
 use super::{Api, answered, asking, delivery};
 use crate::scale::{Load, Need, counts_each_target_once};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "scale";
-/// The pause before the nodes are queried again because targets were moving.
+/// The delay before the nodes are queried again because targets were moving.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long that is retried. The counts never agree while nodes discover different targets.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 
-/// Lets other nodes ask how much this one has to do.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let api = api.clone();
     cluster.on_request(KIND, move |_| {
@@ -34,7 +34,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// Answers `/api/v1/cluster/scale`.
+/// Handles `/api/v1/cluster/scale`.
 pub(super) async fn show(State(api): State<Api>) -> Response {
     let data = api.data.clone();
     answered(&data, async move {

@@ -1,5 +1,4 @@
-//! `/api/v1/cluster/simulate?add=…&remove=…`: where targets would go if nodes came or went, and what each
-//! node would have to do.
+//! `/api/v1/cluster/simulate?add=…&remove=…`: the target moves and node loads after adding or removing nodes.
 
 use std::collections::BTreeMap;
 
@@ -12,20 +11,20 @@ use serde_json::{Value, json};
 
 use super::{Api, answered, bad_request, failed};
 
-/// Nodes that may be added at a time.
+/// The maximum number of added nodes.
 const MAX_ADDED: usize = 1_000;
 
 /// The query of a request.
 #[derive(serde::Deserialize, Default)]
 #[serde(default)]
 pub(super) struct Question {
-    /// How many nodes come, or their names, separated by commas.
+    /// The number of nodes to add, or their comma-separated names.
     add: String,
-    /// Names of nodes that go, separated by commas.
+    /// The comma-separated names of nodes to remove.
     remove: String,
 }
 
-/// Answers `/api/v1/cluster/simulate`.
+/// Handles `/api/v1/cluster/simulate`.
 pub(super) async fn simulate(State(api): State<Api>, Query(question): Query<Question>) -> Response {
     let data = api.data.clone();
     answered(&data, async move { answer(&api, &question).await }).await
@@ -59,7 +58,7 @@ fn list(names: &str) -> Vec<String> {
     names.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// The names of nodes to come: as given, or for a number those that a StatefulSet would give.
+/// Parses the names of added nodes. For a count, generates names as a StatefulSet would.
 pub(super) fn added(text: &str, nodes: &[String]) -> Result<Vec<String>, String> {
     let Ok(count) = text.trim().parse::<usize>() else {
         return match list(text).into_iter().find(|name| name.parse::<f64>().is_ok()) {
@@ -73,7 +72,7 @@ pub(super) fn added(text: &str, nodes: &[String]) -> Result<Vec<String>, String>
     Ok(next_names(nodes, count))
 }
 
-/// `collector-3`, `collector-4`, … after `collector-2`; of several prefixes that of the first node counts.
+/// Generates `collector-3`, `collector-4`, … after `collector-2`, with the first numbered node's prefix.
 fn next_names(nodes: &[String], count: usize) -> Vec<String> {
     let split = |name: &str| {
         name.rsplit_once('-')

@@ -1,5 +1,5 @@
-//! `/-/support`: what somebody needs who is to find a fault, in one file and without secrets. Files have the
-//! names that Alloy gives them; what only we have begins with `collector`.
+//! `/-/support`: an archive of diagnostic data without secrets. File names match Alloy's, and additional
+//! files start with `collector`.
 
 use std::io::{Cursor, Write as _};
 use std::time::Duration;
@@ -18,12 +18,12 @@ use zip::write::SimpleFileOptions;
 
 use super::{Api, answered, bad_request};
 
-/// The folder in the file.
+/// The top-level directory of the archive.
 const FOLDER: &str = "alloy-support-bundle";
-/// How long the two samples of metrics are apart, unless `duration` says otherwise, and at most.
+/// The default and maximum of `duration`, the seconds between the two metrics snapshots.
 const SAMPLED: u64 = 5;
 const MAX_SAMPLED: u64 = 30;
-/// Pages, and the files that they become.
+/// The routes to capture, and their file names.
 const PAGES: [(&str, &str); 9] = [
     ("/metrics", "alloy-metrics-sample-end.txt"),
     ("/api/v0/web/components", "alloy-components.json"),
@@ -35,17 +35,17 @@ const PAGES: [(&str, &str); 9] = [
     ("/api/v1/cluster/delivery", "collector-delivery.json"),
     ("/debug/pprof", "pprof/threads.txt"),
 ];
-/// Variables that change what the process does. Passwords of proxies are hidden.
+/// The environment variables that affect the process. Proxy passwords are redacted.
 const VARIABLES: [&str; 8] =
     ["HOSTNAME", "HTTP_PROXY", "http_proxy", "HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy", "TZ"];
 
-/// What may be asked.
+/// The query parameters.
 #[derive(Deserialize)]
 pub struct Asked {
     duration: Option<String>,
 }
 
-/// The file.
+/// Handles `/-/support`.
 pub async fn bundle(State(api): State<Api>, Query(asked): Query<Asked>) -> Response {
     if !api.has_support {
         let why = "support bundles are disabled by --server.http.disable-support-bundle\n";
@@ -100,7 +100,7 @@ async fn collect(api: &Api, sampled: Duration) -> ZipResult<Files> {
     Ok(files)
 }
 
-/// What one of the own pages says.
+/// Returns the response body of a local route.
 async fn page(api: &Api, path: &str) -> Vec<u8> {
     let Ok(request) = Request::get(path).body(Body::empty()) else { return Vec::new() };
     let response = match super::routes(api.clone(), "", true).oneshot(request).await {
@@ -122,7 +122,7 @@ fn about() -> String {
     )
 }
 
-/// A file's or URL's name as a path within the bundle: nothing in it leads out of there.
+/// Converts a file name or URL to a path that cannot escape the archive.
 fn file_name(name: &str) -> String {
     let part = |part: &str| !["", ".", ".."].contains(&part);
     name.split(['/', '\\', ':']).filter(|name| part(name)).collect::<Vec<_>>().join("/")

@@ -1,5 +1,5 @@
-//! `/api/v1/targets` in Prometheus' format: what this node scrapes, or with `?scope=cluster` what the whole
-//! cluster scrapes, answered by any node, with the owner of each target.
+//! `/api/v1/targets` in Prometheus' format: this node's targets or, with `?scope=cluster`, those of all nodes
+//! with their owners.
 
 use std::collections::HashMap;
 
@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use super::listing::{self, Order, Wanted};
 use super::{Api, answered, asking, bad_request, holding, success};
 
-/// The question to other nodes.
+/// The kind of the peer request.
 const KIND: &str = "targets";
 
 /// The query of a request.
@@ -32,7 +32,8 @@ pub(super) struct Question {
     search: Search,
 }
 
-/// What Prometheus does not have. With any of it, each node looks through its own and sends only the first.
+/// Query parameters that Prometheus lacks. If any is set, each node filters its targets and returns only the
+/// first rows.
 #[derive(serde::Deserialize, Default, PartialEq)]
 #[serde(default)]
 pub(super) struct Search {
@@ -55,18 +56,18 @@ impl Question {
     }
 }
 
-/// What one node says.
+/// The targets of one node.
 #[derive(Default)]
 struct NodeTargets {
     active: Vec<Value>,
     dropped: Vec<Value>,
-    /// How many there are by pool, shown or not.
+    /// The number of dropped targets by pool, including unlisted ones.
     dropped_counts: Map<String, Value>,
     /// Targets that the node knows and others scrape.
     known: Vec<Value>,
 }
 
-/// Lets other nodes ask what this one scrapes.
+/// Registers the handler for peer requests.
 pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     let board = api.targets.clone();
     let data = api.data.clone();
@@ -77,7 +78,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
         let status = status.clone();
         async move {
             let owners = Owners::of(&status).await;
-            // Who asks adds the owner, and knows what is known and dropped itself.
+            // The requester adds the owner, and has its own lists of known and dropped targets.
             let encode = move || {
                 let NodeTargets { active, .. } = own(&board, &owners, "");
                 serde_json::to_vec(&active).map(Bytes::from).map_err(|error| error.to_string())
@@ -87,7 +88,7 @@ pub(super) fn answer_peers(api: &Api, cluster: &Cluster) {
     });
 }
 
-/// Answers `/api/v1/targets`.
+/// Handles `/api/v1/targets`.
 pub(super) async fn list(
     State(api): State<Api>,
     Query(question): Query<Question>,
@@ -119,7 +120,7 @@ pub(super) async fn list(
         ));
     }
     let data = api.data.clone();
-    // Rendered there too: an answer may be tens of megabytes.
+    // Also serialize off the control runtime: a response may be tens of megabytes.
     answered(&data, async move { Json(answer(&api, &question).await).into_response() }).await
 }
 
@@ -183,7 +184,7 @@ fn own_name(cluster: &Cluster) -> Option<String> {
     cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone())
 }
 
-/// Where keys stand on this node, by component and key.
+/// The ownership state on this node, by claim domain and key.
 #[derive(Default)]
 struct Owners(HashMap<(Name, u64), Owner>);
 
@@ -200,10 +201,10 @@ impl Owners {
     }
 }
 
-/// Targets that this node knows and nobody says to scrape. Of a partial answer, that can't be told.
+/// Returns the known targets that no node reports as scraped. Empty if a node did not respond.
 ///
-/// Several targets may have one key, and nodes may know the same target under different labels: of those
-/// that this node knows, as many count as scraped as the key's owner scrapes under other labels.
+/// Several targets may share a key, and nodes may have different labels for a target. For each target that
+/// the key's owner scrapes with other labels, one unmatched local target counts as scraped.
 fn unowned(all: &NodeTargets, complete: bool) -> Vec<Value> {
     if !complete {
         return Vec::new();
@@ -237,7 +238,7 @@ fn key(target: &Value) -> Key {
     (text("scrapePool"), text("key"))
 }
 
-/// What tells a target from others of its key.
+/// Distinguishes a target from others with the same key.
 fn identity(target: &Value) -> String {
     format!("{} {}", target["scrapeUrl"], target["labels"])
 }
@@ -274,7 +275,7 @@ fn own(board: &TargetBoard, owners: &Owners, me: &str) -> NodeTargets {
     node
 }
 
-/// What only the node knows that scrapes a target.
+/// The fields that only a target's owner knows.
 pub(super) const STATUS: [&str; 8] = [
     "health",
     "healthSince",
@@ -306,7 +307,7 @@ pub(super) fn scraped(board: &TargetBoard, domain: &str, key: u64) -> Vec<Value>
     found
 }
 
-/// A target as this node knows it, whoever scrapes it.
+/// Formats a target from this node's state, regardless of its owner.
 pub(super) fn known(pool: &str, target: &Target) -> Value {
     shown(pool, target, &target.status(), "")
 }

@@ -1,6 +1,6 @@
-//! `provider=k8s`: the pods that a selector finds, as peers. Arguments and their defaults are go-discover's,
-//! with one difference: pods that are not ready count too, since the nodes of a new cluster must find each
-//! other before any of them is.
+//! `provider=k8s`: discovers peers among the pods that match a selector. Arguments and defaults match
+//! go-discover. Unlike there, pods that are not ready are included, because the nodes of a new cluster must
+//! find each other before any is ready.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -17,16 +17,16 @@ use net::Step;
 
 use super::pairs::Pairs;
 
-/// go-discover's default, whatever the namespace of the own pod.
+/// go-discover's default, regardless of the pod's own namespace.
 const DEFAULT_NAMESPACE: &str = "default";
-/// The annotation by which a pod names its port, by number or by name.
+/// The annotation that specifies a pod's port, by number or by name.
 const PORT_ANNOTATION: &str = "consul.hashicorp.com/auto-join-port";
-/// Answers for one question: more pods are no cluster.
+/// The page limit of a listing, well above any plausible cluster size.
 const MAX_PAGES: usize = 20;
-/// For one answer.
+/// The request timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// An API server and what it is asked.
+/// An API client and its pod query.
 pub struct Kubernetes {
     api: Arc<Api>,
     pods: Query,
@@ -40,10 +40,10 @@ impl std::fmt::Debug for Kubernetes {
 }
 
 impl Kubernetes {
-    /// Finds out where the API server is. It is not asked yet.
+    /// Resolves the API server's configuration without making a request.
     ///
     /// # Errors
-    /// An argument is unknown or wrong, or there is neither a kubeconfig nor a pod around.
+    /// An argument is unknown or invalid, or there is neither a kubeconfig nor an in-cluster configuration.
     pub fn new(pairs: &Pairs, around: Surroundings) -> Result<Self> {
         pairs.only(&[
             "provider",
@@ -87,7 +87,7 @@ impl Kubernetes {
         }
     }
 
-    /// What the API server says of a wrong selector holds the selector, which is not shown.
+    /// Converts an API error. The message for an invalid selector is omitted, because it quotes the selector.
     fn refused(&self, refusal: Refusal) -> DiscoveryError {
         let Refusal { status, step, message, .. } = refusal;
         let said = format!("the API server answers {}", status.unwrap_or_default());
@@ -149,8 +149,7 @@ fn remedy(step: Step) -> &'static str {
     }
 }
 
-/// Where a pod may be reached; nowhere if it has ended or has no address yet, or if the port that it names
-/// does not exist.
+/// Returns a pod's address, or `None` if the pod has terminated, has no IP yet, or names a missing port.
 fn peer(pod: &Pod, host_network: bool) -> Option<(IpAddr, Option<u16>)> {
     if !matches!(&*pod.status.phase, "Running" | "Pending") {
         return None;

@@ -1,6 +1,6 @@
-//! `--cluster.discover-peers`: which sources of peers there are, and how the flag names one, as in
-//! go-discover, whose language Alloy's users have in their files. Its text is never shown: other sources'
-//! arguments are secrets, and whoever mistypes one may show it otherwise.
+//! `--cluster.discover-peers`: selects a peer discovery provider, in the go-discover syntax that Alloy uses.
+//! The flag's value is never printed, because other providers' arguments contain secrets that a typo could
+//! expose.
 
 #[cfg(feature = "all")]
 mod kubernetes;
@@ -16,7 +16,7 @@ use cluster::{PeerDiscovery, ServiceEndpoints};
 
 use pairs::Pairs;
 
-/// What go-discover has and this program has not.
+/// The go-discover providers that are not supported.
 const ELSEWHERE: [&str; 15] = [
     "aliyun",
     "aws",
@@ -35,11 +35,10 @@ const ELSEWHERE: [&str; 15] = [
     "vsphere",
 ];
 
-/// The source that the flag names; `None` if the flag is empty.
+/// Creates the provider that the flag selects, or returns `None` if the flag is empty.
 ///
 /// # Errors
-/// The flag can't be read, or names a source that is not supported, or arguments that this source does not
-/// know.
+/// The flag is malformed, or names an unsupported provider or argument.
 pub fn of(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
     if flag.trim().is_empty() {
         return Ok(None);

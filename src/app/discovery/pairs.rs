@@ -1,6 +1,5 @@
-//! The language of `--cluster.discover-peers`: `key=value` pairs with spaces between them, either in double
-//! quotes with Go's escapes if it has spaces, quotes or backslashes in it. Errors name a pair by its place
-//! and show nothing of it.
+//! Parses `--cluster.discover-peers`: space-separated `key=value` pairs. A key or value with spaces, quotes
+//! or backslashes is double-quoted with Go's escapes. Errors identify a pair by position, never by content.
 
 use anyhow::Result;
 
@@ -8,10 +7,10 @@ use anyhow::Result;
 pub struct Pairs(Vec<(String, String)>);
 
 impl Pairs {
-    /// Reads the flag.
+    /// Parses the flag.
     ///
     /// # Errors
-    /// It is no list of pairs, or names a key twice.
+    /// The flag is malformed or repeats a key.
     pub fn parse(flag: &str) -> Result<Self> {
         let mut pairs: Vec<(String, String)> = Vec::new();
         let mut rest = flag.trim();
@@ -46,10 +45,10 @@ impl Pairs {
         self.0.iter().find(|(known, _)| known == key).map_or("", |(_, value)| value)
     }
 
-    /// Refuses keys that nobody understands.
+    /// Rejects unknown keys.
     ///
     /// # Errors
-    /// Names the place of the first, and those that are known.
+    /// A key is not in `known`. The message has its position and the known keys.
     #[cfg(any(test, feature = "all"))]
     pub fn only(&self, known: &[&str]) -> Result<()> {
         match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
@@ -63,7 +62,7 @@ impl Pairs {
     }
 }
 
-/// A word and what follows it.
+/// Splits off the first word, which may be quoted.
 fn word(text: &str) -> Result<(String, &str), &'static str> {
     let Some(quoted) = text.strip_prefix('"') else {
         let end = text.find([' ', '=']).unwrap_or(text.len());

@@ -1,4 +1,4 @@
-//! Asks a node over HTTP: which one, how long, and what is said when it is none.
+//! The HTTP client of the `cluster` commands.
 
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -11,14 +11,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// Alloy's port, and so the collector's.
+/// The default port, as in Alloy.
 const DEFAULT_PORT: u16 = 12345;
-/// The targets of the whole cluster, some hundred bytes each: enough for more than a hundred thousand.
+/// The response size limit. At a few hundred bytes per target, it allows for more than 100,000 targets.
 const MAX_ANSWER: usize = 256 << 20;
-/// Until an answer begins: a node asks the others for at most two seconds, then it answers for those that it
-/// heard.
+/// The timeout for response headers. A node waits at most two seconds for its peers before it responds.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Until an answer has come whole.
+/// The timeout for the response body.
 const WHOLE: Duration = Duration::from_secs(60);
 
 #[derive(Args, Clone)]
@@ -26,21 +25,21 @@ pub(super) struct Asked {
     /// Any node of the cluster: HOST, HOST:PORT, or the URL of its UI
     #[arg(long, default_value = "127.0.0.1:12345", value_name = "HOST:PORT|URL", env = "COLLECTOR_SERVER")]
     pub(super) server: String,
-    /// How the answer is printed
+    /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Output {
-    /// For people
+    /// Human-readable table
     Table,
-    /// For programs
+    /// Machine-readable JSON
     Json,
 }
 
 impl Asked {
-    /// As a table or as JSON, as was asked for.
+    /// Formats a response as a table or as JSON, according to `--output`.
     pub(super) fn print<T: Serialize + ?Sized>(
         &self,
         answer: &T,
@@ -52,8 +51,7 @@ impl Asked {
         }
     }
 
-    /// The data of an answer in the shape of Prometheus' API. What nodes did not say is told on standard
-    /// error.
+    /// Fetches the `data` of a Prometheus-style API response, and prints its warnings to standard error.
     pub(super) async fn data(&self, path: &str) -> Result<Value> {
         let mut answer: Value = self.get(path).await?;
         for warning in answer["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
@@ -62,8 +60,7 @@ impl Asked {
         Ok(answer["data"].take())
     }
 
-    /// Whatever a node answers to `path`. Errors don't show the address as it was given: a URL may hold a
-    /// password.
+    /// Fetches JSON from `path`. Errors omit the given address, because a URL may contain a password.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         let url = format!("{}{path}", base(&self.server));
         let request = http::Request::get(&url)
@@ -91,7 +88,8 @@ impl Asked {
         }
     }
 
-    /// Other programs have `/api/v1/targets` too, and would look like a cluster without targets.
+    /// Checks that the server is a collector. Other programs also serve `/api/v1/targets`, and would look
+    /// like an empty cluster.
     pub(super) async fn is_collector(&self) -> Result<()> {
         self.get::<Vec<Value>>("/api/v0/web/peers").await.map(|_| ())
     }
@@ -103,7 +101,7 @@ fn no_collector(path: &str) -> anyhow::Error {
     )
 }
 
-/// The URL before the path: a host without a port is one with the default port.
+/// Converts `--server` to a base URL, adding the default port if needed.
 fn base(server: &str) -> String {
     let server = server.trim().trim_end_matches('/');
     if server.contains("://") {
@@ -121,7 +119,7 @@ fn base(server: &str) -> String {
 pub(super) mod tests {
     use super::*;
 
-    /// A server that answers everything with this.
+    /// Starts a server that always sends this response.
     pub(crate) async fn strange(status: &'static str, body: &'static str) -> String {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,4 @@
-//! `collector cluster delivery`: what each node still has to send, and why it does not get on.
+//! `collector cluster delivery`: the unsent data and delivery errors of each node.
 
 use anyhow::Result;
 use clap::Args;
@@ -8,7 +8,7 @@ use super::ask::Asked;
 use super::table::table;
 use super::watch::Watch;
 
-/// What each node still has to send, and why it does not get on
+/// Show each node's unsent data and delivery errors
 #[derive(Args)]
 pub(super) struct Delivery {
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `collector cluster explain TARGET`: all that the cluster knows of a target, told to a person.
+//! `collector cluster explain TARGET`: everything that the cluster knows about a target.
 
 use std::fmt::{self, Write as _};
 
@@ -10,10 +10,10 @@ use url::form_urlencoded::byte_serialize;
 use super::ask::Asked;
 use super::table::printable;
 
-/// Everything about a target
+/// Show everything about a target
 #[derive(Args)]
 pub(super) struct Explain {
-    /// Its URL, address, instance or job, or a part of its URL
+    /// The target's URL, address, instance or job, or a part of its URL
     target: String,
     #[command(flatten)]
     asked: Asked,
@@ -92,10 +92,10 @@ fn tell(text: &mut String, target: &Value) -> fmt::Result {
     Ok(())
 }
 
-/// How it does: what is asked first when data is missing.
+/// Writes the target's health, which matters most when data is missing.
 fn health(text: &mut String, target: &Value) -> fmt::Result {
     let health = match word(&target["health"]) {
-        // The owner is of a version that does not tell, or there is none.
+        // There is no owner, or its version does not report health.
         "" | "unknown" => {
             return line(text, "health", "unknown: it was not scraped yet, or its owner does not tell");
         }
@@ -114,7 +114,7 @@ fn health(text: &mut String, target: &Value) -> fmt::Result {
     }
 }
 
-/// Who holds it, since when, and how it came there.
+/// Writes which node owns the target, since when, and why.
 fn owner(text: &mut String, views: &[Value]) -> fmt::Result {
     let mut owners = views.iter().filter(|view| view["stands"] == "held").peekable();
     if owners.peek().is_none() {
@@ -132,7 +132,7 @@ fn owner(text: &mut String, views: &[Value]) -> fmt::Result {
     Ok(())
 }
 
-/// Why the first candidate is the first.
+/// Explains why a candidate ranks first.
 fn because(candidate: &Value, has_zone: bool) -> String {
     let node = word(&candidate["node"]);
     match word(&candidate["because"]) {
@@ -144,7 +144,7 @@ fn because(candidate: &Value, has_zone: bool) -> String {
     }
 }
 
-/// The components that it has passed, and what their rules did.
+/// Writes the components that the target passed through, and the changes that their rules made.
 fn way(text: &mut String, target: &Value) -> fmt::Result {
     let hops = target["way"].as_array().map_or(&[][..], Vec::as_slice);
     let names = hops.iter().map(|hop| word(&hop["component"])).chain([word(&target["scrapePool"])]);

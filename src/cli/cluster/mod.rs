@@ -1,4 +1,4 @@
-//! `collector cluster`: what a cluster looks like, asked of any of its nodes.
+//! `collector cluster`: inspects a cluster through any of its nodes.
 
 mod ask;
 mod delivery;
@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 
-/// Ask a cluster who is in it and who scrapes what
+/// Inspect the nodes and targets of a cluster
 #[derive(Args)]
 pub struct Cluster {
     #[command(subcommand)]
@@ -24,16 +24,15 @@ pub struct Cluster {
 
 #[derive(Subcommand)]
 enum Question {
-    /// The nodes, and how many targets each scrapes
+    /// List the nodes and how many targets each scrapes
     Nodes(nodes::Nodes),
-    /// The targets, and which node scrapes each
+    /// List the targets and which node scrapes each
     Targets(targets::Targets),
-    /// Everything about a target: how it does, where it comes from, who scrapes it, why, and who would be
-    /// next
+    /// Show a target's health, origin and owner, why it was assigned there, and the next candidates
     Explain(explain::Explain),
-    /// What each node still has to send, and why it does not get on
+    /// Show each node's unsent data and delivery errors
     Delivery(delivery::Delivery),
-    /// Where targets would go if nodes came or went
+    /// Show how targets would move if nodes were added or removed
     Simulate(simulate::Simulate),
 }
 

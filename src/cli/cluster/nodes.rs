@@ -1,4 +1,4 @@
-//! `collector cluster nodes`: who is in the cluster and what each does.
+//! `collector cluster nodes`: the members of the cluster and their load.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::reason;
 use super::table::table;
 use super::watch::Watch;
 
-/// The nodes, and how many targets each scrapes
+/// List the nodes and how many targets each scrapes
 #[derive(Args)]
 pub(super) struct Nodes {
     #[command(flatten)]
@@ -50,7 +50,7 @@ impl Nodes {
     }
 }
 
-/// `/api/v0/web/peers`, as far as it is shown.
+/// The displayed fields of `/api/v0/web/peers`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Peer {
@@ -69,7 +69,7 @@ struct Peer {
     load: u64,
     #[serde(default)]
     clock_skew_seconds: Option<f64>,
-    /// Nodes before 0.2 don't say it, and are then in a cluster.
+    /// Nodes before 0.2 omit this field, and are assumed to be clustered.
     #[serde(default = "yes")]
     clustered: bool,
     #[serde(default)]
@@ -80,7 +80,7 @@ struct Peer {
     lost_nodes: Vec<Lost>,
 }
 
-/// A node that went without a goodbye.
+/// A node that disappeared without leaving the cluster.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Lost {
@@ -93,32 +93,31 @@ fn yes() -> bool {
     true
 }
 
-/// A line of `nodes`.
+/// A row of the output.
 #[derive(Debug, Default, PartialEq, Serialize)]
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) address: String,
     pub(super) state: String,
-    /// Targets that it scrapes.
+    /// The number of targets that it scrapes.
     pub(super) targets: u64,
-    /// Samples of their last scrapes.
+    /// The number of samples in their last scrapes.
     pub(super) samples: u64,
-    /// Keys of targets that it has discovered, its own and others'.
+    /// The number of target keys that it has discovered, including those that other nodes own.
     pub(super) known: Option<u64>,
-    /// Whether these have differed from those of the node that was asked, for longer than discoveries lag.
+    /// Whether those keys have differed from the queried node's for longer than the usual discovery lag.
     pub(super) differs: bool,
     pub(super) version: String,
     pub(super) zone: String,
-    /// What its targets cost, in samples a second; a few seconds old.
+    /// The cost of its targets in samples per second, as of a few seconds ago.
     pub(super) load: f64,
-    /// By how much its clock is ahead of that of the node that was asked, in seconds; none for that node
-    /// itself.
+    /// How far its clock is ahead of the queried node's, in seconds. `None` for the queried node.
     pub(super) clock_skew_seconds: Option<f64>,
     /// The first digits of its configuration's hash.
     pub(super) config: String,
     /// Whether most nodes have another configuration.
     pub(super) config_differs: bool,
-    /// Why it has what it has, unless that is plain.
+    /// An explanation of an unusual share.
     pub(super) reason: Option<String>,
 }
 
@@ -152,7 +151,7 @@ fn nodes(peers: Vec<Peer>, targets: &[Value]) -> Vec<Node> {
         })
         .collect();
     nodes.sort_by(|one, other| one.name.cmp(&other.name));
-    // Targets of nobody, and of nodes that have gone while they were counted.
+    // Targets without an owner, or whose owner left between the requests.
     let rest = shares.into_iter().map(|(name, (targets, samples))| {
         let name = if name.is_empty() { "(nobody)" } else { name };
         Node { name: name.to_owned(), targets, samples, ..Node::default() }
@@ -178,7 +177,7 @@ fn row(node: &Node) -> [String; 12] {
         node.state.clone(),
         node.targets.to_string(),
         node.samples.to_string(),
-        // Of what nobody has there is no load.
+        // Rows that are not nodes have no load.
         if node.state.is_empty() { String::new() } else { format!("{:.1}", node.load) },
         marked(&known, node.differs),
         marked(&node.config, node.config_differs),

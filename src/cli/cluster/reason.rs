@@ -1,14 +1,12 @@
-//! Why a node has the targets that it has, in a few words, where that is not plain: it has none, or a few of
-//! them are most of the work.
+//! Explains an unusual share: a node has no targets, or a few targets dominate its load.
 
 use serde_json::Value;
 
 use super::nodes::Node;
 
-/// Parts of a node's even share from which on a target is named as a heavy one.
+/// A target is heavy if its load is at least an even share divided by this.
 const HEAVY_PART: u64 = 4;
-/// What a node may have more than its even share before that needs a reason, in percent: the placement
-/// promises 15.
+/// The percentage of an even share above which a node needs an explanation. Placement allows 15% more.
 const EVEN_PERCENT: u64 = 115;
 
 /// Gives a reason to each node that needs one.

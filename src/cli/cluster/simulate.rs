@@ -1,4 +1,4 @@
-//! `collector cluster simulate`: what a cluster of more or fewer nodes would look like.
+//! `collector cluster simulate`: previews the effect of adding or removing nodes.
 
 use anyhow::{Result, bail};
 use clap::Args;
@@ -8,16 +8,16 @@ use url::form_urlencoded::byte_serialize;
 use super::ask::Asked;
 use super::table::table;
 
-/// Moves that the table lists; JSON has all.
+/// The maximum number of moves in the table. JSON output has all of them.
 const MAX_LISTED: usize = 20;
 
-/// Where targets would go if nodes came or went
+/// Show how targets would move if nodes were added or removed
 #[derive(Args)]
 pub(super) struct Simulate {
-    /// Nodes that come: how many, or their names separated by commas; repeatable
+    /// Nodes to add: a count, or comma-separated names; repeatable
     #[arg(long, value_name = "N|NAMES")]
     add: Vec<String>,
-    /// Nodes that go, separated by commas; repeatable
+    /// Nodes to remove, as comma-separated names; repeatable
     #[arg(long, value_name = "NAMES")]
     remove: Vec<String>,
     #[command(flatten)]
@@ -86,7 +86,7 @@ fn number(value: &Value) -> String {
     value.as_u64().map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
-/// Work in a minute as samples in a second.
+/// Formats a per-minute load as samples per second.
 fn load(value: &Value) -> String {
     value.as_u64().map_or_else(|| "-".to_owned(), |per_minute| format!("{:.1}", per_minute as f64 / 60.0))
 }

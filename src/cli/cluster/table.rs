@@ -1,8 +1,8 @@
-//! Answers as tables for people.
+//! Formats tables for the terminal.
 
 use std::fmt::Write as _;
 
-/// Columns as wide as they must be, two spaces apart.
+/// Formats a table with columns that fit their content, two spaces apart.
 pub fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
     let head = head.map(str::to_owned);
     let rows: Vec<[String; COLUMNS]> = rows.into_iter().map(|row| row.map(|cell| printable(&cell))).collect();
@@ -23,8 +23,7 @@ pub fn table<const COLUMNS: usize>(head: [&str; COLUMNS], rows: Vec<[String; COL
     text
 }
 
-/// Labels and errors come from elsewhere: what would steer a terminal or begin a line is shown as it is
-/// written in Rust.
+/// Escapes control characters, so that untrusted labels and errors cannot control the terminal or add lines.
 pub fn printable(text: &str) -> String {
     text.chars()
         .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })

@@ -1,4 +1,4 @@
-//! `collector cluster targets`: which node scrapes what, and how it goes.
+//! `collector cluster targets`: the owner and health of each target.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,24 +11,24 @@ use super::ask::{Asked, Output};
 use super::table::table;
 use super::watch::Watch;
 
-/// Targets that are not scraped and are listed below the table; JSON of `/api/v1/targets` has all.
+/// The maximum number of dropped targets listed below the table. `/api/v1/targets` has all of them.
 const MAX_DROPPED: usize = 10;
 
-/// Nodes or jobs that a hint lists.
+/// The maximum number of nodes or jobs in a hint.
 const MAX_NAMES: usize = 10;
 
-/// The targets, and which node scrapes each
+/// List the targets and which node scrapes each
 #[derive(Args)]
 pub(super) struct Targets {
-    /// Only those that have this in their URL, job, node, labels or error
+    /// Show only targets that contain this text in their URL, job, node, labels or error
     word: Option<String>,
-    /// Only those whose last scrape failed
+    /// Show only targets whose last scrape failed
     #[arg(long)]
     down: bool,
-    /// Only those that this node scrapes; repeatable
+    /// Show only targets that this node scrapes; repeatable
     #[arg(long, value_name = "NAME")]
     node: Vec<String>,
-    /// Only those of this job: the label `job`, or the component; repeatable
+    /// Show only targets with this `job` label or component ID; repeatable
     #[arg(long, value_name = "NAME")]
     job: Vec<String>,
     #[command(flatten)]
@@ -154,7 +154,7 @@ fn rows(targets: &[Value]) -> String {
     table(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows)
 }
 
-/// Targets that a component was given and nobody can scrape, with the reason.
+/// Lists the targets that cannot be scraped, with the reason.
 fn not_scraped(dropped: &[Value]) -> String {
     if dropped.is_empty() {
         return String::new();
@@ -178,7 +178,7 @@ fn not_scraped(dropped: &[Value]) -> String {
     text
 }
 
-/// Numbers within texts by their value: `t/2` before `t/10`.
+/// Compares strings in natural order: `t/2` before `t/10`.
 fn natural(one: &str, other: &str) -> Ordering {
     let mut one = one;
     let mut other = other;
@@ -204,7 +204,7 @@ fn natural(one: &str, other: &str) -> Ordering {
     }
 }
 
-/// What targets are called: by their URL, and where several of a job have the same, by their labels too.
+/// Names each target by its URL, and adds its labels if several targets of a job share the URL.
 fn names(targets: &[Value]) -> impl Iterator<Item = String> {
     let place = |target: &Value| (target["scrapePool"].to_string(), target["scrapeUrl"].to_string());
     let mut counts: BTreeMap<_, usize> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! `--watch`: the same question again and again, on a terminal that shows only the last answer.
+//! `--watch`: repeats a query and redraws the terminal.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ const SHORTEST: Duration = Duration::from_millis(100);
 
 #[derive(Args)]
 pub(super) struct Watch {
-    /// Print the table anew every 2s, or as often as this says, until Ctrl-C
+    /// Refresh the output every 2s, or at the given interval, until Ctrl-C
     #[arg(long, value_name = "DURATION", value_parser = go_duration, num_args = 0..=1, default_missing_value = "2s", require_equals = true)]
     watch: Option<Duration>,
 }
 
 impl Watch {
-    /// The answer; with `--watch` each is printed, and there is no last one.
+    /// Returns the output of one query. With `--watch`, prints it repeatedly and does not return.
     pub(super) async fn answers(&self, ask: impl AsyncFn() -> Result<String>) -> Result<String> {
         let Some(every) = self.watch else { return ask().await };
         if every < SHORTEST {

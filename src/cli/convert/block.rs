@@ -1,5 +1,5 @@
-//! Blocks from sections of YAML: the component's schema says which keys it knows, what becomes a block, in
-//! which order they stand, and what is a default that need not be written.
+//! Builds blocks from YAML sections. The component's schema determines the valid keys, nested blocks, order,
+//! and the defaults that can be omitted.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,14 +13,14 @@ use super::spelling::{self, Arguments, IF_SAID};
 use super::yaml::{Node, Section, Value};
 use crate::registry;
 
-/// What expressions begin with that refer to other components; their values are not known here.
+/// The prefixes of references to other components, whose values are unknown during conversion.
 const FAMILIES: [&str; 5] = ["prometheus", "discovery", "loki", "local", "otelcol"];
 
 /// How a format's sections differ from the blocks that they become.
 pub struct Dialect {
-    /// What is called otherwise.
+    /// Renamed keys, as pairs of source key and argument.
     pub names: &'static [(&'static str, &'static str)],
-    /// Blocks that hold what stands one level higher in the format.
+    /// Blocks whose arguments are one level higher in the source format.
     pub inner: &'static [&'static str],
 }
 
@@ -28,7 +28,7 @@ pub struct Dialect {
 #[derive(Clone, Debug, Default)]
 pub struct Body {
     label: Option<String>,
-    /// Where it begins in the file; 0 if that is not known.
+    /// Its line in the source file, or 0 if unknown.
     line: usize,
     parts: Vec<Part>,
 }
@@ -37,18 +37,18 @@ pub struct Body {
 struct Part {
     name: String,
     written: Written,
-    /// Whether it is written though it says what is so without it.
+    /// Whether it is written even if it equals the default.
     stays: bool,
 }
 
 #[derive(Clone, Debug)]
 enum Written {
-    /// With its line in the file, or 0.
+    /// An expression with its source line, or 0.
     Expression(String, usize),
     Block(Body),
 }
 
-/// Lines that are written, each with the line of the file that it comes from, or 0.
+/// Output text, with the source line (or 0) of each of its lines.
 #[derive(Default)]
 struct Text {
     text: String,
@@ -63,22 +63,22 @@ impl Text {
 }
 
 impl Body {
-    /// An empty one for what begins in this line of the file.
+    /// Creates an empty body for the given source line.
     pub fn at(line: usize) -> Self {
         Self { line, ..Self::default() }
     }
 
-    /// Adds an attribute in the language's own spelling, which stays there.
+    /// Adds an attribute from an expression. It is written even if it equals the default.
     pub fn set(&mut self, name: &str, expression: impl Into<String>) -> &mut Self {
         self.push(name, Written::Expression(expression.into(), 0), true)
     }
 
-    /// Adds a nested block that stays there.
+    /// Adds a nested block that is always written.
     pub fn add(&mut self, name: &str, body: Self) -> &mut Self {
         self.push(name, Written::Block(body), true)
     }
 
-    /// Lets blocks stay though they say nothing.
+    /// Keeps these blocks even if they contain only defaults.
     pub fn keep(&mut self, names: &[&str]) {
         self.parts.iter_mut().for_each(|part| part.stays |= names.contains(&&*part.name));
     }
@@ -88,7 +88,7 @@ impl Body {
         self
     }
 
-    /// Takes over what a schema knows of a section; the rest is reported as a part of `place`.
+    /// Converts the keys of a section that the schema supports, and reports the others under `place`.
     pub fn fill(
         &mut self,
         schema: &Schema,
@@ -136,7 +136,7 @@ impl Body {
         let Some(nested) = field.nested.filter(|_| field.kind == FieldKind::Block) else {
             if !node.is_null() {
                 let text = expression(&node, &field.type_name);
-                // What a variable holds may be the default here, and something else where it runs.
+                // An environment variable may equal the default here and differ at run time.
                 let is_open = text.contains("sys.env(");
                 self.push(&field.name, Written::Expression(text, node.line), is_open);
             }
@@ -152,12 +152,13 @@ impl Body {
             let section = report.section(place, item);
             let is_empty = section.0.is_empty();
             inner.fill(nested(), section, dialect, place, report);
-            // Whoever asks for an empty block means it.
+            // An explicitly empty block is kept.
             self.push(&field.name, Written::Block(inner), is_empty);
         }
     }
 
-    /// Adds arguments that the file does not name: to the body itself, or to all blocks of a name.
+    /// Adds arguments that the source omits: to this body if `block` is empty, else to all blocks of that
+    /// name.
     fn complete(&mut self, block: &str, arguments: Arguments) {
         if block.is_empty() {
             for (name, text) in arguments {
@@ -182,8 +183,8 @@ impl Body {
         }
     }
 
-    /// As text, in Alloy's order. `wanted` are the statements without defaults; without them, the schema says
-    /// what is one.
+    /// Renders the body in Alloy's order. `wanted` lists the non-default statements. Without it, the schema
+    /// determines the defaults.
     fn text(&self, path: &str, schema: Option<&Schema>, wanted: Option<&[Statement]>) -> Text {
         let mut parts: Vec<&Part> = self.parts.iter().collect();
         let in_schema = |name| schema.and_then(|schema| place_of(schema, name));
@@ -225,13 +226,14 @@ fn is_default(schema: Option<&Schema>, name: &str, text: &str) -> bool {
     schema.and_then(|schema| schema.field(name)?.default.as_deref()) == Some(text)
 }
 
-/// Where a statement stands; blocks of one kind, as the stages of a pipeline, keep their own order.
+/// Returns a statement's position in the schema. Blocks of one kind, such as pipeline stages, share a
+/// position and so keep their order.
 fn place_of(schema: &Schema, name: &str) -> Option<usize> {
     let kind = |name: &str| name.split('.').next().unwrap_or_default().to_owned();
     schema.fields.iter().position(|field| kind(&field.name) == kind(name))
 }
 
-/// What a key of a section is called in the schema; a list of blocks has the plural there.
+/// Finds the schema field for a source key. The source uses the plural for repeated blocks.
 fn field<'a>(schema: &'a Schema, key: &str, dialect: &Dialect) -> Option<&'a Field> {
     let renamed = dialect.names.iter().find(|(from, _)| *from == key);
     let singular = || schema.field(key.strip_suffix('s')?).filter(|field| field.repeated);
@@ -239,7 +241,7 @@ fn field<'a>(schema: &'a Schema, key: &str, dialect: &Dialect) -> Option<&'a Fie
     schema.field(key).or_else(by_name).or_else(singular)
 }
 
-/// The block that takes a key which stands one level higher in the format.
+/// Finds the nested block for a key that is one level higher in the source format.
 fn holder(schema: &Schema, key: &str, dialect: &Dialect) -> Option<&'static str> {
     let takes = |name: &&&str| {
         let nested = schema.field(name).and_then(|field| field.nested);
@@ -248,14 +250,14 @@ fn holder(schema: &Schema, key: &str, dialect: &Dialect) -> Option<&'static str>
     dialect.inner.iter().find(takes).copied()
 }
 
-/// Whether a block must be there though the file does not have it. Alloy's converters write `tls_config` into
+/// Whether a block must be written even if the source lacks it. Alloy's converters write `tls_config` into
 /// each `oauth2`.
 fn is_needed(schema: &Schema, field: &Field) -> bool {
     let is_tls = field.name == "tls_config" && schema.field("token_url").is_some();
     field.kind == FieldKind::Block && field.name != "output" && (field.required || is_tls)
 }
 
-/// The old spelling of a bearer token becomes a block, as in Alloy's converters.
+/// Converts legacy bearer token keys to an `authorization` block, as Alloy's converters do.
 pub fn with_authorization(mut section: Section) -> Section {
     for (old, new) in [("bearer_token", "credentials"), ("bearer_token_file", "credentials_file")] {
         if let Some(token) = section.take(old) {
@@ -267,7 +269,7 @@ pub fn with_authorization(mut section: Section) -> Section {
     section
 }
 
-/// Prometheus reads the action of a relabelling rule in any case: `Action.UnmarshalYAML` in
+/// Lowercases a relabeling action, which Prometheus reads case-insensitively: `Action.UnmarshalYAML` in
 /// <https://github.com/prometheus/prometheus/blob/main/model/relabel/relabel.go>.
 fn with_small_action(mut section: Section, schema: &Schema) -> Section {
     if schema.field("source_labels").is_some()
@@ -279,7 +281,8 @@ fn with_small_action(mut section: Section, schema: &Schema) -> Section {
     section
 }
 
-/// The blocks of a list; they may have their names as keys: `{ requests: { description: … } }`.
+/// Returns the items of a repeated block. The source may key them by name: `{ requests: { description: … }
+/// }`.
 fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
     let Value::Map(section) = &node.value else { return node.items() };
     let has_name = nested.field("name").is_some() || nested.label().is_some();
@@ -294,7 +297,7 @@ fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
     items.collect()
 }
 
-/// The arguments of a component; none if there is no such component yet.
+/// Returns a component's argument schema, or `None` if the component is not implemented.
 pub fn schema(name: &str) -> Option<&'static Schema> {
     registration(name).map(|registration| (registration.arguments)())
 }
@@ -303,8 +306,7 @@ fn registration(name: &str) -> Option<&'static Registration> {
     registry::all().into_iter().find(|registration| registration.name == name)
 }
 
-/// A component with this body, without what need not be written. What it refuses is reported, and stands in
-/// the text all the same.
+/// Renders a component without its default arguments. Invalid arguments are reported and still written.
 pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> Option<String> {
     let Some(registration) = registration(name) else {
         report.error(format!("component {name} is not there yet"));
@@ -318,11 +320,11 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     let everything = whole(&text);
     match decoded(registration, &everything) {
         Ok(wanted) => Some(whole(&body.text(name, schema, Some(&wanted)).text)),
-        // What variables hold is known where it runs.
+        // Environment variables can be validated only at run time.
         Err(_) if everything.contains("sys.env(") => Some(everything),
         Err(findings) => {
             for finding in findings.split().0.iter() {
-                // The first line is the component's own.
+                // The first line is the component's header.
                 let at = (finding.start().line as usize).checked_sub(2);
                 let line = at.and_then(|at| origins.get(at)).unwrap_or(&body.line);
                 let place = if *line == 0 { String::new() } else { format!("line {line}: ") };
@@ -333,7 +335,7 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
     }
 }
 
-/// A component of what is set and what a section of the file has.
+/// Renders a component from a prepared body and a section of the source.
 pub fn filled(
     name: &str,
     label: &str,
@@ -349,12 +351,12 @@ pub fn filled(
     component(name, label, &body, report)
 }
 
-/// A block without a label, as it is.
+/// Renders an unlabeled block unchanged.
 pub fn setting(name: &str, body: &Body) -> String {
     format!("{name} {{\n{}}}\n", body.text(name, None, None).text)
 }
 
-/// The block `logging`, unless it would say what is so without it.
+/// Renders the `logging` block, unless it has only defaults.
 pub fn logging(level: Option<Node>, format: Option<Node>) -> Option<String> {
     let mut body = Body::default();
     for (name, node, usual) in [("level", level, "info"), ("format", format, "logfmt")] {
@@ -362,7 +364,7 @@ pub fn logging(level: Option<Node>, format: Option<Node>) -> Option<String> {
             Some(Value::Expression(text)) => {
                 body.set(name, text);
             }
-            // `console` is the OpenTelemetry Collector's word for lines that are no JSON.
+            // `console` is the OpenTelemetry Collector's name for non-JSON output.
             Some(Value::Scalar(text, _)) if ![usual, "console"].contains(&&*text.to_lowercase()) => {
                 body.set(name, quoted(&text.to_lowercase()));
             }

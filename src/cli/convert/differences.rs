@@ -1,5 +1,5 @@
-//! Where the components that a job becomes do something else than Prometheus did. The result stays that of
-//! Alloy's converter, so the report names the line and the remedy.
+//! Detects where a converted job behaves differently than in Prometheus. The output must match Alloy's
+//! converter, so the report gives the line and a remedy instead.
 
 use model::Labels;
 use model::labels::METRIC_NAME;
@@ -19,7 +19,7 @@ const PRESET: [(&str, &str, &str); 5] = [
     ("__scrape_interval__", "scrape_interval", "1m"),
     ("__scrape_timeout__", "scrape_timeout", "10s"),
 ];
-/// What Prometheus makes after `metric_relabel_configs`:
+/// The series that Prometheus generates after `metric_relabel_configs`:
 /// <https://prometheus.io/docs/concepts/jobs_instances/>
 const OWN_SERIES: [&str; 5] = [
     "up",
@@ -28,11 +28,11 @@ const OWN_SERIES: [&str; 5] = [
     "scrape_samples_post_metric_relabeling",
     "scrape_series_added",
 ];
-/// What it checks after them.
+/// The limits that Prometheus checks after those rules.
 const LIMITS: [&str; 4] =
     ["sample_limit", "label_limit", "label_name_length_limit", "label_value_length_limit"];
 
-/// Reports the differences of a job that has inherited what is `global`.
+/// Reports the differences of a job that has already inherited the `global` settings.
 pub fn warn(job: &Section, report: &mut Report) {
     let name = text(job, "job_name").unwrap_or_default();
     let mut found = [unset_labels(job), params(job), own_series(job), limits(job), bounds(job)].concat();
@@ -42,10 +42,10 @@ pub fn warn(job: &Section, report: &mut Report) {
     }
 }
 
-/// Lines, and what is different there.
+/// Source lines, each with a description of the difference.
 type Found = Vec<(usize, String)>;
 
-/// Rules for targets that count on a label which `prometheus.scrape` sets after them.
+/// Finds target rules that depend on a label that `prometheus.scrape` sets only after them.
 fn unset_labels(job: &Section) -> Found {
     let (mut found, mut unset) = (Found::new(), presets(job));
     for (line, rule) in rules(job, "relabel_configs") {
@@ -55,7 +55,7 @@ fn unset_labels(job: &Section) -> Found {
                 .push((line, format!("this rule removes job, which is set again after the rules: {remedy}")));
         }
         unset.retain(|(label, _)| !sets(rule.config(), label));
-        // One remedy serves all later rules too.
+        // One remedy covers all later rules too.
         for (label, value) in unset.extract_if(.., |(label, _)| reads(&rule, label)) {
             let difference = format!(
                 "this rule reads {label}, which Prometheus sets before the rules and prometheus.scrape after \
@@ -69,7 +69,7 @@ fn unset_labels(job: &Section) -> Found {
     found
 }
 
-/// What targets lack of the labels that Prometheus would have set, each with its value as a replacement.
+/// Returns the labels that Prometheus would have preset and the targets lack, each with its replacement.
 fn presets(job: &Section) -> Vec<(String, String)> {
     let value = |key, default: &str| {
         let value = text(job, key).unwrap_or_else(|| default.to_owned());
@@ -98,7 +98,7 @@ fn reads(rule: &Rule, label: &str) -> bool {
     }
 }
 
-/// Whether every target has the label afterwards, by a rule that needs none before.
+/// Whether the rule gives every target the label, even one that lacked it.
 fn sets(config: &Config, label: &str) -> bool {
     let writes = [Action::Replace, Action::HashMod, Action::Lowercase, Action::Uppercase];
     let is_fallback = config.source_labels == [label] && config.regex.is_empty();
@@ -118,8 +118,8 @@ fn removes(rule: &Rule, label: &str) -> bool {
     }
 }
 
-/// Labels of targets that name a parameter of the job. Prometheus 2.42 overwrites them; later, the function
-/// of [`PRESET`] has come to let them win, as they do here.
+/// Finds target labels that conflict with the job's `params`. Prometheus 2.42 overwrites them. In later
+/// versions (see [`PRESET`]) and here, the labels win.
 fn params(job: &Section) -> Found {
     let params = section(job, "params");
     let labels = static_labels(job).into_iter().flat_map(|labels| labels.0);
@@ -133,7 +133,7 @@ fn params(job: &Section) -> Found {
     both.map(|(label, node)| (node.line, difference(label))).collect()
 }
 
-/// Rules for metrics that do something to `up` and its like, found by trying them.
+/// Finds metric rules that affect `up` and the other generated series, by running the rules on them.
 fn own_series(job: &Section) -> Found {
     let target = target_labels(job);
     let named = |name| {
@@ -162,7 +162,7 @@ fn own_series(job: &Section) -> Found {
     found
 }
 
-/// What a rule does to a series that it hits, and how to spare it.
+/// Describes a rule's effect on a matching series, and how to avoid it.
 fn effect(config: &Config) -> (&'static str, &'static str) {
     const NARROW: &str = "narrow it by __name__ to the metrics that it is meant for";
     match config.action {
@@ -179,7 +179,7 @@ fn effect(config: &Config) -> (&'static str, &'static str) {
     }
 }
 
-/// The labels of a target's series, as far as the file tells.
+/// Approximates the labels of a target's series from the configuration.
 fn target_labels(job: &Section) -> Labels {
     let name = text(job, "job_name").unwrap_or_default();
     let mut labels = Labels::from_iter([(JOB, &*name), ("instance", "host:80")]).to_builder();
@@ -194,7 +194,7 @@ fn target_labels(job: &Section) -> Labels {
     labels.build()
 }
 
-/// Limits that the rules for metrics may have helped to keep.
+/// Finds limits that may have been met only after metric relabeling.
 fn limits(job: &Section) -> Found {
     let dropping = [Action::Keep, Action::Drop, Action::KeepEqual, Action::DropEqual];
     let rules = rules(job, "metric_relabel_configs");
@@ -211,7 +211,7 @@ fn limits(job: &Section) -> Found {
     LIMITS.into_iter().filter(is_set).filter(is_helped).filter_map(difference).collect()
 }
 
-/// Rules that name a bucket or quantile by a whole number, which only Prometheus 2 leaves as it is exposed:
+/// Finds rules that match `le` or `quantile` as an integer, which only Prometheus 2 leaves unnormalized:
 /// <https://prometheus.io/docs/prometheus/latest/migration/>
 fn bounds(job: &Section) -> Found {
     let is_whole = |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit());
@@ -224,13 +224,13 @@ fn bounds(job: &Section) -> Found {
     rules(job, "metric_relabel_configs").into_iter().filter_map(difference).collect()
 }
 
-/// Nothing if the rule drops them.
+/// Applies a rule. Returns `None` if it drops the labels.
 fn applied(rule: &Rule, labels: &Labels) -> Option<Labels> {
     let mut labels = labels.to_builder();
     rule.apply(&mut labels).then(|| labels.build())
 }
 
-/// The rules under a key, with their lines. Wrong ones are reported when they are converted.
+/// Returns the valid rules under a key, with their lines. Conversion reports the invalid ones.
 fn rules(job: &Section, key: &str) -> Vec<(usize, Rule)> {
     let compiled = |rule: Section| {
         let default = Config::default();
@@ -250,7 +250,7 @@ fn rules(job: &Section, key: &str) -> Vec<(usize, Rule)> {
     items(job, key).into_iter().filter_map(|node| Some((node.line, compiled(node.section())?))).collect()
 }
 
-/// The labels of each group of targets that stand in the file.
+/// Returns the labels of each static target group.
 fn static_labels(job: &Section) -> Vec<Section> {
     items(job, "static_configs").into_iter().map(|group| section(&group.section(), "labels")).collect()
 }
@@ -272,7 +272,7 @@ mod tests {
     use super::super::yaml;
     use super::*;
 
-    /// What is said of a job `k` whose second line is this.
+    /// Returns the warnings for a job `k` with these keys from its second line on.
     fn warnings(keys: &str) -> Vec<String> {
         let mut report = Report::default();
         warn(&yaml::read(&format!("job_name: k\n{keys}")).unwrap().section(), &mut report);

@@ -1,4 +1,4 @@
-//! The `*_sd_configs` and `static_configs` of a job, which Prometheus and Promtail have alike.
+//! Converts a job's `*_sd_configs` and `static_configs`, which Prometheus and Promtail share.
 
 use syntax::quoted;
 
@@ -8,7 +8,7 @@ use super::expression::{expression, numbered, object};
 use super::prometheus::DIALECT;
 use super::yaml::{Section, Value};
 
-/// Writes the discoveries of a job, by name; where their targets are.
+/// Writes a job's discovery components in name order, and returns the expressions for their targets.
 pub fn discoveries(
     job: &mut Section,
     label: &str,
@@ -52,7 +52,7 @@ pub fn discoveries(
     targets
 }
 
-/// Each way to log in is a block here.
+/// Converts the authentication method to its own block.
 fn azure(config: &mut Section, report: &mut Report) {
     const LOGIN: [&str; 3] = ["client_id", "tenant_id", "client_secret"];
     let method = config.get("authentication_method").and_then(|node| node.clone().text());
@@ -69,7 +69,7 @@ fn azure(config: &mut Section, report: &mut Report) {
     report.without_effect("azure_sd_configs", config, &LOGIN);
 }
 
-/// Prometheus makes a block of name and password, and Alloy's converter writes both.
+/// Prometheus derives `basic_auth` from the user name and password, and Alloy's converter writes both.
 fn consul(config: &mut Section) {
     let login = config.clone().take_all(&["username", "password"]);
     if !login.0.is_empty() && !config.has("basic_auth") {
@@ -77,12 +77,12 @@ fn consul(config: &mut Section) {
     }
 }
 
-/// Its API takes tokens and nothing else.
+/// Reports unsupported authentication: the API accepts only tokens.
 fn digitalocean(config: &mut Section, report: &mut Report) {
     report.rest("digitalocean_sd_configs", config.take_all(&["basic_auth", "oauth2"]));
 }
 
-/// The targets that stand in the file. Groups without any have `instead`, if that is given.
+/// Converts static targets. A group without targets gets the address `instead`, if it is given.
 pub fn static_targets(job: &mut Section, instead: Option<&str>, report: &mut Report) -> Vec<String> {
     let mut targets = Vec::new();
     for group in job.take_list("static_configs") {

@@ -1,4 +1,4 @@
-//! Values of YAML as expressions of the language, in the spelling of the argument that takes them.
+//! Converts YAML values to expressions of the type that their argument expects.
 
 use std::collections::HashSet;
 
@@ -6,7 +6,7 @@ use syntax::{format_duration, is_identifier, parse_duration, quoted};
 
 use super::yaml::{Node, Value};
 
-/// A value as an argument of this type takes it.
+/// Converts a value for an argument of the given type.
 pub fn expression(node: &Node, type_name: &str) -> String {
     match (&node.value, inside(type_name, "list"), inside(type_name, "map")) {
         (Value::Expression(text), ..) => text.clone(),
@@ -20,7 +20,7 @@ pub fn expression(node: &Node, type_name: &str) -> String {
             node.truth().unwrap_or_default().to_string()
         }
         (Value::Scalar(text, is_quoted), None, _) => scalar(text, *is_quoted, type_name),
-        // `{ values: [a], secrets: [b] }`, as Prometheus has the values of a header.
+        // Prometheus' form of header values: `{ values: [a], secrets: [b] }`.
         (Value::Map(section), Some(item), _) => {
             let lists = section.0.iter().map(|(_, node)| node.clone().items());
             list(lists.flatten().map(|node| expression(&node, item)))
@@ -32,7 +32,7 @@ pub fn expression(node: &Node, type_name: &str) -> String {
     }
 }
 
-/// `list(string)` has `string` inside.
+/// Returns the element type, such as `string` for `list(string)`.
 fn inside<'a>(type_name: &'a str, outer: &str) -> Option<&'a str> {
     type_name.strip_prefix(outer)?.strip_prefix('(')?.strip_suffix(')')
 }
@@ -45,7 +45,7 @@ fn scalar(text: &str, is_quoted: bool, type_name: &str) -> String {
     }
 }
 
-/// Whether the language has the same word for it without quotes.
+/// Whether the text is also a valid boolean or number literal in the configuration language.
 fn is_plain(text: &str) -> bool {
     ["true", "false"].contains(&text)
         || text.starts_with(|first: char| first.is_ascii_digit() || first == '-')
@@ -58,12 +58,12 @@ fn duration(text: &str) -> String {
     read.map_or_else(|| text.to_owned(), format_duration)
 }
 
-/// A size as Promtail takes it, in any case and always in powers of 1024: `1kB` is `"1KiB"`.
+/// Converts a Promtail size, which is case-insensitive and always in powers of 1024: `1kB` is `"1KiB"`.
 pub fn size(text: &str) -> String {
     readable_size(text).unwrap_or_else(|| quoted(text))
 }
 
-/// The same; none if it is no size.
+/// The same, but returns `None` for an invalid size.
 pub fn readable_size(text: &str) -> Option<String> {
     let unit = text.trim_start_matches(|one: char| one.is_ascii_digit() || one == '.');
     let prefix = unit.trim().to_lowercase();
@@ -71,7 +71,7 @@ pub fn readable_size(text: &str) -> Option<String> {
     let power = ["", "k", "m", "g", "t"].iter().position(|known| *known == prefix);
     let number = text[..text.len() - unit.len()].parse::<f64>().ok().filter(|size| *size >= 0.0);
     let (power, number) = (power?, number?);
-    let mut bytes = (number * 1024_f64.powi(power as i32)) as u64; // whole bytes, as there
+    let mut bytes = (number * 1024_f64.powi(power as i32)) as u64; // truncated, as in Promtail
     let mut written = String::new();
     for (shift, unit) in [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB"), (0, "B")] {
         if bytes >> shift > 0 {
@@ -87,7 +87,7 @@ pub fn list(items: impl IntoIterator<Item = String>) -> String {
     format!("[{}]", items.into_iter().collect::<Vec<_>>().join(", "))
 }
 
-/// `{ name = value, … }`, a line for each, by name.
+/// Formats `{ name = value, … }`, sorted by name, with one field per line.
 pub fn object(pairs: impl Iterator<Item = (String, String)>) -> String {
     let key = |name: String| if is_identifier(&name) { name } else { quoted(&name) };
     let mut pairs: Vec<_> = pairs.collect();
@@ -97,7 +97,7 @@ pub fn object(pairs: impl Iterator<Item = (String, String)>) -> String {
     if lines.is_empty() { "{}".to_owned() } else { format!("{{\n{lines}}}") }
 }
 
-/// Several lists of targets as one.
+/// Concatenates lists of targets.
 pub fn joined(lists: &[String]) -> String {
     match lists {
         [] => "[]".to_owned(),
@@ -106,7 +106,8 @@ pub fn joined(lists: &[String]) -> String {
     }
 }
 
-/// A name as a label, as Alloy's converters make one: `_` for what can't stand in it, and before a digit.
+/// Converts a name to a component label as Alloy's converters do: `_` replaces invalid characters and
+/// precedes a leading digit.
 pub fn label_of(name: &str) -> String {
     let mut label: String =
         name.chars().map(|one| if one.is_ascii_alphanumeric() { one } else { '_' }).collect();
@@ -116,12 +117,12 @@ pub fn label_of(name: &str) -> String {
     label
 }
 
-/// The label of the first, second, … of several.
+/// Adds a numeric suffix to all labels but the first.
 pub fn numbered(label: &str, at: usize) -> String {
     if at == 0 { label.to_owned() } else { format!("{label}_{}", at + 1) }
 }
 
-/// A label that no other job has: two names may become one.
+/// Makes a label unique, since two names may convert to the same label.
 pub fn distinct(label: String, taken: &mut HashSet<String>) -> String {
     let mut numbered = (2..).map(|number| format!("{label}_{number}"));
     let mut free = label.clone();

@@ -1,9 +1,8 @@
-//! `--extra-args`: the flags that the other program was started with, as far as they change what its file
-//! means.
+//! Parses `--extra-args`: the source program's flags that affect the meaning of its configuration.
 
 use super::Report;
 
-/// What the flags say.
+/// The recognized flags.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Extra {
     /// `-config.expand-env`
@@ -13,7 +12,7 @@ pub struct Extra {
 }
 
 impl Extra {
-    /// Reads them as Go does: one dash or two, the value behind `=` or a blank.
+    /// Parses flags as Go does: one or two dashes, with the value after `=` or a space.
     pub fn read(flags: &str, report: &mut Report) -> Self {
         let mut extra = Self::default();
         let mut words = flags.split_whitespace().peekable();

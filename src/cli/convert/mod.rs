@@ -1,5 +1,5 @@
-//! `collector convert`: configurations of others become ones that this collector and Alloy read. What nobody
-//! has converted is reported with its line.
+//! `collector convert`: converts other programs' configurations to one that this collector and Alloy can
+//! load. Unsupported settings are reported with their line.
 
 mod agent;
 mod block;
@@ -28,32 +28,32 @@ use yaml::{Node, Section, Value};
 
 #[derive(Args)]
 pub struct Convert {
-    /// Whose configuration the file is; by default told by its keys
+    /// Format of the source file; by default detected from its keys
     #[arg(long, short = 'f', value_enum, value_name = "FORMAT")]
     source_format: Option<Format>,
-    /// Where the result goes; without it, to standard output
+    /// File to write the result to; by default standard output
     #[arg(long, short, value_name = "FILE")]
     output: Option<PathBuf>,
-    /// Where the report goes; without it, to standard error
+    /// File to write the report to; by default standard error
     #[arg(long, short, value_name = "FILE")]
     report: Option<PathBuf>,
-    /// Write the result though something of the file is missing in it
+    /// Write the result even if parts of the source could not be converted
     #[arg(long, short)]
     bypass_errors: bool,
-    /// Flags that the other program was started with: -config.expand-env, -enable-features=integrations-next
+    /// Flags that the source program was started with: -config.expand-env, -enable-features=integrations-next
     #[arg(long, short, value_name = "FLAGS", allow_hyphen_values = true)]
     extra_args: Vec<String>,
-    /// Let the nodes of a cluster share the targets of each job, by a `clustering` block
+    /// Add a `clustering` block to each job, to distribute its targets across the cluster
     #[arg(long)]
     clustering: bool,
-    /// The file; without it or as `-`, standard input
+    /// File to convert; `-` or none for standard input
     #[arg(value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Format {
-    /// Prometheus, or whatever takes its `prometheus.yml`
+    /// Prometheus, or another program that reads `prometheus.yml`
     Prometheus,
     /// Promtail
     Promtail,
@@ -77,7 +77,8 @@ impl Format {
         }
     }
 
-    /// The keys under which Prometheus' jobs stand; `*` is any. Integrations are each node's own.
+    /// The key path to the Prometheus jobs, where `*` matches any key. Integrations are excluded, because
+    /// they are local to each node.
     const fn way_to_jobs(self) -> &'static [&'static str] {
         match self {
             Self::Prometheus => &["scrape_configs"],
@@ -106,7 +107,7 @@ impl Format {
 /// Converts a file.
 ///
 /// # Errors
-/// It is no YAML, or not of keys and values.
+/// The text is not a YAML mapping.
 fn convert(
     text: &str,
     format: Option<Format>,
@@ -134,7 +135,7 @@ fn convert(
     }
 }
 
-/// Two names of the file may have become one, or its pipelines a circle.
+/// Validates the result, which may have colliding labels or cyclic pipelines.
 fn check(text: &str, report: &mut Report) {
     let source = runtime::Source::text("result", text);
     let found = runtime::validate(&source, crate::registry::families(), syntax::Stability::Experimental, "");
@@ -143,7 +144,7 @@ fn check(text: &str, report: &mut Report) {
     }
 }
 
-/// What the result lacks, and what else one should know of it.
+/// The errors and warnings of a conversion.
 #[derive(Default)]
 pub struct Report {
     lines: Vec<String>,
@@ -151,26 +152,26 @@ pub struct Report {
 }
 
 impl Report {
-    /// Something of the file that has no counterpart.
+    /// Reports a setting that has no equivalent.
     fn unsupported(&mut self, what: &str, line: usize) {
         self.error(format!("line {line}: {what} can't be converted"));
     }
 
-    /// What nobody has taken of a section.
+    /// Reports the unconsumed keys of a section.
     fn rest(&mut self, place: &str, rest: Section) {
         for (key, node) in rest.0.into_iter().filter(|(_, node)| !node.is_null()) {
             self.unsupported(format!("{place} {key}").trim_start(), node.line);
         }
     }
 
-    /// Takes keys that change nothing about the data.
+    /// Removes keys that do not affect the data, with a warning.
     fn without_effect(&mut self, place: &str, section: &mut Section, keys: &[&str]) {
         for (key, node) in section.take_all(keys).0 {
             self.warning(&format!("{place} {key}"), node.line, "it would have no effect");
         }
     }
 
-    /// The keys and values that have to stand at a place.
+    /// Returns a node as a section, and reports an error if it is not a mapping.
     fn section(&mut self, place: &str, node: Node) -> Section {
         if !matches!(node.value, Value::Map(_)) && !node.is_null() {
             self.error(format!(
@@ -181,23 +182,24 @@ impl Report {
         node.section()
     }
 
-    /// Without it, the result does not do what the file did.
+    /// Reports an error: the result does not behave like the source.
     fn error(&mut self, text: String) {
         self.has_errors = true;
         self.add(format!("(Error) {text}"));
     }
 
-    /// Something of the file that concerns the process, and what there is in its place.
+    /// Warns about an omitted setting, and names the alternative.
     fn warning(&mut self, what: &str, line: usize, instead: &str) {
         self.note(&format!("line {line}: {what} is left out: {instead}"));
     }
 
-    /// What to add by hand where Alloy's result, which is written, does not do what the file did.
+    /// Suggests a manual addition where the output, which matches Alloy's, behaves differently than the
+    /// source.
     fn advise(&mut self, line: usize, difference: &str, place: &str, addition: &str) {
         self.note(&format!("line {line}: {difference}: to keep it as it was, give {place} `{addition}`"));
     }
 
-    /// Something that is a little different.
+    /// Warns about a minor difference.
     fn note(&mut self, text: &str) {
         self.add(format!("(Warning) {text}"));
     }

@@ -1,5 +1,5 @@
-//! Prometheus' configuration: its jobs become discoveries, scrapes and relabelling, its receivers one
-//! `prometheus.remote_write`. Order and labels are those of Alloy's converter.
+//! Converts Prometheus configurations. Jobs become discovery, scrape and relabeling components, and
+//! remote-write endpoints become one `prometheus.remote_write`. Order and labels match Alloy's converter.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::expression::{distinct, expression, joined, label_of, list};
 use super::variables::with_variables;
 use super::yaml::{Node, Section, Value};
 
-/// How Prometheus names what blocks name otherwise.
+/// The Prometheus keys that have a different argument name.
 pub const DIALECT: Dialect = Dialect {
     names: &[
         ("ca", "ca_pem"),
@@ -30,7 +30,7 @@ pub const DIALECT: Dialect = Dialect {
 
 /// <https://prometheus.io/docs/prometheus/latest/configuration/configuration/>
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
-/// What jobs take from `global` unless they say it themselves.
+/// The settings that jobs inherit from `global`.
 const INHERITED: [&str; 13] = [
     "scrape_interval",
     "scrape_timeout",
@@ -60,7 +60,7 @@ struct Blocks {
     metrics: Vec<String>,
 }
 
-/// The key of a job under which other converters say where its targets are.
+/// An internal job key with which other converters pass a targets expression.
 pub const TARGETS: &str = " targets";
 
 /// Converts a whole configuration.
@@ -84,7 +84,7 @@ pub fn instance(mut config: Section, prefix: &str, report: &mut Report) -> Vec<S
     blocks
 }
 
-/// Gives a `clustering` block to the jobs that these keys lead to; how many they are.
+/// Adds a `clustering` block to the jobs at this key path, and returns their number.
 pub fn share(node: &mut Node, way: &[&str]) -> usize {
     match (&mut node.value, way) {
         (Value::List(items), _) => items.iter_mut().map(|item| share(item, way)).sum(),
@@ -105,7 +105,7 @@ pub fn label_in(prefix: &str, name: &str) -> String {
     if prefix.is_empty() { label_of(name) } else { label_of(&format!("{prefix}_{name}")) }
 }
 
-/// Converts what scrapes; it sends to `receiver`.
+/// Converts the scrape jobs, which forward to `receiver`.
 pub fn jobs(mut config: Section, prefix: &str, receiver: &str, report: &mut Report) -> Vec<String> {
     let mut blocks = Blocks::default();
     let mut global = config.take_section("global");
@@ -131,7 +131,7 @@ fn write(config: &mut Section, label: &str, out: &mut Vec<String>, report: &mut 
     };
     let mut body = Body::default();
     if let Some(mut labels) = labels {
-        with_variables(&mut labels, true); // nowhere else in this file
+        with_variables(&mut labels, true); // only expanded here
         body.set("external_labels", expression(&labels, "map(string)"));
     }
     let endpoint = schema.field("endpoint").and_then(|field| field.nested);
@@ -162,7 +162,7 @@ fn scrape(
     let line = job.line;
     let mut job = report.section("scrape_configs", job);
     let name = name_of(&job, line, &mut blocks.names, report);
-    // An integration is called by its kind alone.
+    // Omit the `integrations/` prefix from an integration's label.
     let own = name.strip_prefix("integrations/").filter(|_| prefix == "integrations");
     let label = distinct(label_in(prefix, own.unwrap_or(&name)), &mut blocks.labels);
     let has_timeout = job.has("scrape_timeout");
@@ -205,11 +205,11 @@ fn scrape(
     blocks.scrapes.extend(block::component("prometheus.scrape", &label, &body, report));
 }
 
-/// Prometheus refuses a job without a name of its own: its series could be another's.
+/// Returns a job's name. Like Prometheus, rejects missing and duplicate names, because series could collide.
 fn name_of(job: &Section, line: usize, taken: &mut HashSet<String>, report: &mut Report) -> String {
     let (line, name) =
         job.get("job_name").map_or((line, Some(String::new())), |node| (node.line, node.clone().text()));
-    // What a variable holds is known where it runs.
+    // A name with variables is known only at run time.
     let Some(name) = name else { return String::new() };
     if name.is_empty() {
         report.error(format!("line {line}: a job has no job_name: give it one"));
@@ -219,7 +219,7 @@ fn name_of(job: &Section, line: usize, taken: &mut HashSet<String>, report: &mut
     name
 }
 
-/// A timeout that the job does not name itself is no longer than its interval, as in Prometheus.
+/// Caps an inherited or default timeout at the job's interval, as Prometheus does.
 fn shorten_timeout(job: &mut Section) {
     const TIMEOUT: &str = "scrape_timeout";
     let duration = |key| {

@@ -1,6 +1,5 @@
-//! Promtail's configuration: each of its jobs becomes sources, with `discovery.relabel` and `loki.process`
-//! where they are needed, and each of its clients a `loki.write`. Order and labels are those of Alloy's
-//! converter.
+//! Converts Promtail configurations. Each job becomes sources, with `discovery.relabel` and `loki.process` as
+//! needed, and each client becomes a `loki.write`. Order and labels match Alloy's converter.
 
 use std::collections::HashSet;
 
@@ -16,7 +15,7 @@ use super::stages;
 use super::variables::{first_variable, with_variables};
 use super::yaml::{Node, Section, Value};
 
-/// How Promtail names what blocks name otherwise.
+/// The Promtail keys that have a different argument name.
 const DIALECT: Dialect = Dialect {
     names: &[
         ("batchwait", "batch_wait"),
@@ -41,14 +40,14 @@ const DIALECT: Dialect = Dialect {
     inner: &[],
 };
 
-/// Where Promtail keeps positions unless it is told otherwise.
+/// Promtail's default positions file.
 const POSITIONS: &str = "/var/log/positions.yaml";
 
-/// A Pod's logs are read on its own node.
+/// A field selector for the local node, since pod logs are read from its files.
 const OWN_NODE: &str = "\"spec.nodeName=\" + coalesce(sys.env(\"HOSTNAME\"), constants.hostname)";
 
-/// Sources that take lines themselves: the section, the component, and the block that takes the section if it
-/// is not the component's own body.
+/// The sources that need no targets: the section, the component, and the nested block for the section's
+/// settings, if any.
 const SOURCES: [(&str, &str, Option<&str>); 5] = [
     ("journal", "loki.source.journal", None),
     ("loki_push_api", "loki.source.api", None),
@@ -79,7 +78,7 @@ pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut R
     let mut jobs = config.take_list("scrape_configs");
     variables(&mut config, &mut jobs, expands, report);
     let mut clients = config.take_list("clients");
-    // Promtail's page `/config` shows one without an address.
+    // Promtail's `/config` page includes a client without a URL.
     clients.extend(
         config.take("client").filter(|node| node.clone().section().take_text("url").as_deref() != Some("")),
     );
@@ -120,8 +119,8 @@ pub fn instance(mut config: Section, prefix: &str, expands: bool, report: &mut R
     blocks
 }
 
-/// Variables become expressions: everywhere if Promtail was told to expand them, else where `${A}` can mean
-/// nothing else.
+/// Converts variables to expressions: everywhere if expansion was enabled, otherwise only where `${A}` is
+/// unambiguous.
 fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mut Report) {
     let mut all = vec![config];
     all.extend(jobs.iter_mut().filter_map(|job| match &mut job.value {
@@ -130,7 +129,7 @@ fn variables(config: &mut Section, jobs: &mut [Node], expands: bool, report: &mu
     }));
     for (key, node) in all.into_iter().flat_map(|section| &mut section.0) {
         if ["job_name", "limits_config"].contains(&&**key) {
-            continue; // needed here and now
+            continue; // needed during conversion
         }
         if expands || ["clients", "client", "static_configs", "positions"].contains(&&**key) {
             with_variables(node, false);
@@ -180,7 +179,7 @@ fn write(mut client: Section, label: &str, streams: Option<&str>, report: &mut R
     block::component("loki.write", label, &body, report)
 }
 
-/// A job, and what of its way has been written.
+/// A job, and the parts of its pipeline written so far.
 struct Job<'a> {
     config: Section,
     name: String,
@@ -188,7 +187,7 @@ struct Job<'a> {
     global: &'a Global,
     rules: Vec<Node>,
     stages: Vec<Node>,
-    /// Where sources send.
+    /// The `forward_to` expression of its sources.
     receivers: Option<String>,
     /// Targets after relabelling, and the rules alone.
     relabelled: Option<(String, String)>,
@@ -339,7 +338,7 @@ impl<'a> Job<'a> {
         ));
     }
 
-    /// Where a source sends that takes no rules itself.
+    /// Returns the receivers for a source without `relabel_rules`, inserting a `loki.relabel` if needed.
     fn through_rules(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
         let receivers = self.receivers(out, report);
         if self.rules.is_empty() {
@@ -351,7 +350,7 @@ impl<'a> Job<'a> {
         format!("[loki.relabel.{}.receiver]", self.label)
     }
 
-    /// Where sources send: `loki.process`, if there are stages.
+    /// Returns the receivers for sources, inserting a `loki.process` if there are stages.
     fn receivers(&mut self, out: &mut Vec<String>, report: &mut Report) -> String {
         if let Some(known) = &self.receivers {
             return known.clone();

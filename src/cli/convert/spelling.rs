@@ -1,5 +1,5 @@
-//! How Alloy's converters spell a component, where its schema does not tell. The source is
-//! <https://github.com/grafana/alloy/tree/main/internal/converter>, and the structs that it fills.
+//! Output conventions of Alloy's converters that the schemas do not capture. They are taken from
+//! <https://github.com/grafana/alloy/tree/main/internal/converter> and the structs that it fills.
 
 /// The order of statements, by component, by block, or by both; `*` is whatever is not named.
 const ORDERS: &[(&str, &str)] = &[
@@ -50,8 +50,9 @@ const CLOUDWATCH_JOB: &str =
     "regions role custom_tags search_tags type namespace dimensions * metric nil_to_zero";
 const MATCH: &str = "* log_severity_texts log_severity metric_names attribute resource library span_kinds";
 
-/// What is written where the file says nothing: the other program's defaults, or the zero that Alloy's
-/// converter leaves. The component, the block (`+`: made if it is missing), and the arguments.
+/// The arguments to write if the source omits them: the source program's defaults, or the zero values that
+/// Alloy's converter emits. Each entry has the component, the block (`+` creates it if missing) and the
+/// arguments.
 const UNSAID: &[(&str, &str, Arguments)] = &[
     ("", "authorization", &[("type", "\"Bearer\"")]),
     ("discovery.http", "", &[("follow_redirects", "true"), ("enable_http2", "true")]),
@@ -97,7 +98,7 @@ const UNSAID: &[(&str, &str, Arguments)] = &[
 ];
 /// Names and expressions.
 pub type Arguments = &'static [(&'static str, &'static str)];
-/// In place of an expression: what the file says is written even if it is the default here.
+/// A marker expression: write the source's value even if it equals the default.
 pub const IF_SAID: &str = "";
 const NO_TIME: &str = "\"0s\"";
 const NO_LABELS: (&str, &str) = ("labels", "{}");
@@ -114,7 +115,7 @@ const COMPACTION: Arguments = &[
     ("check_interval", "\"5s\""),
 ];
 
-/// Where a statement stands among those of a body. `path` is the component's name and those of the blocks.
+/// Returns a statement's sort position in its body. `path` has the names of the component and its blocks.
 pub fn rank(path: &str, statement: &str) -> usize {
     let block = path.rsplit(' ').next().unwrap_or(path);
     let order =
@@ -123,7 +124,7 @@ pub fn rank(path: &str, statement: &str) -> usize {
     place(statement).or_else(|| place("*")).unwrap_or(usize::MAX)
 }
 
-/// The blocks of a component that have arguments though the file does not name them.
+/// Returns the arguments to add to a component's blocks if the source omits them.
 pub fn unsaid(component: &str) -> impl Iterator<Item = (&'static str, Arguments)> {
     let own = UNSAID.iter().filter(move |(name, ..)| name.is_empty() || *name == component);
     own.map(|(_, block, arguments)| (*block, *arguments))

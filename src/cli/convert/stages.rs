@@ -5,13 +5,13 @@ use super::block::{self, Body, Dialect};
 use super::expression;
 use super::yaml::{Node, Section, Value};
 
-/// How Promtail names stages that are called otherwise here.
+/// The Promtail stages that have a different name here.
 const NAMES: [(&str, &str); 2] = [("labeldrop", "label_drop"), ("labelallow", "label_keep")];
 
 /// Stages whose whole section is the argument `values`.
 const VALUES: [&str; 5] = ["labels", "static_labels", "structured_metadata", "label_drop", "label_keep"];
 
-/// What names of metrics begin with in Promtail; here it is another prefix.
+/// Promtail's default metric prefix, which differs from the default here.
 const PREFIX: &str = "promtail_custom_";
 
 const DIALECT: Dialect = Dialect { names: &[], inner: &[] };
@@ -59,10 +59,10 @@ pub fn stage(node: Node, report: &mut Report) -> Option<(String, Body)> {
     Some((block, body))
 }
 
-/// Several sources of a drop stage are one text here, and its size has our units.
+/// Joins a drop stage's sources into one string, and converts its size.
 ///
 /// # Errors
-/// The key that can't be read, and its line.
+/// A value is invalid. The error has its key and line.
 fn of_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
     if let Some(node) = section.take("source") {
         let line = node.line;
@@ -83,7 +83,7 @@ fn of_drop(section: &mut Section) -> Result<(), (&'static str, usize)> {
     Ok(())
 }
 
-/// Metrics are named by their keys there, and by an argument here.
+/// Converts a metrics stage. Each key becomes the `name` argument of a block.
 fn metrics(mut metrics: Section, report: &mut Report) -> Body {
     metrics.0.sort_by(|one, other| one.0.cmp(&other.0));
     let mut body = Body::default();
@@ -112,7 +112,7 @@ fn metrics(mut metrics: Section, report: &mut Report) -> Body {
     body
 }
 
-/// The stages that Promtail's limits for the whole process become, in each job.
+/// Converts Promtail's process-wide limits to stages for each job.
 pub fn of_limits(limits: &mut Section, report: &mut Report) -> Vec<(String, Body)> {
     let mut stages = Vec::new();
     let [rate, burst, drop] =

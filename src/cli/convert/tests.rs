@@ -1,10 +1,10 @@
-//! Whole files of each format, and Alloy's own pairs.
+//! Tests with complete files of each format, and with Alloy's converter test cases.
 
 use std::path::Path;
 
 use super::*;
 
-/// The text, and what is reported.
+/// Returns the output and the report.
 fn converted(format: Format, text: &str) -> (String, Vec<String>) {
     converted_with(format, text, "")
 }
@@ -358,7 +358,7 @@ fn where_alloys_result_does_something_else_the_report_says_what_to_add() {
     }
 }
 
-/// The first sum is Alloy's; the second is that of JSON written by hand after Prometheus' structs.
+/// The first hash is Alloy's. The second is from JSON written by hand to match Prometheus' structs.
 #[test]
 fn the_agents_endpoints_keep_their_names() {
     let (text, _) = converted(
@@ -372,12 +372,12 @@ fn the_agents_endpoints_keep_their_names() {
     assert_has(&text, &["name = \"own\"", "name = \"c-0b884a\""]);
 }
 
-/// Alloy's result for this file is another on Windows, where this program does not run, than on Linux: the
-/// same file is the pair `static_linux/promtail_prom`.
+/// A Windows-only test case whose expected output differs from that on Linux. The case
+/// `static_linux/promtail_prom` covers the same input.
 const ON_WINDOWS: &str = "static_windows/promtail_prom";
 
-/// For whoever has a checkout of Alloy: `ALLOY_CHECKOUT=… cargo test alloys_pairs -- --nocapture`. Results
-/// that differ are written beside the wanted files.
+/// Needs a checkout of Alloy: `ALLOY_CHECKOUT=… cargo test alloys_pairs -- --nocapture`. Outputs that differ
+/// are written next to the expected files.
 #[test]
 fn alloys_pairs_are_the_same_byte_for_byte() {
     let Some(checkout) = std::env::var_os("ALLOY_CHECKOUT") else { return };

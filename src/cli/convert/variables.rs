@@ -1,11 +1,11 @@
-//! Variables of the environment in texts.
+//! Handles environment variables in strings.
 
 use syntax::quoted;
 
 use super::yaml::{Node, Value};
 
-/// Texts with variables become expressions: `${env:HOST}:4317` is `coalesce(sys.env("HOST"), "") + ":4317"`.
-/// `bare`: `$HOST` is a variable, too.
+/// Converts strings with variables to expressions: `${env:HOST}:4317` becomes `coalesce(sys.env("HOST"),
+/// "") + ":4317"`. If `bare` is set, `$HOST` is also a variable.
 pub fn with_variables(node: &mut Node, bare: bool) {
     match &mut node.value {
         Value::Scalar(text, _) => {
@@ -21,7 +21,7 @@ pub fn with_variables(node: &mut Node, bare: bool) {
     }
 }
 
-/// The first variable that is written as those of the environment are, in capitals; and its line.
+/// Returns the first variable with an uppercase name, and its line.
 pub fn first_variable(node: &Node) -> Option<(&str, usize)> {
     match &node.value {
         Value::Scalar(text, _) => {
@@ -34,7 +34,7 @@ pub fn first_variable(node: &Node) -> Option<(&str, usize)> {
     }
 }
 
-/// A file with the values that its variables have now, as Grafana Agent reads it.
+/// Expands variables in a file to their current values, as Grafana Agent does.
 pub fn expanded(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
     let (mut out, mut rest) = (String::new(), file);
     while let Some((before, after)) = rest.split_once('$') {
@@ -51,7 +51,7 @@ pub fn expanded(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String
     out + rest
 }
 
-/// What stands in the braces that a text begins with, and behind them. `{1}` is a group of a pattern.
+/// Splits leading braces into their content and the rest. `{1}` is a regex group and does not match.
 fn in_braces(text: &str) -> Option<(&str, &str)> {
     let inside =
         text.strip_prefix('{').filter(|inside| !inside.starts_with(|one: char| one.is_ascii_digit()))?;
@@ -87,7 +87,7 @@ fn variables(text: &str, bare: bool) -> Option<String> {
             parts.push(format!("coalesce(sys.env({}), {})", quoted(name), quoted(default)));
             (rest, found) = (behind, true);
         } else {
-            // `$$` is a dollar, and one that stands alone is itself.
+            // `$$` and a lone `$` both produce a dollar sign.
             literal.push('$');
             rest = after.strip_prefix('$').unwrap_or(after);
         }

@@ -1,12 +1,12 @@
-//! YAML as a tree that knows its lines, so that a report can name what nobody has converted.
+//! A YAML tree with line numbers, so that the report can locate unconverted settings.
 
 use std::collections::HashMap;
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, ScanError};
 
-/// How many nodes a file may have, aliases spelled out.
+/// The maximum number of nodes after alias expansion.
 const MAX_NODES: usize = 1_000_000;
-/// How deep they may be in each other.
+/// The maximum nesting depth.
 const MAX_DEPTH: usize = 100;
 
 /// A value and the line that it begins in.
@@ -18,62 +18,62 @@ pub struct Node {
 
 #[derive(Clone, Debug)]
 pub enum Value {
-    /// A text, and whether it is quoted: what is not may be a number or truth value.
+    /// A scalar, and whether it is quoted. An unquoted one may be a number or boolean.
     Scalar(String, bool),
-    /// What stands there is the language's own, put there by a converter.
+    /// An expression in the configuration language, inserted by a converter.
     Expression(String),
     List(Vec<Node>),
     Map(Section),
 }
 
-/// Keys and values, of which each is taken once.
+/// A mapping. Converters remove each key as they consume it.
 #[derive(Clone, Debug, Default)]
 pub struct Section(pub Vec<(String, Node)>);
 
 impl Value {
-    /// A text.
+    /// Creates a string.
     pub fn text(text: impl Into<String>) -> Self {
         Self::Scalar(text.into(), true)
     }
 
-    /// A number or a truth value.
+    /// Creates a number or boolean.
     pub fn plain(text: &str) -> Self {
         Self::Scalar(text.to_owned(), false)
     }
 
-    /// A section.
+    /// Creates a mapping.
     pub fn map<const N: usize>(pairs: [(&str, Self); N]) -> Self {
         Self::Map(Section::of(pairs))
     }
 
-    /// As what a converter knows, which stands in no line.
+    /// Wraps the value in a node without a source line.
     pub const fn node(self) -> Node {
         Node { line: 0, value: self }
     }
 }
 
 impl Section {
-    /// What a converter knows.
+    /// Creates a section without source lines.
     pub fn of<const N: usize>(pairs: [(&str, Value); N]) -> Self {
         Self(pairs.into_iter().map(|(key, value)| (key.to_owned(), value.node())).collect())
     }
 
-    /// The value of a key; one that is null is none.
+    /// Returns the value of a key. Null is treated as missing.
     pub fn get(&self, key: &str) -> Option<&Node> {
         self.0.iter().find(|(name, node)| name == key && !node.is_null()).map(|(_, node)| node)
     }
 
-    /// Takes those of these keys that are there, in this order.
+    /// Removes and returns these keys, in the given order.
     pub fn take_all(&mut self, keys: &[&str]) -> Self {
         Self(keys.iter().filter_map(|key| Some(((*key).to_owned(), self.take(key)?))).collect())
     }
 
-    /// Takes the items under these keys. A key without a value is one, too.
+    /// Removes and returns the items under these keys. A key without a value counts as one item.
     pub fn take_each(&mut self, keys: &[&str]) -> Vec<Node> {
         self.0.extract_if(.., |(key, _)| keys.contains(&&**key)).flat_map(|(_, node)| node.items()).collect()
     }
 
-    /// Gives a key another name.
+    /// Renames a key.
     pub fn rename(&mut self, from: &str, to: &str) {
         self.0.iter_mut().filter(|(key, _)| key == from).for_each(|(key, _)| to.clone_into(key));
     }
@@ -85,7 +85,7 @@ impl Section {
         }
     }
 
-    /// Adds what it does not say itself.
+    /// Adds the keys of `from` that this section lacks.
     pub fn inherit(&mut self, from: Self) {
         for (key, node) in from.0 {
             if self.0.iter().all(|(name, _)| *name != key) {
@@ -94,33 +94,33 @@ impl Section {
         }
     }
 
-    /// Adds what was taken elsewhere.
+    /// Adds a node if it is present.
     pub fn insert(&mut self, key: &str, node: Option<Node>) {
         self.0.extend(node.map(|node| (key.to_owned(), node)));
     }
 
-    /// Takes the value of a key; one that is null is none.
+    /// Removes and returns the value of a key. Null is treated as missing.
     pub fn take(&mut self, key: &str) -> Option<Node> {
         let at = self.0.iter().position(|(name, _)| name == key)?;
         Some(self.0.remove(at).1).filter(|node| !node.is_null())
     }
 
-    /// Takes the items of a list, or the one that stands for itself.
+    /// Removes and returns the items of a list. A single value counts as one item.
     pub fn take_list(&mut self, key: &str) -> Vec<Node> {
         self.take(key).map(Node::items).unwrap_or_default()
     }
 
-    /// Takes a text.
+    /// Removes and returns a scalar.
     pub fn take_text(&mut self, key: &str) -> Option<String> {
         self.take(key)?.text()
     }
 
-    /// Takes a section; an empty one if there is none.
+    /// Removes and returns a section, which is empty if the key is missing.
     pub fn take_section(&mut self, key: &str) -> Self {
         self.take(key).map(Node::section).unwrap_or_default()
     }
 
-    /// Puts what stands in a nested section beside it.
+    /// Moves the keys of a nested section into this one.
     pub fn lift(&mut self, key: &str) {
         let inner = self.take_section(key);
         self.0.extend(inner.0);
@@ -131,19 +131,19 @@ impl Section {
         self.get(key).is_some()
     }
 
-    /// Adds what a converter knows.
+    /// Adds a value without a source line.
     pub fn put(&mut self, key: &str, value: Value) {
         self.0.push((key.to_owned(), value.node()));
     }
 }
 
 impl Node {
-    /// Whether nothing stands there.
+    /// Whether the value is null.
     pub fn is_null(&self) -> bool {
         matches!(&self.value, Value::Scalar(text, false) if ["", "~", "null"].contains(&&**text))
     }
 
-    /// What a word means where a truth value is wanted: <https://yaml.org/type/bool.html>
+    /// Parses a YAML 1.1 boolean: <https://yaml.org/type/bool.html>
     pub fn truth(&self) -> Option<bool> {
         let Value::Scalar(text, false) = &self.value else { return None };
         match text.to_lowercase().as_str() {
@@ -153,7 +153,7 @@ impl Node {
         }
     }
 
-    /// Changes the section that it is; where nothing stands, an empty one.
+    /// Modifies a mapping. Null is treated as an empty mapping.
     pub fn edit(&mut self, change: impl FnOnce(&mut Section)) {
         if self.is_null() {
             self.value = Value::Map(Section::default());
@@ -163,7 +163,7 @@ impl Node {
         }
     }
 
-    /// The items of a list, or the one that stands for itself.
+    /// Returns the items of a list. Any other value counts as one item.
     pub fn items(self) -> Vec<Self> {
         match self.value {
             Value::List(items) => items,
@@ -171,7 +171,7 @@ impl Node {
         }
     }
 
-    /// The text, if it is one.
+    /// Returns the text of a scalar.
     pub fn text(self) -> Option<String> {
         match self.value {
             Value::Scalar(text, _) => Some(text),
@@ -188,10 +188,10 @@ impl Node {
     }
 }
 
-/// Reads the first document.
+/// Parses the first document.
 ///
 /// # Errors
-/// What is wrong with it, with its line.
+/// The YAML is invalid or exceeds the limits.
 pub fn read(text: &str) -> Result<Node, String> {
     let events =
         Parser::new_from_str(text).map(|event| event.map(|(event, span)| (event, span.start.line())));
@@ -274,14 +274,14 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
                 node.items().into_iter().for_each(|inherited| section.inherit(inherited.section()));
                 continue;
             }
-            // What stands there itself wins over what was inherited.
+            // Explicit keys override merged ones.
             section.0.retain(|(name, _)| *name != key);
             section.0.push((key, Node { line, ..node }));
         }
     }
 }
 
-/// As a document again, as Go's library writes one.
+/// Serializes a node as Go's YAML library does.
 pub fn write(node: &Node) -> String {
     let indented = |text: String| text.trim_end().replace('\n', "\n  ");
     match &node.value {
@@ -303,7 +303,7 @@ pub fn write(node: &Node) -> String {
     }
 }
 
-/// A text, in quotes if it could be taken for something else.
+/// Formats a string, with quotes if it would be ambiguous.
 fn scalar(text: &str) -> String {
     let plain = Value::plain(text).node();
     let is_word = text.starts_with(char::is_alphabetic)

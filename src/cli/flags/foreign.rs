@@ -1,5 +1,5 @@
-//! Flags of `alloy run` that have nothing behind them here. Each is known: accepted where what it asks for is
-//! already so or can't matter, and otherwise refused with what to do instead.
+//! Flags of `alloy run` that are not implemented. Each is accepted if ignoring it is harmless, and otherwise
+//! rejected with an alternative.
 
 use anyhow::{Result, bail};
 use clap::Args;
@@ -15,13 +15,13 @@ pub struct ForeignFlags {
     enable_graphql: Option<bool>,
     #[arg(long = "server.http.enable-graphql-playground", env = "COLLECTOR_SERVER_HTTP_ENABLE_GRAPHQL_PLAYGROUND", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
     enable_graphql_playground: Option<bool>,
-    /// Nothing is reported to anybody.
+    /// The collector never reports usage data.
     #[arg(long = "disable-reporting", env = "COLLECTOR_DISABLE_REPORTING", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
     disable_reporting: Option<bool>,
-    /// It only allows such components; a configuration that has one is refused at its block.
+    /// Only permits community components. A configuration that uses one is rejected at its block.
     #[arg(long = "feature.community-components.enabled", env = "COLLECTOR_FEATURE_COMMUNITY_COMPONENTS_ENABLED", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
     community_components: Option<bool>,
-    /// There is no label store to go around.
+    /// There is no label store to bypass.
     #[arg(long = "feature.prometheus.direct-fanout.enabled", env = "COLLECTOR_FEATURE_PROMETHEUS_DIRECT_FANOUT_ENABLED", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
     direct_fanout: Option<bool>,
     /// Without effect in Alloy too: a boolean today, `legacy` or `utf-8` in older versions.
@@ -29,7 +29,7 @@ pub struct ForeignFlags {
     metric_validation_scheme: Option<String>,
     #[arg(long = "config.format", env = "COLLECTOR_CONFIG_FORMAT", hide = true)]
     config_format: Option<String>,
-    /// It matters to converted formats only, as does the next one.
+    /// This flag and the next apply only to converted formats.
     #[arg(long = "config.bypass-conversion-errors", env = "COLLECTOR_CONFIG_BYPASS_CONVERSION_ERRORS", hide = true, num_args = 0..=1, default_missing_value = "true", require_equals = true, value_parser = go_bool)]
     bypass_conversion_errors: Option<bool>,
     #[arg(
@@ -48,10 +48,10 @@ pub struct ForeignFlags {
 }
 
 impl ForeignFlags {
-    /// Refuses what can't be had.
+    /// Rejects the unsupported flags.
     ///
     /// # Errors
-    /// Names the flag and what to do instead.
+    /// A flag is unsupported. The message names it and an alternative.
     pub fn check(&self) -> Result<()> {
         if self.enable_graphql == Some(true) {
             bail!(

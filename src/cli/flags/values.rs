@@ -1,8 +1,8 @@
-//! Values of flags as Go's `flag` and `strconv` read them, for that is how Alloy's users write them.
+//! Parses flag values in the syntax of Go's `flag` and `strconv`, which Alloy uses.
 
 use std::time::Duration;
 
-/// A truth value, in the spellings of Go's `strconv.ParseBool` (go.dev/pkg/strconv).
+/// Parses a boolean as Go's `strconv.ParseBool` does (go.dev/pkg/strconv).
 pub fn go_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
@@ -11,7 +11,7 @@ pub fn go_bool(text: &str) -> Result<bool, String> {
     }
 }
 
-/// A duration as Alloy's flags take it: `10s`, `1m30s`, `0`.
+/// Parses a Go duration: `10s`, `1m30s`, `0`.
 pub fn go_duration(text: &str) -> Result<Duration, String> {
     if text == "0" {
         return Ok(Duration::ZERO);

@@ -1,4 +1,4 @@
-//! What is in a file of tests.
+//! Parses test files.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -9,9 +9,9 @@ use syntax::{FromValue as _, Scope, Stability, StdlibOptions, Value, eval, stdli
 /// A test.
 pub struct Case {
     pub name: String,
-    /// Exports of components that are stood in for, by ID.
+    /// The exports of mocked components, by ID.
     pub given: HashMap<String, Value>,
-    /// Variables of the environment.
+    /// Environment variables.
     pub env: Vec<(String, String)>,
     pub sends: Vec<Send>,
     pub expects: Vec<Expect>,
@@ -23,30 +23,30 @@ pub struct Send {
     pub data: Vec<(String, String)>,
 }
 
-/// What has to be so after everything was sent.
+/// An assertion of a test.
 pub struct Expect {
-    /// Where it stands, for messages: `file:line`.
+    /// Its location for messages: `file:line`.
     pub place: String,
     pub kind: Kind,
-    /// Where what is expected is written, for `--update`.
+    /// The range of the expected value, for `--update`.
     pub written: Range<usize>,
 }
 
 /// Kinds of expectations.
 pub enum Kind {
-    /// Lines of one of [`DATA`] at a receiver; with `partial`, others may come too.
+    /// Expects lines of one of [`DATA`] at a receiver. With `partial`, additional lines are allowed.
     Lines { at: Expr, data: &'static str, lines: String, partial: bool },
-    /// A value.
+    /// Expects an expression to have a value.
     Equal { value: Expr, expected: Value },
 }
 
-/// Names of data in a test.
+/// The attributes that hold test data.
 const DATA: [&str; 3] = ["metrics", "logs", "traces"];
 
-/// Reads a file of tests.
+/// Parses a test file.
 ///
 /// # Errors
-/// What is wrong, with its place.
+/// The file is invalid. The message has the location.
 pub fn read(name: &str, text: &str) -> Result<Vec<Case>, String> {
     let (file, findings) = syntax::parse(name, text);
     if findings.has_errors() {
@@ -60,7 +60,7 @@ pub fn read(name: &str, text: &str) -> Result<Vec<Case>, String> {
     )
 }
 
-/// The functions that configurations have.
+/// Returns the standard library's scope.
 pub fn library() -> Scope {
     let version = crate::release::VERSION.to_owned();
     stdlib::root(&StdlibOptions { stability: Stability::Experimental, version })
@@ -76,7 +76,7 @@ impl Reader<'_> {
         format!("{}:{}: {what}", self.name, block.header_span().start.line)
     }
 
-    /// A mistake in a name must not make a test pass.
+    /// Rejects unknown attributes, so that a typo cannot make a test pass.
     fn check_names(&self, block: &Block, known: &[&str]) -> Result<(), String> {
         let unknown = block.body.attributes().find(|attribute| !known.contains(&&*attribute.name.name));
         match unknown {

@@ -1,4 +1,4 @@
-//! A sample or a log line as tests write it: `http_requests_total{pod="web-0"} 7`, `{job="web"} the line`.
+//! The test syntax for a sample or log line: `http_requests_total{pod="web-0"} 7`, `{job="web"} the line`.
 
 use model::{Item, Labels};
 use syntax::{quoted, string_value};
@@ -6,7 +6,7 @@ use syntax::{quoted, string_value};
 /// The label that holds a metric's name.
 const NAME: &str = "__name__";
 
-/// A line with its labels in order.
+/// A line with sorted labels.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line {
     pub labels: Vec<(String, String)>,
@@ -15,10 +15,10 @@ pub struct Line {
 }
 
 impl Line {
-    /// Reads a line.
+    /// Parses a line.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The labels are malformed.
     pub fn read(text: &str) -> Result<Self, String> {
         let text = text.trim();
         let name_end = text.find(|one: char| one == '{' || one.is_whitespace()).unwrap_or(text.len());
@@ -34,7 +34,7 @@ impl Line {
         labels.sort();
         let is_metric = labels.iter().any(|(name, _)| name == NAME);
         let rest = match rest.trim() {
-            // As samples are shown, however it is written: 1e3, 1.0, +Inf.
+            // Normalize numbers such as 1e3, 1.0 and +Inf to the format of received samples.
             number if is_metric => number.parse().map_or(number.to_owned(), |number: f64| number.to_string()),
             text if is_quoted(text) => String::from_utf8(string_value(text)).unwrap_or(text.to_owned()),
             text => text.to_owned(),
@@ -42,7 +42,7 @@ impl Line {
         Ok(Self { labels, rest })
     }
 
-    /// What has come.
+    /// Converts a received item.
     pub fn of(item: &Item) -> Self {
         let own = |labels: &Labels| {
             labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
@@ -54,12 +54,13 @@ impl Line {
     }
 }
 
-/// A log line with line breaks, or blanks around it, stands in quotes, and so does one that has some itself.
+/// Whether a log line is quoted. Quotes are needed for line breaks, surrounding whitespace or surrounding
+/// quotes.
 fn is_quoted(text: &str) -> bool {
     text.len() > 1 && text.starts_with('"') && text.ends_with('"')
 }
 
-/// Reads `a="b", c="d"}`; what follows it.
+/// Parses `a="b", c="d"}`, and returns the rest.
 fn read_labels<'a>(mut rest: &'a str, labels: &mut Vec<(String, String)>) -> Option<&'a str> {
     loop {
         rest = rest.trim_start_matches([' ', ',']);

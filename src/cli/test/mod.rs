@@ -1,5 +1,5 @@
-//! `collector test`: tries a configuration on data that is written down beside it. Components that reach
-//! outside of the process are stood in for, so that nothing is asked and nothing is sent.
+//! `collector test`: runs a configuration against test data. Components with external effects are mocked, so
+//! tests make no requests and send no data.
 
 mod case;
 mod line;
@@ -16,40 +16,40 @@ use case::Case;
 use clap::Args;
 use syntax::Stability;
 
-/// What files with tests end in. The configuration's own ending would make them a part of it.
+/// The extension of test files. With `.alloy`, they would be loaded as configuration.
 const ENDING: &str = "test";
 
 #[derive(Args)]
 pub struct Test {
-    /// The configuration: a file, or a folder whose *.alloy files are one
+    /// Configuration file, or directory of *.alloy files
     #[arg(value_name = "FILE|DIR")]
     config: PathBuf,
-    /// Files with tests; without any, the one beside the file that ends in `.test`, or those in the folder
+    /// Test files; by default the `.test` file next to the configuration, or those in its directory
     #[arg(value_name = "TESTS")]
     tests: Vec<PathBuf>,
-    /// Run only the tests whose name has this in it; repeatable
+    /// Run only the tests whose name contains this text; repeatable
     #[arg(long, value_name = "TEXT")]
     run: Vec<String>,
-    /// Run only this test of the file, and in this process: for tests with variables of their own
+    /// Run only the test with this index, in this process; used for tests that set environment variables
     #[arg(long, hide = true)]
     number: Option<usize>,
-    /// Write what came into the tests, in the place of what they expect
+    /// Replace the expected results in the test files with the actual ones
     #[arg(long)]
     update: bool,
-    /// Also write the results for CI, in the format of JUnit
+    /// Also write the results to this file in JUnit format
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
-    /// The lowest stability that the configuration may use
+    /// Minimum stability level that the configuration may use
     #[arg(long = "stability.level", default_value_t = Stability::Experimental, value_name = "LEVEL")]
     stability: Stability,
 }
 
-/// How a test went.
+/// The result of a test.
 struct Outcome {
     file: String,
     name: String,
     seconds: f64,
-    /// What is wrong, if anything is.
+    /// The failure message, if it failed.
     problem: Option<String>,
 }
 
@@ -119,7 +119,7 @@ impl Test {
                 self.with_variables(path, number, case).unwrap_or_else(|error| Some(error.to_string()))
             });
         }
-        // With --update, they have written the file.
+        // Read the file again: with --update, the subprocesses may have changed it.
         let (text, cases) = read(path)?;
         let mut edits = Vec::new();
         for case in here.into_iter().filter_map(|number| cases.get(number)) {
@@ -131,7 +131,7 @@ impl Test {
         Ok(())
     }
 
-    /// What is wrong with a test, if anything is.
+    /// Runs a test, and returns its failure message if it fails.
     fn case(&self, case: &Case, edits: &mut Vec<run::Edit>) -> Option<String> {
         match run::run(&self.config, self.stability, case) {
             Err(problem) => Some(problem),
@@ -146,7 +146,7 @@ impl Test {
         }
     }
 
-    /// Variables are those of a process, so that a test with some of its own runs in one.
+    /// Runs a test in a subprocess, because environment variables are process-wide.
     fn with_variables(&self, path: &Path, number: usize, case: &Case) -> Result<Option<String>> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("test").arg(&self.config).arg(path).args(["--number", &number.to_string()]);
@@ -173,7 +173,7 @@ fn read(path: &Path) -> Result<(String, Vec<Case>)> {
     Ok((text, cases))
 }
 
-/// Writes what came into a file of tests.
+/// Writes the actual results to a test file.
 fn write(path: &Path, mut text: String, mut edits: Vec<run::Edit>) -> Result<()> {
     let name = path.display().to_string();
     edits.sort_by_key(|edit| std::cmp::Reverse(edit.at.start));
@@ -209,7 +209,7 @@ fn junit(outcomes: &[Outcome]) -> String {
     xml + "</testsuite>\n</testsuites>\n"
 }
 
-/// Characters that XML has no way to write are left out.
+/// Escapes text for XML, and removes the characters that XML cannot represent.
 fn escaped(text: &str) -> String {
     let kept = text.chars().filter(|one| !one.is_control() || "\n\t".contains(*one));
     let text: String = kept.collect();

@@ -1,4 +1,4 @@
-//! Runs a test: loads the configuration, sends, ends everything so that nothing waits any more, and compares.
+//! Runs a test: loads the configuration, sends the data, shuts down to flush all buffers, and compares.
 
 use std::ops::Range;
 use std::path::Path;
@@ -19,7 +19,7 @@ use super::line::Line;
 use super::stand::{self, Records};
 use crate::cli::diff::unified;
 
-/// How long values may take to come through components, and components to end. Far more than either needs.
+/// A generous timeout for values to propagate and for components to stop.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// An expectation that was not met.
@@ -34,10 +34,10 @@ pub struct Edit {
     pub text: String,
 }
 
-/// Runs a test; the expectations that were not met.
+/// Runs a test, and returns the unmet expectations.
 ///
 /// # Errors
-/// It can't run: the configuration is wrong, or the test refers to what is not there.
+/// The configuration is invalid, or the test refers to something that does not exist.
 pub fn run(config: &Path, stability: Stability, case: &Case) -> Result<Vec<Mismatch>, String> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| error.to_string())?;
@@ -60,7 +60,7 @@ pub fn run(config: &Path, stability: Stability, case: &Case) -> Result<Vec<Misma
         controller.shutdown(PATIENCE).await;
         result
     });
-    let _ = std::fs::remove_dir_all(folder); // most tests leave nothing there
+    let _ = std::fs::remove_dir_all(folder); // usually does not exist
     result
 }
 
@@ -92,7 +92,7 @@ async fn tried(
     let receivers: Result<Vec<_>, String> =
         case.expects.iter().filter_map(|expect| lines_at(expect, &scope)).collect();
     let receivers = receivers?;
-    // What waits in components goes on when they end.
+    // Components flush their buffers when they stop.
     controller.shutdown(PATIENCE).await;
     for (expect, receiver, data, lines, partial) in receivers {
         let came = records.of(&receiver, data).ok_or_else(|| {
@@ -106,7 +106,7 @@ async fn tried(
     Ok(mismatches)
 }
 
-/// The configuration's components with their exports, beside the library.
+/// Returns a scope with the standard library and the components' exports.
 fn scope(controller: &Controller) -> Scope {
     let mut scope = library().child();
     for component in controller.components().iter().filter(|component| component.module_id.is_empty()) {
@@ -117,7 +117,7 @@ fn scope(controller: &Controller) -> Scope {
     scope
 }
 
-/// Targets are values of their own kind, and objects to whoever writes them down.
+/// Converts targets to plain objects, as tests write them.
 fn plain(value: &Value) -> Value {
     match value {
         Value::Array(items) => Value::Array(Arc::new(items.iter().map(plain).collect())),
@@ -182,7 +182,7 @@ fn lines_differ(
     Ok(Some(Mismatch { difference: difference(&expect.place, &old, &new), edit }))
 }
 
-/// The lines that say something; what is copied from a page of metrics has comments.
+/// Iterates over non-empty lines, skipping the comments of copied metrics pages.
 fn said(text: &str) -> impl Iterator<Item = &str> {
     let is_comment = |line: &str| line.starts_with("# HELP ") || line.starts_with("# TYPE ");
     text.lines().filter(move |line| !line.trim().is_empty() && !is_comment(line.trim_start()))

@@ -1,5 +1,4 @@
-//! What stands in for components that reach outside of the process: exports that a test gives, and receivers
-//! that keep what comes.
+//! Mocks for components with external effects: exports that a test provides, and recording receivers.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +14,7 @@ use syntax::{Capsule, Field, Value};
 use super::line::Line;
 use crate::registry;
 
-/// Components that run themselves: they only look at what they are given.
+/// The components that are not mocked, because they only process their input.
 const REAL: [&str; 13] = [
     "discovery.relabel",
     "loki.enrich",
@@ -31,19 +30,19 @@ const REAL: [&str; 13] = [
     "pyroscope.enrich",
     "pyroscope.relabel",
 ];
-/// Families of such components, and those of them that ask others.
+/// Families of such components, and their members that are mocked because they query other systems.
 const REAL_FAMILIES: [&str; 2] = ["otelcol.processor.", "otelcol.connector."];
 const ASKS: [&str; 2] = ["otelcol.processor.k8sattributes", "otelcol.processor.resourcedetection"];
 
 /// Whether a component runs as it does in production.
 pub fn is_real(name: &str) -> bool {
-    // Modules are read from where they are.
+    // Modules are loaded from their real sources.
     name.starts_with("import.")
         || REAL.contains(&name)
         || REAL_FAMILIES.iter().any(|family| name.starts_with(family)) && !ASKS.contains(&name)
 }
 
-/// All components, those that reach outside stood in for. Made once for a process.
+/// Returns all components, with the external ones mocked. Built once per process.
 pub fn families() -> runtime::Families {
     static FAMILIES: std::sync::OnceLock<Vec<&'static [Registration]>> = std::sync::OnceLock::new();
     let doubled = |registration: &Registration| {
@@ -55,12 +54,12 @@ pub fn families() -> runtime::Families {
     })
 }
 
-/// Receivers and what they have got.
+/// The mock receivers and their recorded data.
 #[derive(Clone, Default)]
 pub struct Records(Arc<Mutex<Vec<(Value, Record)>>>);
 
 impl Records {
-    /// The service that gives components their exports.
+    /// Returns the service that provides the exports of mocked components.
     pub fn doubles(&self, given: HashMap<String, Value>) -> Doubles {
         let records = self.clone();
         Doubles(Arc::new(move |id| {
@@ -77,13 +76,12 @@ impl Records {
         }))
     }
 
-    /// What a receiver has got of `metrics`, `logs` or `traces`; none if it is a component's that runs
-    /// itself.
+    /// Returns the `metrics`, `logs` or `traces` that a receiver recorded, or `None` if it is not a mock.
     pub fn of(&self, receiver: &Value, data: &str) -> Option<Vec<Line>> {
         let records = self.0.lock();
         let (_, record) = records.iter().find(|(known, _)| known == receiver)?;
         let lines = record.lock();
-        // Another expectation may look at them, too.
+        // Cloned, because another expectation may also read them.
         Some(lines.iter().filter(|(of, _)| *of == data).map(|(_, line)| line.clone()).collect())
     }
 
@@ -97,7 +95,7 @@ impl Records {
                 Kind::Logs => "logs",
                 Kind::Traces => "traces",
             }),
-            // Nobody has said what it is: as little as there can be.
+            // Exports that the test does not provide are empty.
             name if name.starts_with("list(") => Value::Array(Arc::default()),
             name if name.starts_with("map(") => {
                 Value::object(std::iter::empty::<(String, Value)>().collect())
@@ -118,10 +116,10 @@ impl Records {
     }
 }
 
-/// What has come, each line with what tests call its kind.
+/// Recorded lines, each with the name of its signal.
 type Record = Arc<Mutex<Vec<(&'static str, Line)>>>;
 
-/// Keeps what comes.
+/// Records the data it receives.
 struct Recorder<S: Signal> {
     record: Record,
     name: fn(S::Kind) -> &'static str,

@@ -1,4 +1,4 @@
-//! Whole files of tests, and what is wrong with them.
+//! Tests with complete test files, including invalid ones.
 
 use super::*;
 

@@ -1,27 +1,26 @@
-//! A page stays small and readable, whatever others have written and however much there is of it. Where
-//! something is left out, the page says so.
+//! Keeps pages small and readable, whatever the size and content of their data. Omissions are marked.
 
 use std::fmt::Write as _;
 
 use super::page::{Bit, Control, Line, Part, Table, count, number};
 
-/// Clusters have up to so many nodes, and each has a row.
+/// The maximum number of table rows, which fits one row per node of the largest cluster.
 const MAX_ROWS: usize = 1_000;
-/// Bytes of a text in a table, shared by its rows: who filters down to a few sees them whole.
+/// The text budget of a column in bytes. Its rows share it, so a short table shows full texts.
 const COLUMN: usize = 80_000;
 const MIN_CELL: usize = 200;
-/// Bytes of any other text.
+/// The maximum size of any other text.
 pub(super) const MAX_TEXT: usize = 16_000;
-/// Bytes of an error: one of a configuration has some lines of it.
+/// The maximum size of an error, which may quote several lines of configuration.
 const MAX_ERROR: usize = 2_000;
-/// Pieces of a line, as a list of components has them.
+/// The maximum number of pieces in a line, such as a list of components.
 const MAX_BITS: usize = 200;
 const MAX_NOTES: usize = 3;
-/// More, or longer ones, are not offered to choose from, but typed.
+/// A selection with more or longer options becomes a text field.
 const MAX_CHOICES: usize = 300;
 const MAX_CHOICE: usize = 300;
 
-/// Cuts down what is too long.
+/// Truncates oversized content.
 pub(super) fn keep(parts: &mut [Part]) {
     for part in parts {
         match part {
@@ -86,8 +85,8 @@ fn line(line: &mut Line, most: usize) {
     }
 }
 
-/// Cuts a text, and spells out the characters that would turn around what stands behind them (Unicode's annex
-/// 9, sections 2.1 to 2.5). Letters that run from right to left stay as they are.
+/// Truncates a text, and escapes bidirectional control characters (Unicode annex 9, sections 2.1 to 2.5).
+/// Right-to-left letters are unchanged.
 pub(super) fn text(text: &mut String, most: usize) {
     let end = text.floor_char_boundary(most);
     let rest = text[end..].chars().count();

@@ -1,4 +1,4 @@
-//! `/clustering`: is the work shared evenly, who does what, and what would be if nodes came or went.
+//! `/clustering`: the load distribution, the status of each node, and a scaling simulation.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ use crate::http::moves::{self, Move};
 use crate::http::nodes::{self as figures, Figures};
 use crate::http::{Api, simulate};
 
-/// More nodes than this are not seen at a glance in a table.
+/// With more nodes than this, the page adds a load chart above the table.
 const FEW: usize = 12;
-/// Moves that are listed; the JSON has more.
+/// The number of listed moves. The JSON API has more.
 const MOVES: usize = 20;
 
 pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
@@ -51,7 +51,7 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     Page { title: count(peers.len(), "node"), parts }
 }
 
-/// Nodes that went without a word within the last hour.
+/// Describes the nodes that disappeared within the last hour.
 pub(super) fn lost(api: &Api) -> Vec<String> {
     let lost = api.cluster.iter().flat_map(Cluster::lost_nodes);
     lost.map(|lost| {
@@ -176,7 +176,7 @@ fn moved(moves: &[Move]) -> Table {
     }
 }
 
-/// What each node would have to do with more or fewer of them.
+/// Renders the simulation of adding or removing nodes.
 async fn plan(cluster: &Cluster, peers: &[Peer], asked: &Asked) -> Vec<Part> {
     let names = peers.iter().map(|peer| (peer.name.clone(), peer.name.clone()));
     let names = std::iter::once((String::new(), "none".to_owned())).chain(names).collect();

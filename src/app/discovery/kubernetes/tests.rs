@@ -1,4 +1,4 @@
-//! The source `k8s` against a server on loopback that answers over TLS as an API server does.
+//! Tests the `k8s` provider against a mock API server with TLS on loopback.
 
 use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -20,7 +20,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::*;
 
-/// What the API server was asked.
+/// A request that the API server received.
 #[derive(Clone, Debug)]
 struct Asked {
     path: String,
@@ -36,7 +36,7 @@ impl Asked {
 
 type Script = dyn Fn(&Asked) -> (u16, String) + Send + Sync;
 
-/// An API server, and a pod's view of it.
+/// A mock API server, and a pod's credentials for it.
 struct Api {
     address: SocketAddr,
     asked: Arc<Mutex<Vec<Asked>>>,

@@ -1,4 +1,4 @@
-//! What an integration says about its exporter, as the arguments of that component.
+//! Converts an integration's settings to the arguments of its exporter component.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::super::prometheus::DIALECT;
 use super::super::yaml::{self, Node, Section, Value};
 use super::Report;
 
-/// The exporter, the agent's key, and ours; with its block in front, if it is in one.
+/// Renamed keys: the exporter, the Agent's key, and the argument, prefixed with its block if it is in one.
 const NAMES: [[&str; 3]; 30] = [
     ["blackbox", "blackbox_targets", "targets"],
     ["cadvisor", "containerd", "containerd_host"],
@@ -43,7 +43,7 @@ const NAMES: [[&str; 3]; 30] = [
     ["unix", "systemd_unit_whitelist", "systemd_unit_include"],
 ];
 
-/// Writes an exporter; where its targets are.
+/// Writes an exporter, and returns the expression for its targets.
 pub fn write(
     exporter: &str,
     label: &str,
@@ -64,7 +64,7 @@ pub fn write(
     let mut body = Body::default();
     if let Some(schema) = block::schema(&name) {
         if schema.field("instance").is_none() {
-            drop(config.take("instance")); // a rule of the job sets it
+            drop(config.take("instance")); // set by a rule of the job
         }
         split_lists(&mut config, schema);
         body.fill(schema, in_blocks(config, schema), &DIALECT, &format!("integrations {exporter}"), report);
@@ -73,15 +73,15 @@ pub fn write(
     format!("{name}.{label}.targets")
 }
 
-/// The exporter's own configuration is a text here.
+/// Converts the exporter's embedded configuration to a YAML string.
 fn as_text(config: &mut Section, key: &str) {
     if let Some(node) = config.take(key) {
         config.put("config", Value::text(yaml::write(&node)));
     }
 }
 
-/// Alloy's converter takes the seconds of the offset for nanoseconds. Up to half a second, which every scrape
-/// leaves here, that changes nothing.
+/// Alloy's converter misreads the offset's seconds as nanoseconds. That has no effect up to half a second, a
+/// margin that every scrape has here.
 fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
     const OFFSET: &str = "probe_timeout_offset";
     as_text(config, "blackbox_config");
@@ -94,7 +94,7 @@ fn blackbox(config: &mut Section, id: &str, report: &mut Report) {
     config.put(OFFSET, Value::text(format_duration(Duration::from_nanos(seconds as u64))));
 }
 
-/// The labels of a target stand beside its address.
+/// Moves each target's labels next to its address.
 fn snmp(config: &mut Section) {
     as_text(config, "snmp_config");
     let targets = config.take_list("targets").into_iter().map(|node| {
@@ -106,7 +106,7 @@ fn snmp(config: &mut Section) {
     config.put("targets", Value::List(targets));
 }
 
-/// Tags and dimensions are lists of pairs there.
+/// Converts tags and dimensions from lists of pairs to maps.
 fn cloudwatch(config: &mut Section, report: &mut Report) {
     let mut discovery = config.take_section("discovery");
     config.insert("discovery_exported_tags", discovery.take("exported_tags"));
@@ -129,7 +129,7 @@ fn cloudwatch(config: &mut Section, report: &mut Report) {
     report.rest("integrations cloudwatch discovery", discovery);
 }
 
-/// The agent takes lists as texts with commas, too.
+/// Splits comma-separated strings, which the Agent accepts for lists.
 fn split_lists(config: &mut Section, schema: &Schema) {
     for (key, node) in &mut config.0 {
         if let Value::Scalar(text, _) = &node.value
@@ -142,7 +142,7 @@ fn split_lists(config: &mut Section, schema: &Schema) {
     }
 }
 
-/// `filesystem_mount_timeout` is `mount_timeout` in the block `filesystem`.
+/// Moves prefixed keys into blocks: `filesystem_mount_timeout` becomes `mount_timeout` in `filesystem`.
 fn in_blocks(config: Section, schema: &Schema) -> Section {
     let mut sorted = Section::default();
     for (key, node) in config.0 {

@@ -1,4 +1,4 @@
-//! The agent's integrations, in both of their forms: each is an exporter and a job that scrapes it.
+//! Converts both versions of the Agent's integrations. Each becomes an exporter and a job that scrapes it.
 
 use super::super::expression::label_of;
 use super::super::extra::Extra;
@@ -6,7 +6,7 @@ use super::super::prometheus::{self, TARGETS};
 use super::super::yaml::{Node, Section, Value};
 use super::{Metrics, Report, exporters, receivers};
 
-/// Each integration's name, that with `integrations-next`, and its exporter; in the order of the result.
+/// Each integration's name, its name in `integrations-next`, and its exporter, in output order.
 const KINDS: [[&str; 3]; 26] = [
     ["agent", "agent", "self"],
     ["apache_http", "apache_http", "apache"],
@@ -36,10 +36,10 @@ const KINDS: [[&str; 3]; 26] = [
     ["windows_exporter", "windows", "windows"],
 ];
 
-/// What an integration says about its scrape.
+/// The keys of an integration that configure its scrape.
 const SCRAPE: [&str; 4] = ["scrape_interval", "scrape_timeout", "relabel_configs", "metric_relabel_configs"];
 
-/// What labels begin with.
+/// The prefix of component labels.
 const PREFIX: &str = "integrations";
 
 /// Converts the whole section.
@@ -115,14 +115,14 @@ fn next(all: &mut Section, metrics: &Metrics, report: &mut Report) -> Vec<String
     blocks
 }
 
-/// A configuration of Prometheus with this one job.
+/// Builds a Prometheus configuration with a single job.
 fn instance_of(mut job: Section, name: &str, targets: String, global: Section) -> Section {
     job.put("job_name", Value::text(format!("{PREFIX}/{name}")));
     job.put(TARGETS, Value::Expression(targets));
     Section::of([("global", Value::Map(global)), ("scrape_configs", Value::Map(job))])
 }
 
-/// The writer has them already.
+/// Removes `external_labels`, which the writer already has.
 fn without_labels(mut instance: Section) -> Section {
     let mut global = instance.take_section("global");
     drop(global.take("external_labels"));
@@ -130,7 +130,7 @@ fn without_labels(mut instance: Section) -> Section {
     instance
 }
 
-/// The series keep the instance and the job that the agent gives them.
+/// Adds rules that preserve the `instance` and `job` labels that the Agent sets.
 fn add_rules(job: &mut Section, name: &str, labels: Vec<Node>, instance: Option<Node>) {
     let mut rules = job.take_list("relabel_configs");
     let target = |rule: &Node| rule.clone().section().take_text("target_label");

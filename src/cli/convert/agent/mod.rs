@@ -1,5 +1,5 @@
-//! Grafana Agent in static mode: its instances are configurations of Prometheus, Promtail and the
-//! OpenTelemetry Collector, its integrations are exporters. Order and labels are those of Alloy's converter.
+//! Converts Grafana Agent static mode. Its instances are Prometheus, Promtail and OpenTelemetry Collector
+//! configurations, and its integrations are exporters. Order and labels match Alloy's converter.
 
 mod exporters;
 mod integrations;
@@ -14,7 +14,7 @@ use super::extra::Extra;
 use super::yaml::{Node, Section, Value};
 use super::{prometheus, promtail};
 
-/// What the block `http` takes of the agent's server, in its order.
+/// The Agent's server TLS settings that the `http` block supports, in output order.
 const TLS: [&str; 8] = [
     "cert_file",
     "key_file",
@@ -26,14 +26,14 @@ const TLS: [&str; 8] = [
     "max_version",
 ];
 
-/// Certificates from Windows' store.
+/// The key for certificates from the Windows certificate store.
 const WINDOWS_FILTER: &str = "windows_certificate_filter";
 
-/// What integrations take over from the section `metrics`.
+/// The settings that integrations inherit from the `metrics` section.
 struct Metrics {
     global: Section,
     writes: Option<Node>,
-    /// The instances that send somewhere.
+    /// The instances that have a `remote_write`.
     instances: Vec<String>,
 }
 
@@ -56,9 +56,9 @@ fn metrics(mut metrics: Section, out: &mut Vec<String>, report: &mut Report) -> 
     for instance in metrics.take_list("configs") {
         let mut instance = report.section("metrics configs", instance);
         let name = instance.take_text("name").unwrap_or_default();
-        // Nothing is filtered here.
+        // Host filtering is unsupported, so only `false` can be ignored.
         instance.0.retain(|(key, node)| key != "host_filter" || node.truth() != Some(false));
-        // The endpoints of all keep the names that they get from the first instance that has none of its own.
+        // Global endpoints keep the names generated for the first instance that uses them.
         let mut own = instance.take("remote_write");
         let endpoints = own.as_mut().or(writes.as_mut()).map(|endpoints| {
             names::give(endpoints, &name);

@@ -1,5 +1,5 @@
-//! The names that the agent gives to endpoints without one, which are labels of its metrics: that of the
-//! instance, and the beginning of an MD5 sum of Prometheus' struct in Go's JSON (`getHash` in
+//! Generates the Agent's names for unnamed endpoints, which appear in metric labels. A name is the instance's
+//! name and a prefix of the MD5 hash of Prometheus' struct in Go's JSON encoding (`getHash` in
 //! <https://github.com/grafana/alloy/blob/main/internal/static/metrics/instance/instance.go>).
 
 use md5::{Digest as _, Md5};
@@ -7,9 +7,9 @@ use md5::{Digest as _, Md5};
 use super::super::block::with_authorization;
 use super::super::yaml::{Node, Section, Value};
 
-/// The structs of Prometheus 3.13, by the key that holds each. A field is `Name:key=absent`: its name in JSON
-/// if that is not its key, and the JSON of a field that the file does not name, unless it is left out then.
-/// The key `.` is the same section. Exemplars and retries after 429 are on in the agent alone.
+/// The structs of Prometheus 3.13, by YAML key. A field is written `Name:key=absent`: its JSON name if that
+/// differs from its key, and its JSON value when unset, unless it is then omitted. The key `.` refers to the
+/// same section. Only the Agent enables exemplars and retries on 429 by default.
 const STRUCTS: &[(&str, &str)] = &[
     (
         "remote_write",
@@ -76,7 +76,7 @@ const STRUCTS: &[(&str, &str)] = &[
     ("google_iam", r#"CredentialsFile:credentials_file="""#),
 ];
 
-/// Keys whose texts have no part in the sum.
+/// Keys whose values are redacted before hashing.
 const SECRETS: [&str; 8] = [
     "client_certificate_key",
     "client_secret",
@@ -88,7 +88,7 @@ const SECRETS: [&str; 8] = [
     "secrets",
 ];
 
-/// Names those of a list of endpoints that have no name.
+/// Names the unnamed endpoints of a list.
 pub fn give(endpoints: &mut Node, instance: &str) {
     let Value::List(items) = &mut endpoints.value else { return };
     for item in items {
@@ -125,7 +125,7 @@ fn of_struct(key: &str, section: &Section) -> String {
     format!("{{{}}}", fields.join(","))
 }
 
-/// The type of a value is told by its key, or by what stands for an absent one.
+/// Encodes a value as JSON. Its type is inferred from its key or its default.
 fn of_value(key: &str, node: &Node, absent: &str) -> String {
     match &node.value {
         Value::List(items) => {
@@ -159,7 +159,7 @@ fn of_value(key: &str, node: &Node, absent: &str) -> String {
     }
 }
 
-/// Go's JSON has no character that means something in HTML.
+/// Quotes a string as Go's JSON encoder does, with HTML characters escaped.
 fn quoted(text: &str) -> String {
     let json = serde_json::Value::from(text).to_string();
     json.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026")

@@ -1,4 +1,4 @@
-//! The two integrations that bring log lines: what web pages send, and the events of Kubernetes.
+//! Converts the two integrations that produce logs: the Faro receiver and Kubernetes events.
 
 use super::super::block::{self, Body, Dialect};
 use super::super::expression::{distinct, label_of, size};
@@ -21,7 +21,7 @@ const DIALECT: Dialect = Dialect {
     inner: &["client"],
 };
 
-/// Converts those that are in the section.
+/// Converts these integrations if the section has them.
 pub fn convert(all: &mut Section, report: &mut Report) -> Vec<String> {
     let (mut blocks, mut labels) = (Vec::new(), Default::default());
     for node in all.take_list("app_agent_receiver_configs") {
@@ -39,7 +39,7 @@ fn writer(instance: &str) -> String {
 }
 
 fn web_pages(mut config: Section, label: &str, report: &mut Report) -> Option<String> {
-    drop(config.take("instance")); // names nothing but the integration itself
+    drop(config.take("instance")); // only names the integration
     let mut server = config.take_section("server");
     let mut limits = server.take_section("rate_limiting");
     limits.inherit(Section::of([("rps", Value::plain("100")), ("burstiness", Value::plain("50"))]));

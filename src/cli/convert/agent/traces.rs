@@ -1,5 +1,4 @@
-//! The agent's instances for traces, as the configuration of the OpenTelemetry Collector that it makes of
-//! each.
+//! Converts the Agent's trace instances through the equivalent OpenTelemetry Collector configuration.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -61,7 +60,7 @@ fn collector_of(instance: &mut Section, report: &mut Report) -> Section {
     ])
 }
 
-/// The agent decides sooner, and gives policies names.
+/// Applies the Agent's shorter `decision_wait` default and its policy names.
 fn sampling(config: &mut Section) {
     config.inherit(Section::of([("decision_wait", Value::text("5s"))]));
     let mut policies = config.take_list("policies");
@@ -87,7 +86,8 @@ fn exporter(mut write: Section) -> Section {
     write
 }
 
-/// A name and a password become a header, as in the agent; what is read later needs an extension.
+/// Converts an inline user name and password to a header, as the Agent does. Credentials that are resolved at
+/// run time need an extension.
 fn log_in(write: &mut Section, name: &str, extensions: &mut Section) {
     let basic = write.take_section("basic_auth");
     let known = |key| basic.get(key).cloned().and_then(Node::text);

@@ -1,5 +1,5 @@
-//! The configuration of the OpenTelemetry Collector: the way through its pipelines becomes references between
-//! components. Order and labels are those of Alloy's converter.
+//! Converts OpenTelemetry Collector configurations. Pipelines become references between components. Order and
+//! labels match Alloy's converter.
 
 mod settings;
 
@@ -17,7 +17,7 @@ const DIALECT: Dialect = Dialect {
     inner: &["client"],
 };
 
-/// Kinds of components: the section of the format, and the family here.
+/// The kinds of components: their section in the source, and their family here.
 const RECEIVER: Kind = Kind { section: "receivers", family: "otelcol.receiver" };
 const PROCESSOR: Kind = Kind { section: "processors", family: "otelcol.processor" };
 const EXPORTER: Kind = Kind { section: "exporters", family: "otelcol.exporter" };
@@ -153,17 +153,17 @@ impl Converter {
         }
     }
 
-    /// A file with a token is read by a component of its own.
+    /// Converts a token file to a `local.file` component.
     fn token_file(&mut self, label: &str, config: &mut Section, report: &mut Report) {
         let Some(file) = config.take("filename") else { return };
         let mut body = Body::default();
         body.set("filename", expression(&file, "string")).set("is_secret", "true");
         self.blocks.extend(block::component("local.file", label, &body, report));
-        drop(config.take("token")); // the file wins there
+        drop(config.take("token")); // the file takes precedence
         config.put("token", Value::Expression(format!("local.file.{label}.content")));
     }
 
-    /// Names what no pipeline has.
+    /// Warns about components that no pipeline uses.
     fn unused(&mut self, report: &mut Report) {
         let pipelines = || self.groups.values().flat_map(Group::values);
         let mut sections = self.config.take_all(&[RECEIVER.section, PROCESSOR.section, EXPORTER.section]);
@@ -182,7 +182,7 @@ impl Converter {
         }
     }
 
-    /// The group that a connector stands in: it is there once, however many pipelines send to it.
+    /// Returns the group that defines a connector. It is written once, however many pipelines send to it.
     fn home(&self, connector: &str) -> Option<&str> {
         let sends = |pipeline: &Pipeline| pipeline.exporters.iter().any(|id| id == connector);
         self.groups.iter().find(|(_, group)| group.values().any(sends)).map(|(name, _)| &**name)
@@ -220,7 +220,7 @@ impl Converter {
         }
     }
 
-    /// What the pipelines of a group name, each once, without connectors.
+    /// Returns the distinct IDs that a group's pipelines use, excluding connectors.
     fn used(&self, group: &str, part: impl Fn(&Pipeline) -> &Vec<String>) -> Vec<String> {
         let mut ids = Vec::new();
         for signal in SIGNALS {
@@ -271,7 +271,7 @@ impl Converter {
     /// receiver or a connector may be in the pipelines of several groups.
     fn output(&self, kind: Kind, group: &str, id: &str) -> Body {
         let mut body = Body::default();
-        // It takes nothing else.
+        // `tail_sampling` supports only traces.
         for signal in
             SIGNALS.into_iter().filter(|signal| type_of(id) != "tail_sampling" || *signal == "traces")
         {
@@ -298,7 +298,7 @@ impl Converter {
         body
     }
 
-    /// Where a component takes telemetry; none if there is no such component yet.
+    /// Returns the expression for a component's input, or `None` if the component is not implemented.
     fn input(&self, kind: Kind, group: &str, id: &str) -> Option<String> {
         let is_connector = kind.section == "exporters" && self.connectors.contains_key(id);
         let (kind, group) = if is_connector { (CONNECTOR, self.home(id)?) } else { (kind, group) };
@@ -307,7 +307,7 @@ impl Converter {
 
     fn write(&mut self, name: &str, label: &str, mut config: Section, mut body: Body, report: &mut Report) {
         let Some(schema) = block::schema(name) else { return };
-        // In some components, what listens stands one level higher here.
+        // Some components have their protocol blocks at the top level.
         if schema.field("protocols").is_none() {
             config.lift("protocols");
         }
@@ -337,7 +337,7 @@ impl Converter {
         }
     }
 
-    /// An exporter that is two components here: one that translates, one that sends.
+    /// Converts the exporter to two components: one that translates and one that sends.
     fn remote_write(&mut self, name: &str, label: &str, mut config: Section, report: &mut Report) {
         let mut body = Body::default();
         body.set("forward_to", format!("[prometheus.remote_write.{label}.receiver]"));
@@ -380,7 +380,7 @@ fn extension(id: &str) -> Option<&'static str> {
 fn component_of(kind: Kind, id: &str) -> Option<String> {
     let name = match type_of(id) {
         "prometheusremotewrite" => "prometheus",
-        // It serves a page there, and forwards here.
+        // The source exporter is not equivalent to the forwarding component of the same name.
         "prometheus" | "loki" if kind.section == "exporters" => return None,
         "otlp_http" => "otlphttp",
         "otlp_grpc" => "otlp",

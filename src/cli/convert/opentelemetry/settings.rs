@@ -1,9 +1,9 @@
-//! Components of the OpenTelemetry Collector whose settings have another form here.
+//! Adapts OpenTelemetry Collector settings whose structure differs from the component's arguments.
 
 use super::super::yaml::{Node, Section, Value};
 
-/// What the connector `count` counts of a kind for which it is told nothing: the kind, the metric, and what
-/// its description calls them (its README, "Default Configuration").
+/// The defaults of the `count` connector: the kind, the metric, and the noun in its description (its README,
+/// "Default Configuration").
 const COUNTS: [[&str; 3]; 5] = [
     ["spans", "trace.span.count", "spans"],
     ["spanevents", "trace.span.event.count", "span events"],
@@ -12,11 +12,11 @@ const COUNTS: [[&str; 3]; 5] = [
     ["logs", "log.record.count", "log records"],
 ];
 
-/// Four numbers each, from 1 on:
+/// Each name covers four severity numbers, starting at 1:
 /// <https://opentelemetry.io/docs/specs/otel/logs/data-model/#field-severitynumber>
 const SEVERITIES: [&str; 6] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 
-/// Gives the settings of a component the form of its arguments.
+/// Restructures a component's settings to match its arguments.
 pub fn adapt(component: &str, config: &mut Section) {
     for key in ["limit_mib", "spike_limit_mib"] {
         if let Some(node) = config.take(key) {
@@ -44,7 +44,8 @@ pub fn adapt(component: &str, config: &mut Section) {
     }
 }
 
-/// Name and password alone have no block. Beside `htpasswd` they would let somebody in.
+/// Moves a plain user name and password to the top level, unless there is an `htpasswd`: they would then also
+/// be accepted from clients.
 fn lift_login(config: &mut Section) {
     let login = config.get("client_auth").cloned().map(Node::section).unwrap_or_default();
     if !config.has("htpasswd") && login.0.iter().all(|(key, _)| key == "username" || key == "password") {
@@ -66,7 +67,7 @@ fn complete_counts(config: &mut Section) {
     }
 }
 
-/// Alloy's converter writes them for events as well, also where those are not counted.
+/// Copies the dimensions to `events`, as Alloy's converter does even if events are not counted.
 fn repeat_dimensions(config: &mut Section) {
     if let Some(dimensions) = config.get("dimensions").filter(|_| !config.has("events")) {
         config.put("events", Value::map([("dimensions", dimensions.value.clone())]));
@@ -95,7 +96,7 @@ fn name_severity(properties: &mut Section) {
     });
 }
 
-/// Without a choice, buckets are explicit there.
+/// Applies the source's default of explicit buckets.
 fn choose_histogram(config: &mut Section) {
     let mut histogram = config.take_section("histogram");
     if !["explicit", "exponential"].iter().any(|kind| histogram.0.iter().any(|(key, _)| key == kind)) {
@@ -104,7 +105,7 @@ fn choose_histogram(config: &mut Section) {
     config.put("histogram", Value::Map(histogram));
 }
 
-/// Statements without a context have a block of their own here.
+/// Moves statements without a context to the `statements` block.
 fn gather_statements(config: &mut Section) {
     let mut gathered = Section::default();
     for (key, signal) in
