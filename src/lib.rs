@@ -1,4 +1,4 @@
-//! All of the program `collector` but its `main`.
+//! The `collector` program, except for its `main` function.
 
 #![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
 

@@ -1,6 +1,5 @@
-//! The program's own log on stderr. Level and format are those of the `logging` block; the level can also be
-//! set for a while without it. Lines from before the block is read are held back, so that they have its
-//! format too.
+//! The collector's own log on stderr. The `logging` block sets the level and format, and the level can be
+//! overridden at run time. Lines logged before the block is read are buffered, so that they use its format.
 
 mod forwarded;
 mod line;
@@ -29,8 +28,8 @@ use line::Record;
 use recent::Recent;
 pub use recent::Said;
 
-/// The crates whose events the level is about: ours. Of all others only warnings show, as their routine says
-/// nothing to an operator.
+/// The workspace crates, to which the log level applies. Other crates log only warnings and errors, because
+/// their routine messages do not help an operator.
 const OURS: [&str; 36] = [
     "clock",
     "cluster",
@@ -70,18 +69,18 @@ const OURS: [&str; 36] = [
     "watch",
 ];
 
-/// Crates that warn of each message of a peer that is not as it should be: a peer must not fill the log.
-/// `cluster` tells of them.
+/// A crate that warns about every invalid peer message, which would let a peer flood the log. `cluster`
+/// reports those messages instead.
 const SILENT: &str = "chitchat";
 
-/// How long lines wait for the `logging` block at most: somebody who looks why a start hangs must see them.
+/// How long lines are buffered for the `logging` block, so that a hanging startup still produces output.
 const HOLD: Duration = Duration::from_secs(10);
-/// How many lines wait at most.
+/// The maximum number of buffered lines.
 const MAX_HELD: usize = 10_000;
-/// How many lines are kept for whoever asks later.
+/// The number of recent lines kept for support bundles.
 const LATEST: usize = 2_000;
 
-/// The handle with which the log is changed.
+/// A handle for configuring the log.
 #[derive(Clone)]
 pub struct Logging {
     filter: reload::Handle<Targets, Registry>,
@@ -89,33 +88,33 @@ pub struct Logging {
     level: Arc<Mutex<Levels>>,
 }
 
-/// Which level counts.
+/// The configured log level and its override.
 struct Levels {
-    /// That of the `logging` block.
+    /// The level of the `logging` block.
     configured: Level,
-    /// One that was set at run time, and when it ends; never if none.
+    /// The run-time override, with its expiry if it has one.
     set: Option<(Level, Option<Instant>)>,
 }
 
-/// Which level counts, for whoever asks.
+/// A snapshot of the log level.
 pub struct LevelNow {
-    /// The one that counts.
+    /// The effective level.
     pub level: &'static str,
-    /// The one of the `logging` block.
+    /// The level of the `logging` block.
     pub configured: &'static str,
-    /// How long the first one will still count, if it ends by itself.
+    /// The remaining duration of the override, if it expires.
     pub left: Option<Duration>,
 }
 
 impl Logging {
-    /// Installs the log for the process. Lines are held back until [`Logging::apply`] or
-    /// [`Logging::release`], or until the process panics. `spans` gets the traces.
+    /// Installs the global subscriber. Lines are buffered until [`Logging::apply`] or [`Logging::release`],
+    /// or until the process panics. `spans` receives the traces.
     pub fn install(spans: Spans) -> Self {
         stderr::start();
-        // What is held is filtered when it is written.
+        // Buffered lines are filtered when they are written.
         let (filter, handle) = reload::Layer::new(targets(Level::DEBUG));
         let logging = Self::new(handle);
-        // Only a second subscriber in one process fails, and there is none.
+        // This fails only if a subscriber is already installed.
         let log = tracing_subscriber::registry().with(filter).with(Lines(logging.output.clone()));
         let _ = log.with(spans).try_init();
         let held = logging.output.clone();
@@ -129,7 +128,7 @@ impl Logging {
         logging
     }
 
-    /// One that nobody writes to.
+    /// Creates a handle that is not installed.
     #[cfg(test)]
     pub fn silent() -> Self {
         Self::new(reload::Layer::new(targets(Level::DEBUG)).1)
@@ -143,7 +142,7 @@ impl Logging {
         }
     }
 
-    /// Applies a `logging` block. A level that was set at run time stays until its end.
+    /// Applies a `logging` block. A run-time override stays until it expires.
     pub fn apply(&self, config: &LoggingConfig) {
         self.output.json.store(config.format == LogFormat::Json, Ordering::Relaxed);
         self.output.forwarded.set(&config.write_to);
@@ -156,13 +155,13 @@ impl Logging {
         self.release();
     }
 
-    /// Writes what was held back, though there may be no `logging` block.
+    /// Writes the buffered lines, even without a `logging` block.
     pub fn release(&self) {
         self.refresh();
         self.output.release(self.level.lock().now());
     }
 
-    /// Waits for as long as lines are held back at most, then writes them.
+    /// Writes the buffered lines after the buffering timeout.
     pub async fn release_in_time(self) {
         tokio::time::sleep(HOLD).await;
         if self.output.holds.load(Ordering::Acquire) {
@@ -170,8 +169,7 @@ impl Logging {
         }
     }
 
-    /// Sets the level for some time, or until the next start, whatever the `logging` block says. Needs a
-    /// tokio runtime.
+    /// Overrides the level for a duration, or until the next restart. Requires a tokio runtime.
     pub fn set_level(&self, level: Level, lasting: Option<Duration>) {
         let end = lasting.map(|lasting| Instant::now() + lasting);
         self.level.lock().set = Some((level, end));
@@ -180,7 +178,7 @@ impl Logging {
             let this = self.clone();
             tokio::spawn(async move {
                 tokio::time::sleep_until(end).await;
-                // Unless another one was set meanwhile.
+                // Skip this if another override has replaced this one.
                 let over = this.level.lock().set.take_if(|(_, set)| *set == Some(end)).is_some();
                 if over {
                     this.refresh();
@@ -190,7 +188,7 @@ impl Logging {
         }
     }
 
-    /// Takes a level back that was set at run time.
+    /// Removes the run-time override.
     pub fn reset_level(&self) {
         self.level.lock().set = None;
         self.refresh();
@@ -199,18 +197,18 @@ impl Logging {
     /// Registers the counters of dropped lines.
     ///
     /// # Errors
-    /// The registry has it already.
+    /// A counter is already registered.
     pub fn register(&self, registry: &prometheus::Registry) -> Result<(), prometheus::Error> {
         stderr::register(registry)?;
         self.output.forwarded.register(registry)
     }
 
-    /// Hands lines on to where `write_to` says, for good.
+    /// Forwards lines to the `write_to` receivers. Never returns.
     pub async fn forward(self) {
         self.output.forwarded.run().await;
     }
 
-    /// Hands on what still waits.
+    /// Forwards the queued lines now.
     pub fn hand_on(&self) {
         self.output.forwarded.hand_on();
     }
@@ -220,12 +218,12 @@ impl Logging {
         self.output.latest.lock().iter().cloned().collect()
     }
 
-    /// What was last said of a component, the newest first.
+    /// Returns a component's recent lines, newest first.
     pub fn of_component(&self, id: &str) -> Vec<Said> {
         self.output.recent.of(id)
     }
 
-    /// Which level counts.
+    /// Returns the current level.
     pub fn level(&self) -> LevelNow {
         let levels = self.level.lock();
         let left =
@@ -260,10 +258,10 @@ fn targets(level: Level) -> Targets {
         .with_target(spans::TARGET, LevelFilter::INFO)
 }
 
-/// Where lines go.
+/// The destinations of log lines.
 struct Output {
     json: AtomicBool,
-    /// Whether lines are held back.
+    /// Whether lines are being buffered.
     holds: AtomicBool,
     held: Mutex<Vec<Record>>,
     recent: Recent,
@@ -290,7 +288,7 @@ impl Output {
         self.recent.add(&record);
         if self.holds.load(Ordering::Acquire) {
             let mut held = self.held.lock();
-            // It may have been released while this waited for the lock.
+            // The buffer may have been released while this thread waited for the lock.
             if self.holds.load(Ordering::Acquire) && held.len() < MAX_HELD {
                 held.push(record);
                 return;
@@ -299,10 +297,10 @@ impl Output {
         self.write(&record);
     }
 
-    /// Writes what was held, as far as `level` lets it through. Later lines wait until that is done, so that
-    /// their order stays.
+    /// Writes the buffered lines that `level` enables. New lines wait until it is done, which preserves their
+    /// order.
     fn release(&self, level: Level) {
-        // A thread that panics while it holds the lock must not wait for itself.
+        // A thread that panics while it holds the lock must not deadlock.
         let Some(mut held) = self.held.try_lock_for(Duration::from_secs(1)) else { return };
         let targets = targets(level);
         for record in held
@@ -314,7 +312,7 @@ impl Output {
         self.holds.store(false, Ordering::Release);
     }
 
-    /// Keeps a line for whoever asks later, unless it is the data itself.
+    /// Keeps a line in the recent history, unless it contains user data.
     fn remember(&self, record: &Record, line: &str) {
         if record.origin.target() == recent::DATA {
             return;
@@ -335,7 +333,7 @@ impl Output {
     }
 }
 
-/// Hands each event to the output.
+/// A layer that passes each event to the output.
 struct Lines(Arc<Output>);
 
 /// The component that a span is about.
@@ -409,7 +407,7 @@ mod tests {
 
     #[test]
     fn every_crate_of_the_program_is_heard_and_nobody_else_below_warnings() {
-        // What runs at build time or in tests, and the chores, write no log.
+        // Build-time crates, test crates and tools do not log.
         for name in crates().iter().filter(|name| {
             !["syntax_derive", "allocator", "commit", "metrics", "testkit", "contract", "xtask"]
                 .contains(&name.as_str())

@@ -1,11 +1,11 @@
-//! The program `collector`: reads the command line and hands over to the subcommand.
+//! The entry point of `collector`.
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     allocator::avoid_huge_pages();
-    // One provider for the whole process, chosen before anything asks for TLS; a second call can't happen
-    // here.
+    // Install the process-wide crypto provider before any use of TLS. This is the only call, so it cannot
+    // fail.
     let _ = rustls::crypto::ring::default_provider().install_default();
     collector::main()
 }

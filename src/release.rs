@@ -1,21 +1,21 @@
-//! What this program is: its version and the commit and day of its sources.
+//! Build information: the version, commit and commit date.
 
 use std::sync::LazyLock;
 
-/// What `User-Agent`, peers and `constants.version` say.
+/// The version in `User-Agent`, cluster membership and `constants.version`.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// The commit and its date; empty where the build could not know. Packagers without git or an archive's
-/// `SOURCE` set `COLLECTOR_BUILD_COMMIT` and `COLLECTOR_BUILD_DATE` while they build.
+/// The commit and its date, or empty strings if unknown. Packagers without git or an archive's `SOURCE` set
+/// `COLLECTOR_BUILD_COMMIT` and `COLLECTOR_BUILD_DATE` at build time.
 const SOURCES: (&str, &str) =
     match (option_env!("COLLECTOR_BUILD_COMMIT"), option_env!("COLLECTOR_BUILD_DATE")) {
-        // Set to nothing is not set: a Dockerfile can't leave a variable out.
+        // An empty value counts as unset, because a Dockerfile cannot omit a variable.
         (Some(commit), Some(date)) if !commit.is_empty() => (commit, date),
         (Some(commit), None) if !commit.is_empty() => (commit, ""),
         _ => commit::of_sources!(),
     };
 
-/// The full name of the commit, for `alloy_build_info`.
+/// The full commit hash, for `alloy_build_info`.
 pub const COMMIT: &str = SOURCES.0;
 /// Its date, as `2026-12-19`.
 pub const DATE: &str = SOURCES.1;

@@ -1,15 +1,15 @@
-//! What ends or reloads the process: SIGINT, SIGTERM, SIGHUP.
+//! Handles SIGINT, SIGTERM and SIGHUP.
 
 use std::time::Duration;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::Instant;
 
-/// Signals to exit that follow the first one within this time mean the same: `timeout` and shells signal a
-/// process and its group.
+/// Exit signals within this time of the first are duplicates: `timeout` and shells signal both a process and
+/// its group.
 const SAME_WISH: Duration = Duration::from_millis(500);
 
-/// What a signal asks for.
+/// The action that a signal requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wish {
     /// SIGHUP: read the configuration again.
@@ -26,10 +26,10 @@ pub struct Signals {
 }
 
 impl Signals {
-    /// Starts listening; signals that come from now on are not lost. Needs a tokio runtime.
+    /// Installs the signal handlers. Later signals are not lost. Requires a tokio runtime.
     ///
     /// # Errors
-    /// The system refuses.
+    /// A handler cannot be installed.
     pub fn listen() -> std::io::Result<Self> {
         Ok(Self {
             hangup: signal(SignalKind::hangup())?,
@@ -38,7 +38,7 @@ impl Signals {
         })
     }
 
-    /// The next wish.
+    /// Waits for the next signal.
     pub async fn next(&mut self) -> Wish {
         tokio::select! {
             _ = self.hangup.recv() => Wish::Reload,
@@ -47,7 +47,7 @@ impl Signals {
         }
     }
 
-    /// Waits until somebody who has asked for the exit before asks again.
+    /// Waits for a second exit signal that is not a duplicate of the first.
     pub async fn second_exit(&mut self) {
         let first = Instant::now();
         while !(self.next().await == Wish::Exit && first.elapsed() >= SAME_WISH) {}
@@ -69,7 +69,7 @@ mod tests {
         tokio::time::pause();
         let second = signals.second_exit();
         tokio::pin!(second);
-        // The group's signal, and another kind of it.
+        // The duplicate sent to the group, and a different exit signal.
         for again in [Number::INT, Number::TERM] {
             send(again);
             tokio::select! {

@@ -1,6 +1,6 @@
-//! Traces of the collector's own work, for the block `tracing`: spans of the crate `tracing` with the target
-//! `trace` become those of OpenTelemetry. A field `error` says that the work failed, `otel.kind` what kind of
-//! span it is; all others are attributes.
+//! Exports traces of the collector's own work for the `tracing` block. Spans of the `tracing` crate with the
+//! target `trace` become OpenTelemetry spans. The field `error` marks a failure, `otel.kind` and `otel.name`
+//! set the kind and name, and other fields become attributes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +21,10 @@ use tracing_subscriber::registry::LookupSpan;
 
 use crate::release::VERSION;
 
-/// The target of spans that are parts of traces. Others say which component a line of the log is about.
+/// The target of exported spans. Other spans only attach a component to log lines.
 pub const TARGET: &str = "trace";
-/// How many spans wait at most, and when they go on: at this number, or after this time. The defaults of
-/// OpenTelemetry's SDKs <https://opentelemetry.io/docs/specs/otel/trace/sdk/#batching-processor>.
+/// The queue's capacity, the batch size and the export interval. These are the defaults of OpenTelemetry's
+/// SDKs: <https://opentelemetry.io/docs/specs/otel/trace/sdk/#batching-processor>.
 const MAX_WAITING: usize = 2048;
 const BATCH: usize = 512;
 const PAUSE: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ const CLIENT: u64 = 3;
 /// `STATUS_CODE_ERROR`
 const FAILED: u64 = 2;
 
-/// Spans that have ended and wait; clones share them.
+/// A cloneable queue of finished spans.
 #[derive(Clone)]
 pub struct Spans(Arc<Shared>);
 
@@ -54,7 +54,7 @@ struct Waiting {
 }
 
 impl Spans {
-    /// None yet; they are dropped until a configuration says where they go.
+    /// Creates an empty queue. Spans are discarded until a configuration sets their destination.
     ///
     /// # Errors
     /// Never in practice: the metric's name is fixed.
@@ -70,12 +70,12 @@ impl Spans {
     /// Registers the metric.
     ///
     /// # Errors
-    /// The registry has it already.
+    /// The metric is already registered.
     pub fn register(&self, registry: &Registry) -> Result<(), prometheus::Error> {
         registry.register(Box::new(self.0.dropped.clone()))
     }
 
-    /// Hands spans on to where the configuration that runs wants them, for good.
+    /// Forwards spans to the receivers of the running configuration until the controller stops.
     pub async fn run(self, controller: Controller) {
         let mut loads = controller.loads();
         loop {
@@ -97,12 +97,12 @@ impl Spans {
         }
     }
 
-    /// Whether spans go anywhere.
+    /// Whether spans have a destination.
     fn is_taken(&self) -> bool {
         self.0.config.lock().as_ref().is_some_and(|config| !config.write_to.is_empty())
     }
 
-    /// Hands on what waits.
+    /// Forwards the queued spans.
     pub fn hand_on(&self) {
         let Waiting { bytes, count } = std::mem::take(&mut *self.0.waiting.lock());
         let config = self.0.config.lock().clone();
@@ -118,7 +118,7 @@ impl Spans {
         }
     }
 
-    /// Whether a trace that begins now is kept.
+    /// Makes the sampling decision for a new trace.
     fn is_kept(&self) -> bool {
         let config = self.0.config.lock();
         config.as_ref().is_some_and(|config| {
@@ -140,7 +140,7 @@ impl Spans {
     }
 }
 
-/// A `ResourceSpans` as the field of a request. The service has Alloy's name, as dashboards ask for it.
+/// Encodes a `ResourceSpans` field of a request. The service name is Alloy's, which dashboards query.
 fn resource(spans: &[u8]) -> Vec<u8> {
     let service = [("service.name", "alloy"), ("service.version", VERSION)];
     let service: Attributes<'_> = service.map(|(name, value)| (name.into(), value.into())).into();
@@ -150,7 +150,7 @@ fn resource(spans: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A span that has not ended; kept with the one of `tracing`.
+/// An unfinished span, stored in the extensions of its `tracing` span.
 struct Open(Span<'static>);
 
 impl Visit for Open {
@@ -178,7 +178,7 @@ impl Visit for Open {
 }
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Spans {
-    /// Each request that is sent has a span, which costs nothing while nobody takes it.
+    /// Disables traced callsites while spans have no destination, so that per-request spans cost nothing.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         if is_traced(metadata) && !self.is_taken() { Interest::never() } else { Interest::always() }
     }

@@ -1,4 +1,4 @@
-//! Live debugging: what passes through a component at this moment, as long as somebody reads it.
+//! Live debugging: streams the data that passes through a component while a client reads it.
 
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime};
@@ -22,13 +22,13 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 
 use super::{Api, origin};
 
-/// How to have live debugging where others reach the listener.
+/// The configuration that enables live debugging on a non-local listener.
 pub(super) const SWITCH: &str = "livedebugging {\n\tenabled = true\n}";
-/// What stands behind each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
+/// The terminator of each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
 pub(super) const ALLOY_END: &str = "|;|";
-/// How many may watch at a time.
+/// Limits the number of concurrent viewers.
 pub(super) static VIEWERS: Semaphore = Semaphore::const_new(20);
-/// How often a stream looks whether the process ends.
+/// How often a stream checks for shutdown.
 pub(super) const LOOK: Duration = Duration::from_secs(1);
 
 /// The query of a request.
@@ -39,13 +39,13 @@ pub(super) struct Question {
     pub q: String,
     /// `changed` or `dropped`; everything if empty.
     pub show: String,
-    /// Of Alloy; nobody gets more than a few items a second here.
+    /// Alloy's parameter. It is ignored, because the stream is always rate-limited.
     #[serde(rename = "sampleProb")]
     _sample_prob: String,
 }
 
 impl Question {
-    /// A question with these words.
+    /// Creates a query with these filters.
     pub fn new(q: &str, show: &str) -> Self {
         Self { q: q.to_owned(), show: show.to_owned(), ..Self::default() }
     }
@@ -63,18 +63,18 @@ impl Question {
     }
 }
 
-/// Why nothing is shown.
+/// Why a request is rejected.
 #[derive(Debug)]
 pub(super) enum Refused {
-    /// Others could read it, and nobody has said that they may.
+    /// Live debugging is disabled.
     Off,
     /// There is no such component.
     Unknown,
-    /// It neither takes data nor hands any on.
+    /// The component neither receives nor forwards data.
     Nothing,
     /// There are too many viewers.
     Busy,
-    /// What was asked makes no sense.
+    /// The query is invalid.
     Question(String),
 }
 
@@ -98,33 +98,33 @@ impl IntoResponse for Refused {
     }
 }
 
-/// Whether data may be shown to whoever asks `host`: as the configuration says, or else where only this
-/// machine can ask. A page of somebody else, whose name leads here, has another host.
+/// Whether live debugging is enabled for a request to `host`. Unless it is configured, it requires a loopback
+/// listener and a local host name, which prevents DNS rebinding.
 pub(super) fn is_on(api: &Api, host: &str) -> bool {
     api.controller.live_debugging().unwrap_or_else(|| api.is_private && is_local(host))
 }
 
-/// Whether a `Host` is this machine's own name or address for itself.
+/// Whether a `Host` is `localhost` or a loopback address.
 fn is_local(host: &str) -> bool {
     let name = host.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(host, |(name, _)| name);
     let address = name.trim_start_matches('[').trim_end_matches(']').parse::<std::net::IpAddr>();
     name.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// Whom a request has asked.
+/// Returns the host that a request was sent to.
 pub(super) fn host_of(headers: &HeaderMap, uri: &Uri) -> String {
     let header = headers.get(HOST).and_then(|host| host.to_str().ok());
     uri.authority().map_or(header.unwrap_or_default(), |authority| authority.as_str()).to_owned()
 }
 
-/// Something that has passed, with what the component's rules did to it.
+/// An observed item, with the effects of the component's rules.
 pub(super) struct Seen {
     pub at: SystemTime,
     pub passed: Passed,
     pub steps: Vec<origin::Step>,
 }
 
-/// What passes through a component from now on. Ends with the component or the process.
+/// Streams a component's data until the component or the process stops.
 pub(super) fn watch(
     api: &Api,
     id: &str,
@@ -152,15 +152,15 @@ pub(super) fn watch(
     Ok(futures_util::stream::unfold(watching, async |mut watching| Some((watching.next().await?, watching))))
 }
 
-/// Somebody who watches.
+/// The state of one viewer's stream.
 struct Watching {
     api: Api,
     id: String,
     host: String,
-    /// What is searched for.
+    /// The search text.
     text: String,
     passed: mpsc::Receiver<Passed>,
-    /// The component's rules, as it exports them and one by one.
+    /// The component's exported rules, and each rule compiled separately.
     rules: Option<(RelabelRules, Vec<Rules>)>,
     _place: SemaphorePermit<'static>,
 }
@@ -188,7 +188,7 @@ impl Watching {
         Seen { at: SystemTime::now(), passed, steps }
     }
 
-    /// The component may have got others.
+    /// Recompiles the rules if they have changed.
     fn renew_rules(&mut self) {
         let exports = self.api.controller.exports(&self.id).and_then(|exports| exports.to_object());
         let rules = exports.and_then(|exports| RelabelRules::from_value(exports.get("rules")?).ok());
@@ -209,14 +209,14 @@ fn shown(item: &Item) -> Item {
     Item { time: item.time, labels, metadata, text: item.text.clone() }
 }
 
-/// Whether a text is in what is shown. The tap searches items as they are, and its finds would spell out a
-/// password letter by letter.
+/// Whether the redacted item contains the text. The tap searches unredacted items, so its matches could
+/// reveal a password letter by letter.
 fn shows(passed: &Passed, text: &str) -> bool {
     text.is_empty()
         || passed.came.iter().chain(passed.went.iter().flatten()).any(|item| shown(item).has(text))
 }
 
-/// An answer that goes on for as long as somebody reads it.
+/// Builds a streaming response.
 pub(super) fn flowing(kind: &'static str, pieces: impl Stream<Item = String> + Send + 'static) -> Response {
     let body = Body::from_stream(pieces.map(Ok::<_, Infallible>));
     ([(CONTENT_TYPE, kind), (X_CONTENT_TYPE_OPTIONS, "nosniff")], body).into_response()
@@ -270,7 +270,7 @@ fn json(seen: &Seen) -> Value {
     })
 }
 
-/// What has become of it.
+/// Returns the outcome of an item as a word.
 pub(super) fn word(passed: &Passed) -> &'static str {
     match passed {
         passed if passed.is_dropped() => "dropped",
@@ -290,7 +290,7 @@ pub(super) fn line(seen: &Seen) -> String {
     format!("{}{by} {}", word(&seen.passed), items.join(" → "))
 }
 
-/// An item as people write it: `up{job="a"} 1`, `{job="a"} GET /`.
+/// Formats an item: `up{job="a"} 1`, `{job="a"} GET /`.
 pub(super) fn written(item: &Item) -> String {
     let item = shown(item);
     let name = item.labels.get(METRIC_NAME).unwrap_or_default();

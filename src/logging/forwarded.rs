@@ -1,4 +1,4 @@
-//! Lines of the log on their way to where `write_to` of the block `logging` says.
+//! Forwards the collector's log to the `write_to` receivers of the `logging` block.
 
 use std::time::Duration;
 
@@ -12,13 +12,13 @@ use tokio::sync::Notify;
 
 use super::line::Record;
 
-/// How many lines wait at most, and for how long.
+/// The queue's capacity, and the delay for batching lines.
 const MAX_WAITING: usize = 10_000;
 const PAUSE: Duration = Duration::from_millis(200);
-/// What writes lines into the log must not get them from there.
+/// Lines from `loki.echo` are not forwarded, which could create a loop.
 const ECHO: &str = "loki.echo.";
 
-/// Lines that wait.
+/// The queue of lines to forward.
 #[derive(Default)]
 pub(super) struct Forwarded {
     state: Mutex<State>,
@@ -29,7 +29,7 @@ pub(super) struct Forwarded {
 struct State {
     to: Vec<Receiver<Logs>>,
     waiting: Vec<(i64, String)>,
-    /// None until there is a registry.
+    /// `None` until the metric is registered.
     dropped: Option<IntCounter>,
 }
 
@@ -52,12 +52,12 @@ impl Forwarded {
         registry.register(Box::new(dropped))
     }
 
-    /// From now on lines go there.
+    /// Sets the receivers.
     pub fn set(&self, to: &[Receiver<Logs>]) {
         to.clone_into(&mut self.state.lock().to);
     }
 
-    /// Takes a line. What finds no room is dropped: the log on stderr has it.
+    /// Queues a line, or drops it if the queue is full. It is still written to stderr.
     pub fn add(&self, record: &Record, line: &str) {
         let mut state = self.state.lock();
         let is_echo = record.component().is_some_and(|id| id.contains(ECHO));
@@ -73,7 +73,7 @@ impl Forwarded {
         self.some.notify_one();
     }
 
-    /// Hands lines on, for good.
+    /// Forwards queued lines. Never returns.
     pub async fn run(&self) {
         loop {
             self.some.notified().await;
@@ -82,7 +82,7 @@ impl Forwarded {
         }
     }
 
-    /// Hands on what waits, to those that have room.
+    /// Forwards the queued lines to the receivers that have capacity.
     pub fn hand_on(&self) {
         let (to, waiting) = {
             let mut state = self.state.lock();
@@ -91,7 +91,7 @@ impl Forwarded {
         if waiting.is_empty() {
             return;
         }
-        // As Alloy labels them.
+        // The same labels as in Alloy.
         let streams = [[("component", "alloy")].into_iter().collect::<Labels>()];
         let entries: Vec<Entry<'_>> =
             waiting.iter().map(|(time, line)| Entry { time: *time, line, stream: 0, metadata: 0 }).collect();

@@ -9,10 +9,10 @@ use tracing::field::{Field, Visit};
 use tracing::span::Attributes;
 use tracing::{Event, Level, Metadata};
 
-/// How events and spans say which component they are about.
+/// The fields that identify the component of an event or span.
 const KEYS: [&str; 2] = ["component_id", "component"];
 
-/// An event, taken down when it happened; how it is written can be decided later.
+/// A captured event, which can be formatted later.
 pub struct Record {
     pub at: Timestamp,
     /// Where it comes from, and its level.
@@ -21,8 +21,8 @@ pub struct Record {
     fields: Vec<(&'static str, Value)>,
 }
 
-/// The module that a component is in, and its ID there; none in the root. Names of components have a dot, and
-/// those of what works for them have none.
+/// Splits an ID into its module and local ID. Returns `None` in the root module. Component names contain a
+/// dot, and the names of their parts do not.
 fn split_id(id: &str) -> Option<(&str, &str)> {
     let ends = id.match_indices('/').map(|(end, _)| end);
     let is_component = |end: &usize| id[end + 1..].split('/').next().is_some_and(|name| name.contains('.'));
@@ -30,7 +30,7 @@ fn split_id(id: &str) -> Option<(&str, &str)> {
 }
 
 impl Record {
-    /// Takes down an event.
+    /// Captures an event.
     pub fn of(event: &Event<'_>) -> Self {
         let mut record = Self {
             at: Timestamp::now(),
@@ -42,12 +42,12 @@ impl Record {
         record
     }
 
-    /// The line without its end.
+    /// Formats the line, without a newline.
     pub fn line(&self, json: bool) -> String {
         if json { self.json() } else { self.logfmt() }
     }
 
-    /// Numbers and truth values are such, in the order in which they were given.
+    /// Formats the line as JSON, preserving field order and the types of numbers and booleans.
     fn json(&self) -> String {
         let first = [
             ("ts", self.at.to_string()),
@@ -71,7 +71,7 @@ impl Record {
         line
     }
 
-    /// Fields as lines have them: where a component is within modules stands by itself, as in Alloy.
+    /// Iterates over the output fields. A component's module path becomes a separate field, as in Alloy.
     fn fields(&self) -> impl Iterator<Item = (&'static str, Value)> {
         self.fields.iter().flat_map(|(name, value)| {
             let split = value.as_str().filter(|_| KEYS.contains(name)).and_then(split_id);
@@ -88,7 +88,7 @@ impl Record {
         id.as_str()
     }
 
-    /// Says which component it is about.
+    /// Sets the component of the event.
     pub fn add_component(&mut self, id: Option<String>) {
         self.fields.extend(id.map(|id| (KEYS[0], Value::from(id))));
     }
@@ -149,7 +149,7 @@ fn pair(line: &mut String, name: &str, value: &str) {
     let _ = if bare { write!(line, " {name}={value}") } else { write!(line, " {name}={value:?}") };
 }
 
-/// As Alloy calls it.
+/// Returns Alloy's name for a level.
 pub fn level_name(level: Level) -> &'static str {
     match level {
         Level::ERROR => "error",

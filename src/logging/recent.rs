@@ -1,4 +1,4 @@
-//! The last lines of the log about each component, for whoever looks at one.
+//! Keeps the recent log lines of each component for the UI and API.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::SystemTime;
@@ -9,12 +9,11 @@ use tracing::Level;
 
 use super::line::{Record, level_name};
 
-/// Lines of a component.
+/// The number of lines kept per component.
 const LINES: usize = 200;
-/// Characters of a line; some components log what passes through them.
+/// The maximum number of characters in a line, since some components log their data.
 pub(super) const LENGTH: usize = 1_000;
-/// Components that are remembered. More than any configuration has; after many reloads, those of which
-/// nothing was heard for the longest time go.
+/// The maximum number of tracked components. If reloads exceed it, the least recently active one is evicted.
 const COMPONENTS: usize = 1_000;
 
 /// A line about a component.
@@ -25,15 +24,15 @@ pub struct Said {
     pub text: String,
 }
 
-/// Logs the data itself, which only live debugging may show.
+/// The target that logs user data, which only live debugging may expose.
 pub(super) const DATA: &str = "loki_components::echo";
 
-/// See the module.
+/// The recent lines by component ID.
 #[derive(Default)]
 pub struct Recent(Mutex<HashMap<String, VecDeque<Said>>>);
 
 impl Recent {
-    /// Remembers a line if it is about a component. Details for debugging would push out the rest.
+    /// Records a line if it has a component. Debug lines are skipped, because they would displace the others.
     pub fn add(&self, record: &Record) {
         let Some(id) = record
             .component()
@@ -57,7 +56,7 @@ impl Recent {
         lines.truncate(LINES);
     }
 
-    /// What was said of a component and of its parts, the newest first.
+    /// Returns the lines of a component and its parts, newest first.
     pub fn of(&self, id: &str) -> Vec<Said> {
         let all = self.0.lock();
         let mut said: Vec<Said> =

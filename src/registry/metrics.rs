@@ -1,5 +1,5 @@
-//! The metrics of a component for its reference page, found by building it as its example has it. It does not
-//! run, so the list is the same each time; what appears with its first value only is missing.
+//! Lists a component's metrics for its reference page by building its example. The component does not run, so
+//! the list is deterministic, but it omits metrics that appear only with their first value.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -13,11 +13,12 @@ use component::{Host, Registration, Services};
 use prometheus::proto::MetricType;
 use syntax::{Scope, Stability};
 
-/// A table of the metrics, empty if there are none. `storage` is for what the component writes.
+/// Returns a table of the metrics, which is empty if there are none. `storage` is the component's data
+/// directory.
 pub fn table(registration: &Registration, example: &str, storage: &Path) -> Result<String> {
     let runtime = tokio::runtime::Runtime::new()?;
     let _inside = runtime.enter();
-    // Several components may be looked at while others of them run.
+    // Use an ephemeral port, because other instances may be running.
     let free = |line: &str| line.trim_start().starts_with("listen_port");
     let text: String = example
         .lines()
@@ -53,7 +54,7 @@ pub fn table(registration: &Registration, example: &str, storage: &Path) -> Resu
     Ok(table)
 }
 
-/// What components ask the product for.
+/// Returns the services that components require.
 fn services() -> Services {
     let exposition = Arc::new(Bytes::new);
     Services::default().with(SelfMetrics { exposition, memory_addr: "alloy.internal:12345".into() })

@@ -1,4 +1,4 @@
-//! The list of families: the only link between the product and its components.
+//! The registry of component families, which is the only link between the program and its components.
 
 pub mod metrics;
 pub mod reference;
@@ -7,8 +7,8 @@ use std::sync::LazyLock;
 
 use component::Registration;
 
-/// All families. They are gathered at run time: in a constant or a static, the compiler would copy their
-/// lists into this crate, and compile the code of every component a second time.
+/// Returns all families. The list is built at run time: for a constant or static, the compiler would copy the
+/// lists into this crate and compile every component a second time.
 pub fn families() -> &'static [&'static [Registration]] {
     static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
         vec![
@@ -38,7 +38,7 @@ pub fn families() -> &'static [&'static [Registration]] {
     &FAMILIES
 }
 
-/// Blocks that configure the process, but for those that the runtime has.
+/// The blocks that configure the process, except for those that the runtime provides.
 static SETTINGS: &[Registration] = &[Registration::of::<crate::http::gate::Http>()];
 
 /// All components, by name, without `http` and `remotecfg`, which configure the process.
@@ -75,7 +75,7 @@ mod tests {
             .with(own)
     }
 
-    /// What is wrong with a component, tried on its example.
+    /// Runs the conformance checks on a component's example.
     fn findings(component: &Registration) -> Vec<String> {
         let family = component.name.split('.').next().unwrap_or_default();
         let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("components").join(family).join("examples");
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn every_component_keeps_the_contract() {
-        net::stay_here(); // Examples name clouds, whose metadata services would be asked too.
+        net::stay_here(); // Keeps the examples from querying cloud metadata services.
         let found: Vec<String> = std::thread::scope(|scope| {
             let checks: Vec<_> =
                 all().into_iter().map(|component| scope.spawn(|| findings(component))).collect();

@@ -1,5 +1,5 @@
-//! Reference pages out of the components' schemas, so that what is documented is what is decoded, each with
-//! an example that runs.
+//! Generates reference pages from the components' schemas, so that they match what is decoded. Each page
+//! includes a working example.
 
 use std::fmt::Write as _;
 
@@ -69,8 +69,8 @@ fn section(page: &mut String, title: &str, schema: &Schema, path: &str) {
     }
 }
 
-/// `around`: the blocks in which this one is. What one of them holds too is not described again; stages even
-/// hold each other.
+/// Writes a schema's nested blocks. `around` holds the enclosing schemas. A block that one of them also has
+/// is not described again, since stages nest recursively.
 fn blocks(page: &mut String, schema: &Schema, path: &str, around: &[&Schema]) {
     let is_known = |field: &Field, nested| {
         let mut outer =

@@ -1,4 +1,4 @@
-//! What this process may use: the limits of its container, else the machine.
+//! The resource limits of this process: those of its container, or else of the machine.
 
 use std::path::Path;
 
@@ -7,20 +7,20 @@ use std::path::Path;
 pub struct Limits {
     /// Bytes.
     pub memory: u64,
-    /// Cores, of which a container may have a part.
+    /// Cores, possibly fractional.
     pub cores: f64,
 }
 
 impl Limits {
-    /// Those of this process. What can't be read counts as the machine's.
+    /// Reads the limits of this process. Unreadable limits default to the machine's.
     pub fn of_process() -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
         let machine = std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| total(&text));
         Self::below(Path::new("/sys/fs/cgroup"), Self { memory: machine.unwrap_or(1 << 30), cores })
     }
 
-    /// As control groups have them, version 2 or 1 (the kernel's documentation, `cgroup-v2.rst` and
-    /// `cgroup-v1/memory.rst`). A container sees its own group as the root.
+    /// Reads cgroup v2 or v1 limits (the kernel's `cgroup-v2.rst` and `cgroup-v1/memory.rst`). A container
+    /// sees its own group as the root.
     fn below(folder: &Path, machine: Self) -> Self {
         let read = |name: &str| std::fs::read_to_string(folder.join(name)).ok();
         let number = |name: &str| read(name)?.trim().parse::<f64>().ok();
@@ -36,7 +36,7 @@ impl Limits {
             .filter(|(quota, period)| *quota > 0.0 && *period > 0.0)
             .map(|(quota, period)| quota / period);
         Self {
-            // Without a limit, version 1 says a number that no machine has.
+            // cgroup v1 reports a huge number if there is no limit.
             memory: memory.map_or(machine.memory, |limit| machine.memory.min(limit as u64)),
             cores: cores.map_or(machine.cores, |cores| cores.min(machine.cores)),
         }

@@ -1,5 +1,5 @@
-//! How much of what a node can take it has to do, and how many nodes a cluster needs for that. An autoscaler
-//! that follows the sum over all nodes settles, as the sum does not depend on how many there are.
+//! Computes each node's load relative to its capacity, and the number of nodes that the cluster needs. The
+//! sum over all nodes does not depend on their number, so an autoscaler that follows it converges.
 
 mod limits;
 #[cfg(test)]
@@ -14,30 +14,29 @@ use serde::{Deserialize, Serialize};
 use limits::Limits;
 pub use limits::resident;
 
-/// What a node without targets takes, and twice what a series takes in a process with many
-/// (docs/performance.md).
+/// The memory of a node without targets, and twice the memory of a series at scale (docs/performance.md).
 const BASE_BYTES: f64 = 100.0 * 1_048_576.0;
 const SERIES_BYTES: f64 = 250.0;
-/// Twice what a sample costs one core and more, with everything around it.
+/// The CPU seconds budgeted per sample: more than twice its total cost.
 const SAMPLE_SECONDS: f64 = 1e-6;
-/// So full nodes are to be: a crash or a rollout then finds room.
+/// The target utilization, which leaves headroom for a crash or rollout.
 const GOAL: f64 = 0.7;
-/// Above this part of its memory a node is not relieved of company.
+/// A node that uses more than this fraction of its memory prevents scaling down.
 const MUCH_MEMORY: f64 = 0.85;
-/// Samples that are this late wait for their receiver.
+/// A node with a longer delivery lag prevents scaling down.
 const LAG_SECONDS: u64 = 60;
 
-/// What one node can take.
+/// The capacity of a node.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Budget {
     /// Series that it scrapes.
     series: f64,
-    /// Samples a second.
+    /// Samples per second.
     samples: f64,
 }
 
 impl Budget {
-    /// What the flags say, else what the limits of the container or machine allow.
+    /// Uses the flags, or else derives the capacity from the resource limits.
     fn new(series: Option<u64>, samples: Option<u64>, limits: Limits) -> Self {
         let by_memory = ((limits.memory as f64 - BASE_BYTES) / SERIES_BYTES).max(1000.0);
         let given = |flag: Option<u64>| flag.filter(|given| *given > 0).map(|given| given as f64);
@@ -48,12 +47,12 @@ impl Budget {
     }
 }
 
-/// What a node says of itself.
+/// The load that a node reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Load {
-    /// 1 is as much as it can take.
+    /// The utilization, where 1 is full capacity.
     pub load: f64,
-    /// Whether it must not be left with more: its memory is nearly full, or its samples are late.
+    /// Whether it prevents scaling down, because its memory is nearly full or its delivery lags.
     pub strained: bool,
     /// The targets behind the load. Earlier releases do not report them.
     #[serde(default)]
@@ -87,13 +86,13 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node with these targets; the numbers are what the flags say that it can take.
+    /// Creates a node. `series` and `samples` are the capacity flags.
     pub fn new(board: TargetBoard, is_clustered: bool, series: Option<u64>, samples: Option<u64>) -> Self {
         let limits = Limits::of_process();
         Self { board, is_clustered, budget: Budget::new(series, samples, limits), limits }
     }
 
-    /// How it is doing, with samples that are so late.
+    /// Returns the current load, given the delivery lag.
     pub fn load(&self, behind_seconds: u64) -> Load {
         let is_full = resident() as f64 > MUCH_MEMORY * self.limits.memory as f64;
         let (load, targets) = self.measure();
@@ -101,7 +100,7 @@ impl Node {
     }
 
     fn measure(&self) -> (f64, Targets) {
-        // What each node of a cluster scrapes for itself grows with their number: more of them don't help.
+        // In a cluster, ignore unclustered targets: every node scrapes them, so more nodes do not help.
         let pools = self.board.pools();
         let counted = pools.iter().filter(|pool| pool.is_shared || !self.is_clustered);
         let (mut series, mut samples, mut targets) = (0.0, 0.0, Targets::default());
@@ -117,19 +116,19 @@ impl Node {
     }
 }
 
-/// What a cluster needs.
+/// A scaling recommendation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Need {
-    /// The sum over all nodes, for an autoscaler that divides it by its goal for one node.
+    /// The total load, which an autoscaler divides by its per-node target.
     pub load: f64,
-    /// So many nodes are needed.
+    /// The number of nodes needed.
     pub desired_replicas: u64,
-    /// Why.
+    /// A human-readable explanation.
     pub reason: String,
 }
 
 impl Need {
-    /// From what the nodes say; none for one that does not answer.
+    /// Computes a recommendation from the nodes' loads. `None` is a node that did not respond.
     pub fn of(nodes: &[Option<Load>]) -> Self {
         let present = nodes.len() as f64;
         let known: Vec<&Load> = nodes.iter().flatten().collect();
@@ -142,7 +141,7 @@ impl Need {
         };
         let strained = known.iter().filter(|node| node.strained).count();
         let silent = nodes.len() - known.len();
-        // As much as keeps the present number.
+        // The lowest load that keeps the current number of nodes.
         let least = if strained + silent > 0 { GOAL * present } else { 0.0 };
         let reason = match (strained, silent) {
             _ if sum >= least => {
@@ -154,20 +153,20 @@ impl Need {
             ),
         };
         let load = sum.max(least);
-        // A sum of decimals is not exact.
+        // Allow for floating-point error.
         let desired_replicas = ((load / GOAL - 1e-9).ceil() as u64).max(1);
         Self { load, desired_replicas, reason }
     }
 }
 
-/// `collector_scale_load_ratio`, worked out when somebody looks.
+/// `collector_scale_load_ratio`, computed at collection time.
 pub struct LoadMetric {
     gauge: Gauge,
     node: Node,
 }
 
 impl LoadMetric {
-    /// That of this node.
+    /// Creates the metric for this node.
     pub fn new(node: Node) -> Result<Self, prometheus::Error> {
         let help =
             "How much of what this node can take it scrapes: series or samples a second, whichever is more.";

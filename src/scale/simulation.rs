@@ -1,23 +1,23 @@
-//! The autoscaler of Kubernetes on our signal: its published algorithm in steps of 15 seconds ("Horizontal
-//! Pod Autoscaling", and `pkg/controller/podautoscaler`), with the limits that the chart sets, over loads as
-//! clusters have them.
+//! Simulates the Kubernetes autoscaler on the load signal: its published algorithm in 15-second steps
+//! ("Horizontal Pod Autoscaling", and `pkg/controller/podautoscaler`), with the chart's limits and realistic
+//! loads.
 
 use std::collections::VecDeque;
 
 use super::{Load, Need};
 
 const STEP: u64 = 15;
-/// Deviations below this are none.
+/// Smaller deviations are ignored.
 const TOLERANCE: f64 = 0.1;
-/// A new pod works after so long.
+/// The startup time of a pod, in seconds.
 const START: u64 = 45;
-/// Targets are placed even to this.
+/// The load of the busiest pod relative to the mean.
 const UNEVEN: f64 = 1.07;
 const POD_SERIES: f64 = 100_000.0;
 const MIN_PODS: u64 = 3;
 const MAX_PODS: u64 = 40;
 
-/// What happened.
+/// The result of a simulation.
 #[derive(Debug, Default)]
 struct Story {
     pods: u64,
@@ -25,7 +25,7 @@ struct Story {
     changes: usize,
     /// Changes that undo the one before.
     reversals: usize,
-    /// With a pod over its budget.
+    /// Minutes with a pod over its capacity.
     minutes_over: f64,
 }
 
@@ -35,7 +35,7 @@ struct Autoscaler {
 }
 
 impl Autoscaler {
-    /// So many pods there were a while ago.
+    /// Returns the number of pods at an earlier time.
     fn before(&self, at: u64) -> u64 {
         self.pods
             .iter()
@@ -51,11 +51,11 @@ impl Autoscaler {
         self.wanted.push_back((now, wanted));
         self.wanted.retain(|(time, _)| time + 900 > now);
         let next = if wanted > pods {
-            // At once: 100 % or 4 pods in 30 seconds.
+            // Scale up immediately, by at most 100% or 4 pods per 30 seconds.
             let before = self.before(now.saturating_sub(30));
             wanted.min((2 * before).max(before + 4))
         } else {
-            // The most that was wanted in 15 minutes, and 25 % in 5 minutes.
+            // Scale down to the highest recommendation of 15 minutes, by at most 25% per 5 minutes.
             let stable = self.wanted.iter().map(|(_, wanted)| *wanted).max().unwrap_or(pods).min(pods);
             let before = self.before(now.saturating_sub(300));
             stable.max((before as f64 * 0.75).floor() as u64).min(pods)

@@ -1,4 +1,4 @@
-//! `/component/{id}`: one component with everything that can be said about it.
+//! `/component/{id}`: the details of one component.
 
 use std::collections::HashSet;
 
@@ -13,11 +13,12 @@ use crate::http::listing::{self, Wanted};
 use crate::http::{Api, problems};
 use crate::logging::Said;
 
-/// Lines of a value that are shown: a component may have ten thousand targets. All are in the JSON.
+/// The maximum number of displayed lines, since a component may have ten thousand targets. The JSON API has
+/// all of them.
 const MAX_LINES: usize = 200;
-/// Modules of one component whose graphs are linked to.
+/// The maximum number of links to a component's module graphs.
 const MAX_GRAPHS: usize = 20;
-/// Lines of the log that stand beside it.
+/// The number of log lines on the page.
 const SHOWN: usize = 20;
 
 pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
@@ -27,7 +28,7 @@ pub(super) async fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
     if let Some(id) = id.strip_suffix("/log") {
         return log(api, id);
     }
-    // A part of a component, such as a job of `prometheus.operator.podmonitors`, is shown with the whole.
+    // A part of a component, such as a job of `prometheus.operator.podmonitors`, shows its parent's page.
     let whole = whole(api, id)?;
     let id = &*whole;
     let component = api.controller.component(id).await?;
@@ -98,7 +99,7 @@ fn answer(api: &Api, component: &ComponentDetail, has_problems: bool, said: &[Sa
     Part::Answer { title: info.id.clone(), more }
 }
 
-/// The targets of a component that scrapes, on all nodes.
+/// Summarizes a scraping component's targets on all nodes.
 async fn scraped(api: &Api, id: &str) -> Option<Part> {
     api.targets.pools().iter().find(|pool| is_part(domain_without_rank(&pool.pool), id))?;
     let (listing, _) = listing::everywhere(api, &Wanted { pool: id.to_owned(), ..Wanted::default() }).await;
@@ -117,14 +118,14 @@ fn links(ComponentInfo { id, name, modules, live_debugging, .. }: &ComponentInfo
     let links = [
         live_debugging.then(|| link(format!("/debug/{id}"), "Watch what passes")),
         Some(link(query("/graph", [("focus", &**id)]), "Show in the graph")),
-        // The reference does not know what users declare.
+        // The reference does not cover custom components.
         modules.is_empty().then(|| link(format!("/reference/{name}"), format!("Reference of {name}"))),
         Some(link(format!("/api/v0/web/components/{id}"), "As JSON")),
     ];
     page::joined(links.into_iter().flatten(), " · ")
 }
 
-/// Where the definition of a custom component comes from, and which version of it runs.
+/// Describes the origin and version of a custom component's definition.
 pub(super) fn defined(runtime::Definition { place, import, version }: &runtime::Definition) -> Line {
     let mut line = vec![Bit::Text("Defined in ".to_owned()), Bit::Code(place.clone())];
     line.extend(import.iter().flat_map(|import| [Bit::Text(", from ".to_owned()), page::component(import)]));
@@ -132,7 +133,7 @@ pub(super) fn defined(runtime::Definition { place, import, version }: &runtime::
     line
 }
 
-/// What is inside of a custom component or `foreach`, and a graph of each module.
+/// Lists the components inside a custom component or `foreach`, with links to their graphs.
 fn inside(all: &[ComponentInfo], modules: &[String]) -> Option<Part> {
     if modules.is_empty() {
         return None;
@@ -163,7 +164,7 @@ fn whole(api: &Api, id: &str) -> Option<String> {
     all.filter(|known| is_part(domain_without_rank(id), known)).max_by_key(String::len)
 }
 
-/// `/component/{id}/log`: all lines that are remembered.
+/// `/component/{id}/log`: all retained log lines.
 fn log(api: &Api, id: &str) -> Option<Page> {
     api.controller.components().iter().find(|component| component.id == id)?;
     let said = api.logging.of_component(id);
@@ -193,7 +194,7 @@ fn lines_of(said: &[Said], most: usize) -> Table {
     }
 }
 
-/// Who else has to do with a component, if anybody has.
+/// Lists the components connected to this one, if there are any.
 fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
     let from = all.iter().filter(|other| other.data_flow_edges_to.contains(&info.id));
     let from: Vec<String> = from.map(|other| other.id.clone()).collect();
@@ -210,7 +211,7 @@ fn neighbours(all: &[ComponentInfo], info: &ComponentInfo) -> Option<Part> {
     (!list.is_empty()).then(|| Part::Section("Neighbours", vec![Part::List("neighbours", list)]))
 }
 
-/// Statements, and links to lists that are too long to stand among them.
+/// Renders statements, and links to long lists instead of including them.
 fn body_of(id: &str, place: &'static str, body: &[Statement]) -> Vec<Part> {
     let has_pages = place != "debug";
     let short: Vec<Statement> =
@@ -226,10 +227,10 @@ fn body_of(id: &str, place: &'static str, body: &[Statement]) -> Vec<Part> {
     parts
 }
 
-/// As the configuration spells it, secrets hidden.
+/// Formats statements in configuration syntax, with secrets redacted.
 fn lines(body: &[Statement]) -> Vec<String> {
     let text: String = body.iter().map(ToString::to_string).collect();
-    // What can't be written in a configuration, such as a receiver, stands there too.
+    // Formatting fails for values without a literal syntax, such as receivers.
     let text = syntax::format("", &text).unwrap_or(text);
     let mut lines: Vec<String> = text.lines().take(MAX_LINES + 1).map(str::to_owned).collect();
     if lines.len() > MAX_LINES {

@@ -1,4 +1,4 @@
-//! `/debug`: which components can be watched; `/debug/{id}`: what passes through one at this moment.
+//! Live debugging pages: `/debug` lists the components, and `/debug/{id}` streams the data of one.
 
 use std::fmt::Write as _;
 
@@ -28,7 +28,7 @@ pub(super) fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
         let stream = Part::Stream { rows: ROWS };
         let mut form = filter(asked);
         if component.name.starts_with("otelcol.") {
-            // Their data is shown as it is received and as it is sent, not what has become of each item.
+            // These components report received and sent data separately, not the outcome of each item.
             form.fields.retain(|field| field.name != "show");
         }
         (says("At most 20 a second are shown, the newest first."), vec![Part::Form(form), stream])
@@ -44,7 +44,7 @@ pub(super) fn page(api: &Api, id: &str, asked: &Asked) -> Option<Page> {
     Some(Page { title: id.to_owned(), parts: std::iter::once(answer).chain(parts).collect() })
 }
 
-/// The components that can be watched.
+/// Lists the components that support live debugging.
 fn choice(api: &Api) -> Page {
     let mut watched: Vec<String> = api
         .controller
@@ -85,7 +85,7 @@ fn filter(asked: &Asked) -> Form {
     }
 }
 
-/// What passes, as rows for the page or, without `is_page`, as lines of text.
+/// Streams items as HTML rows if `is_page` is set, and otherwise as lines of text.
 pub(super) fn stream(api: &Api, id: &str, asked: &Asked, is_page: bool) -> Response {
     let seen = match watch::watch(api, id, Question::new(asked.get("q"), asked.get("show")), &asked.host) {
         Ok(seen) => seen,
@@ -100,7 +100,7 @@ pub(super) fn stream(api: &Api, id: &str, asked: &Asked, is_page: bool) -> Respo
     Sse::new(rows).keep_alive(live::beat()).into_response()
 }
 
-/// A row shows only the beginning, so a line or the name of a span stands before its many labels.
+/// Formats an item with its line or span name before its labels, because a row shows only the start.
 fn written(item: &model::Item) -> String {
     let mut text = watch::written(item);
     if let Some(labels) = text.strip_suffix(&item.text).filter(|labels| labels.starts_with('{')) {
@@ -110,7 +110,7 @@ fn written(item: &model::Item) -> String {
     text
 }
 
-/// One row, which opens.
+/// Renders an expandable row.
 fn row(seen: &Seen) -> String {
     let (at, word) = (timestamp(seen.at), watch::word(&seen.passed));
     let class = match word {
@@ -144,7 +144,7 @@ fn row(seen: &Seen) -> String {
     out + "</ol></details>"
 }
 
-/// What one relabelling rule has done.
+/// Renders the effect of one relabeling rule.
 fn write_step(step: &origin::Step, out: &mut String) {
     // Writing to a string can't fail.
     let _ = write!(out, "<li><span class=\"soft\">{}</span><div>{}", step.rule, step.config.action);

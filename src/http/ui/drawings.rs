@@ -1,10 +1,10 @@
-//! Small drawings in a line. They are SVG with attributes, as the pages' policy allows no `style`.
+//! Small inline charts. They use SVG attributes, because the content security policy forbids `style`.
 
 use std::fmt::Write as _;
 
 use super::page::UNEVEN;
 
-/// A line of what was, from 0 up to the highest value.
+/// Draws a sparkline, scaled from 0 to the highest value.
 pub(super) fn course(values: &[u64]) -> String {
     let most = values.iter().copied().max().unwrap_or_default().max(1) as f64;
     let mut path = String::new();
@@ -21,7 +21,7 @@ pub(super) fn course(values: &[u64]) -> String {
     )
 }
 
-/// Loads as bars up to twice the mean, which is a line: one lies, several stand.
+/// Draws loads as bars up to twice the mean, which a line marks. One bar is horizontal, several are vertical.
 pub(super) fn loads(loads: &[f64]) -> String {
     let length = |load: f64| load.min(2.0) * 50.0;
     let class = |load: f64| if load > UNEVEN { " class=\"over\"" } else { "" };

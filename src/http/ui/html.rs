@@ -1,4 +1,4 @@
-//! A page as HTML. Whatever comes from outside passes [`Escaped`].
+//! Renders a page as HTML. All untrusted text goes through [`Escaped`].
 
 use std::fmt::{Display, Write as _};
 use std::time::{Duration, SystemTime};
@@ -8,21 +8,21 @@ use super::page::{
     ALL_PROBLEMS, Bit, Column, Control, Field, Form, Line, Page, Part, Problem, State, Table, count,
 };
 
-/// What is the same around all pages.
+/// The header and footer data of a page.
 pub struct Frame<'a> {
-    /// The path below which the UI is, without a slash at its end.
+    /// The UI path prefix, without a trailing slash.
     pub base: &'a str,
     /// The path of the page, below the base.
     pub path: &'a str,
     /// This node's name.
     pub name: &'a str,
-    /// What stands at the bottom.
+    /// The footer.
     pub foot: Vec<Line>,
-    /// The command that gives the same as text.
+    /// The command that fetches the page as text.
     pub command: String,
-    /// Components that don't work, and others with warnings.
+    /// The numbers of failures and of warnings.
     pub trouble: (usize, usize),
-    /// Where style sheet and script are.
+    /// The base name of the style sheet and script.
     pub assets: &'a str,
 }
 
@@ -35,9 +35,9 @@ const PAGES: [(&str, &str); 6] = [
     ("/reference", "Reference"),
 ];
 
-/// Characters of a cell that is not broken into lines.
+/// The maximum length of a cell that is not wrapped.
 const SHORT: usize = 30;
-/// Of what is longer ago the date says more than the time.
+/// Older timestamps are shown as a date instead of a time.
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The whole page.
@@ -54,7 +54,7 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
         Escaped(name),
     );
     for (to, title) in PAGES {
-        // One target belongs to the targets, and one component to the overview.
+        // A target's page highlights Targets, and a component's page highlights Overview.
         let is_here = match to {
             "/" => frame.path == "/" || frame.path.starts_with("/component/"),
             to => frame.path.starts_with(to.trim_end_matches('s')),
@@ -82,7 +82,7 @@ pub fn whole(page: &Page, frame: &Frame<'_>) -> String {
     out
 }
 
-/// IDs of what can be copied.
+/// Returns the IDs of the parts that can be copied as text.
 fn tables(parts: &[Part]) -> Vec<&'static str> {
     let of = |part: &Part| match part {
         Part::Table(table) => vec![table.id],
@@ -95,7 +95,7 @@ fn tables(parts: &[Part]) -> Vec<&'static str> {
     parts.iter().flat_map(of).collect()
 }
 
-/// The parts that are renewed while somebody looks, by their IDs.
+/// Renders the parts that update live, with their IDs.
 pub fn regions(page: &Page, frame: &Frame<'_>) -> Vec<(&'static str, String)> {
     fn of(part: &Part, writer: &Writer<'_>, found: &mut Vec<(&'static str, String)>) {
         let id = match part {
@@ -120,7 +120,7 @@ pub fn regions(page: &Page, frame: &Frame<'_>) -> Vec<(&'static str, String)> {
     found
 }
 
-/// How this node is doing, at the top of each page.
+/// Renders this node's health for the page header.
 fn health(frame: &Frame<'_>) -> String {
     let (failures, warnings) = frame.trouble;
     let mut out =
@@ -146,7 +146,7 @@ fn mark(state: State) -> String {
     format!("<i class=\"h {class}\"></i>")
 }
 
-/// A text as a page shows it, whatever is in it.
+/// Displays a string with HTML escaping.
 pub struct Escaped<'a>(pub &'a str);
 
 impl Display for Escaped<'_> {
@@ -168,7 +168,7 @@ pub fn timestamp(at: SystemTime) -> String {
     at.round(jiff::Unit::Second).unwrap_or(at).to_string()
 }
 
-/// A few words stay on one line.
+/// Returns the CSS class of a cell. Short cells do not wrap.
 fn width(cell: &[Bit]) -> &'static str {
     match cell {
         [Bit::Time(_)] => "short",
@@ -183,8 +183,7 @@ fn width(cell: &[Bit]) -> &'static str {
     }
 }
 
-/// Whether a cell needs the name of its column where a row is a paragraph: a number or a word alone says
-/// nothing.
+/// Whether a cell needs its column's name when rows are laid out as paragraphs. A lone number or word does.
 fn needs_name(cell: &[Bit], column: &Column) -> bool {
     let is_word = matches!(cell, [Bit::Text(text) | Bit::Code(text)] if text.len() <= SHORT);
     column.is_number
@@ -343,7 +342,7 @@ impl Writer<'_> {
     }
 
     fn table(&self, table: &Table, out: &mut String) {
-        // It is there for when it has something to say.
+        // An empty table is hidden rather than omitted, so that a live update can fill it.
         let is_hidden = table.rows.is_empty() && table.empty.is_empty();
         let _ = write!(
             out,

@@ -1,4 +1,4 @@
-//! What changes on a page while somebody looks at it. Nobody looks, nothing is done.
+//! Streams live updates to open pages. No work is done without viewers.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -14,21 +14,21 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use super::{Asked, frame, graph, html, missing, page};
 use crate::http::{Api, on_data};
 
-/// Pages that are looked at; browsers try again by themselves.
+/// The maximum number of open streams. Browsers retry automatically.
 const MAX_VIEWERS: usize = 50;
 static VIEWERS: Semaphore = Semaphore::const_new(MAX_VIEWERS);
-/// How often a page is renewed. One that takes long to make is renewed less often: all viewers together may
-/// cost this part of the time.
+/// The minimum update interval. Slow pages update less often, so that all viewers together use at most one
+/// `SHARE`th of the time.
 const PAUSE: Duration = Duration::from_secs(1);
 const SHARE: u32 = 20;
-/// But at least so often, however long other nodes take.
+/// The maximum update interval.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
-/// How long these may take here.
+/// The timeout for peer requests during an update.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// A stream is never silent for longer: the script takes three times that for a lost connection.
+/// The heartbeat interval. The script treats three intervals of silence as a lost connection.
 const BEAT: Duration = Duration::from_secs(4);
 
-/// Tells a page that all is as it shows it. Scripts don't see the comments that usually keep a stream alive.
+/// Sends heartbeats as events, because scripts cannot see the usual keep-alive comments.
 pub(super) fn beat() -> KeepAlive {
     KeepAlive::new().interval(BEAT).event(Event::default().event("beat").data("."))
 }
@@ -56,7 +56,7 @@ pub(super) fn stream(api: Api, base: Arc<str>, asked: Asked) -> Response {
         asked,
         seen: HashMap::new(),
         rates: String::new(),
-        // The page may be from before a sleep, or lack late answers.
+        // Update immediately: the page may predate a suspend, or lack late peer responses.
         pause: Duration::ZERO,
         _permit: permit,
     };
@@ -70,7 +70,7 @@ pub(super) fn stream(api: Api, base: Arc<str>, asked: Asked) -> Response {
 }
 
 impl Viewer {
-    /// The regions that are not as they were; none if there will be no more.
+    /// Returns events for the changed regions, or `None` to end the stream.
     async fn changes(&mut self) -> Option<Vec<Event>> {
         if self.api.phase.is_leaving() {
             return None;

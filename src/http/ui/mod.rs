@@ -1,5 +1,5 @@
-//! The pages for people. Each URL has three forms: a browser gets HTML, `curl` the same as text, and an
-//! `EventSource` what changes (`docs/adr/0019-pages-are-data.md`).
+//! The web UI. Each URL has three representations: HTML for browsers, text for `curl`, and live updates for
+//! an `EventSource` (`docs/adr/0019-pages-are-data.md`).
 
 mod bounds;
 mod cluster;
@@ -41,30 +41,30 @@ pub(super) use page::number;
 use page::{Bit, Line, Page, Part, link};
 pub(super) use value::as_json as value_as_json;
 
-/// Nothing is loaded from elsewhere, and no text of a page can run.
+/// The content security policy: no external resources and no inline scripts.
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
 const STYLE: &str = include_str!("ui.css");
 const SCRIPT: &str = include_str!("ui.js");
-/// Pages wait so long for other nodes; late answers come through their streams. Text has no stream and waits
-/// as the API does, but for that of the overview, which probes ask for.
+/// The timeout for peer requests of HTML pages, which get late responses through their streams. Text pages
+/// have no stream and use the API's timeout, except for the overview, which probes request.
 const PATIENCE: Duration = Duration::from_millis(150);
-/// Part of the names of style sheet and script, so that browsers can keep them for ever.
+/// A content hash in the names of the style sheet and script, so that browsers can cache them indefinitely.
 static ASSETS: LazyLock<String> = LazyLock::new(|| {
     let mut hasher = DefaultHasher::new();
     (STYLE, SCRIPT).hash(&mut hasher);
     format!("{:016x}", hasher.finish())
 });
 
-/// What somebody asks for.
+/// A page request.
 #[derive(Clone)]
 struct Asked {
-    /// The path below which the UI is, without a slash at its end.
+    /// The UI path prefix, without a trailing slash.
     base: String,
-    /// Below that.
+    /// The path below the prefix.
     path: String,
     query: Vec<(String, String)>,
-    /// Whom they have asked.
+    /// The host that the request was sent to.
     host: String,
 }
 
@@ -85,7 +85,7 @@ impl Asked {
         self.query.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value)
     }
 
-    /// The same page with another value in its query. What is found then begins on its first page.
+    /// Returns the URL of this page with one query parameter changed and pagination reset.
     fn with(&self, name: &str, value: &str) -> String {
         let others = self.query.iter().filter(|(known, _)| known != name && known != "page");
         let all = others.map(|(name, value)| (&**name, &**value)).chain([(name, value)]);
@@ -93,7 +93,7 @@ impl Asked {
     }
 }
 
-/// A path without `%xx`; labels of components may have any letters.
+/// Percent-decodes a path. Component labels may contain any letters.
 fn decoded(path: &str) -> String {
     let mut bytes = Vec::with_capacity(path.len());
     let mut rest = path.as_bytes();
@@ -136,7 +136,7 @@ pub(super) fn routes(base: &str) -> Router<Api> {
         .route("/reference/{name}", show.clone())
         .route("/debug", show.clone())
         .route("/debug/{*id}", show.clone())
-        // Alloy has pages of modules and of remote configurations there.
+        // Alloy's URLs for modules and remote configurations.
         .route("/clustering/", show.clone())
         .route("/graph/{*module}", show.clone())
         .route("/remotecfg", show.clone())
@@ -146,7 +146,7 @@ pub(super) fn routes(base: &str) -> Router<Api> {
         .route(&format!("/ui/{}.js", *ASSETS), asset("text/javascript; charset=utf-8", SCRIPT))
 }
 
-/// Answers the pages; also alone, for the address of the first one with a slash.
+/// Returns the handler for all pages. It also serves the prefix with a trailing slash.
 pub(super) fn start(base: &str) -> MethodRouter<Api> {
     let base: Arc<str> = base.into();
     get(move |State(api): State<Api>, OriginalUri(uri): OriginalUri, headers: HeaderMap| {
@@ -154,7 +154,7 @@ pub(super) fn start(base: &str) -> MethodRouter<Api> {
     })
 }
 
-/// Where the page is that Alloy has at a path.
+/// Returns the redirect target for one of Alloy's paths.
 fn moved(path: &str) -> Option<String> {
     let (first, rest) =
         path.trim_start_matches('/').split_once('/').unwrap_or((path.trim_start_matches('/'), ""));
@@ -169,7 +169,7 @@ fn moved(path: &str) -> Option<String> {
     }
 }
 
-/// Answers every page. Other tasks of the control runtime don't wait for it.
+/// Serves a page. Rendering runs off the control runtime.
 async fn show(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> Response {
     let asked = Asked { host: watch::host_of(&headers, &uri), ..Asked::new(&uri, &base) };
     if let Some(to) = moved(&asked.path) {
@@ -213,7 +213,7 @@ async fn show(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap) -> Respons
     answered(&data, answer).await
 }
 
-/// Gives the same as text. People paste it into a shell.
+/// Returns a `curl` command for the page's text form, safe to paste into a shell.
 fn command(uri: &Uri, host: &str) -> String {
     let is_plain = |char: char| char.is_ascii_alphanumeric() || ".:_-[]".contains(char);
     let host = if host.chars().all(is_plain) { host } else { "127.0.0.1:12345" };
@@ -221,9 +221,9 @@ fn command(uri: &Uri, host: &str) -> String {
     format!("curl '{}://{host}{path}'", uri.scheme_str().unwrap_or("http"))
 }
 
-/// The page of a path.
+/// Builds the page for a path.
 ///
-/// `patience`: how long other nodes may take to answer.
+/// `patience` is the timeout for peer requests.
 async fn page(api: &Api, asked: &Asked, patience: Duration) -> Option<Page> {
     let api = &Api { patience, ..api.clone() };
     let (first, rest) = asked.path[1..].split_once('/').unwrap_or((&asked.path[1..], ""));
@@ -242,7 +242,7 @@ async fn page(api: &Api, asked: &Asked, patience: Duration) -> Option<Page> {
     Some(page)
 }
 
-/// Stands in for what is not there, or not any more.
+/// The page for a missing or removed resource.
 fn missing() -> Page {
     let why = "The configuration may have changed, or the target has gone. ";
     let more = vec![vec![Bit::Text(why.to_owned()), link("/", "To the overview")]];
@@ -250,7 +250,7 @@ fn missing() -> Page {
     Page { title: "Not found".to_owned(), parts: vec![answer] }
 }
 
-/// What a page says of nodes that did not answer.
+/// Converts warnings about unresponsive nodes to page notes.
 fn without(warnings: Vec<String>) -> Vec<String> {
     let note = |warning: String| {
         format!(

@@ -1,4 +1,4 @@
-//! `/`: does everything work, and if not, what, why and since when.
+//! `/`: the overview, with current problems, throughput and components.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::{Duration, SystemTime};
@@ -13,14 +13,14 @@ use crate::http::problems::{self, Problem, Severity};
 use crate::http::rates::Rate;
 use crate::http::{Api, delivery, why_not_ready};
 
-/// Problems that are told in full; nobody reads more.
+/// The maximum number of listed problems.
 const PROBLEMS: usize = 20;
-/// Nodes that a problem names.
+/// The maximum number of nodes listed for a problem.
 const NODES: usize = 5;
 /// Components on a page.
 const ROWS: usize = 100;
 
-/// How many components don't work, and how many other things need a look.
+/// Returns the numbers of failures and of warnings on this node.
 pub(super) fn trouble(api: &Api) -> (usize, usize) {
     let problems = problems::own(api);
     let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy).count();
@@ -31,7 +31,7 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     let components = api.controller.components();
     let ((problems, mut warnings), (flows, silent)) =
         tokio::join!(problems::everywhere(api), flows::everywhere(api));
-    // Who did not tell one did not tell the other, as a rule.
+    // The same nodes usually miss both requests.
     if warnings.is_empty() {
         warnings = silent;
     }
@@ -68,7 +68,7 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
 fn answer(components: usize, problems: &[Problem], is_partial: bool) -> String {
     let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy);
     let broken: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
-    // Other nodes may have components that this one has not.
+    // Other nodes may have components that this one lacks.
     let all = count(components.max(broken.len()), "component");
     match (broken.len(), problems) {
         (0, []) if components == 0 => "Nothing runs: there are no components".to_owned(),
@@ -91,7 +91,7 @@ fn capital(text: &str) -> String {
     }
 }
 
-/// What this node has to do.
+/// Describes this node's workload.
 fn load(api: &Api) -> String {
     let (targets, _) = api.targets.counts();
     let nodes = api.cluster.as_ref().map(|cluster| cluster.peers().len());
@@ -103,7 +103,7 @@ fn load(api: &Api) -> String {
                 count(nodes, "node")
             )
         }
-        _ if targets == 0 => "It runs alone.".to_owned(), // who collects logs has none
+        _ if targets == 0 => "It runs alone.".to_owned(), // e.g. it only collects logs
         _ => format!("It scrapes {} and runs alone.", count(targets, "target")),
     }
 }
@@ -140,7 +140,7 @@ fn shown(problem: &Problem, nodes: usize) -> page::Problem {
     }
 }
 
-/// What becomes of the data of a component that does not send.
+/// Describes the queued and lost data of a failing writer.
 fn meanwhile(problem: &Problem) -> String {
     let (Some(waiting), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
     let lost =
@@ -154,7 +154,7 @@ fn meanwhile(problem: &Problem) -> String {
     format!("{} wait to be sent, {lost}.{}", page::number(waiting), full.unwrap_or_default())
 }
 
-/// What comes in, goes out and is lost on all nodes, by kind.
+/// Renders the received, sent and lost items of all nodes, by kind.
 fn flowing(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
     let row = |(kind, steps): (&String, &BTreeMap<u64, Flow>)| {
         let flow = Summary::of(steps)?;
@@ -197,14 +197,14 @@ fn size(bytes: u64) -> String {
     }
 }
 
-/// Exporters of telemetry have an endpoint for each kind.
+/// Adds the signal to an OpenTelemetry endpoint, because its exporter has one endpoint per signal.
 fn endpoint_of(url: &str, items: &str) -> Line {
     let is_one_of_several = flows::OPEN_TELEMETRY.contains(&items);
     let items = if is_one_of_several { format!(" {items}") } else { String::new() };
     vec![Bit::Code(url.to_owned()), Bit::Soft(items)]
 }
 
-/// Where data goes: that of all components, or of one.
+/// Lists the endpoints of all components, or of one.
 pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
     let figure = |endpoint: &serde_json::Value, name: &str| {
         text(endpoint[name].as_u64().map(page::number).unwrap_or_else(|| "?".to_owned()))
@@ -267,7 +267,7 @@ fn table(api: &Api, components: &[ComponentInfo], problems: &[Problem], asked: &
     let rates = api.rates.now();
     let here = problems.iter().filter(|problem| problem.nodes.iter().any(|node| **node == *api.name));
     let troubled: HashSet<&String> = here.filter_map(|problem| problem.component.as_ref()).collect();
-    // A component that has problems and works all the same is healthy for Alloy's API.
+    // Alloy's API reports a degraded component as healthy.
     let state = |component: &ComponentInfo| match State::from(&component.health) {
         State::Healthy if troubled.contains(&component.id) => State::Degraded,
         state => state,

@@ -1,14 +1,14 @@
-//! Pages for the way to the browser: a graph of 300 components has 230 KB, and 15 when it is packed.
+//! Compresses pages. A graph of 300 components shrinks from 230 KB to 15 KB.
 
 use axum::body::Bytes;
 use axum::http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
 use axum::http::{HeaderMap, HeaderName};
 use libdeflater::{CompressionLvl, Compressor};
 
-/// Below that, packing saves no packet.
+/// Smaller pages fit into one packet without compression.
 const MIN_BYTES: usize = 1_400;
 
-/// A page as the browser takes it, with the header that says how it is packed.
+/// Compresses a page if the client accepts gzip, and returns it with the `Content-Encoding` header.
 pub fn packed(page: String, asked: &HeaderMap) -> (Option<[(HeaderName, &'static str); 1]>, Bytes) {
     let takes = asked.get_all(ACCEPT_ENCODING).iter().filter_map(|value| value.to_str().ok());
     let takes_gzip = takes.flat_map(|value| value.split(',')).any(is_gzip);
@@ -21,7 +21,7 @@ pub fn packed(page: String, asked: &HeaderMap) -> (Option<[(HeaderName, &'static
     }
 }
 
-/// Whether an element of `Accept-Encoding` asks for gzip; `q=0` refuses it (RFC 9110, section 12.5.3).
+/// Whether an element of `Accept-Encoding` accepts gzip; `q=0` rejects it (RFC 9110, section 12.5.3).
 fn is_gzip(element: &str) -> bool {
     let (coding, weight) = element.split_once(';').unwrap_or((element, "q=1"));
     let weight = weight.trim().strip_prefix("q=").and_then(|weight| weight.trim().parse::<f32>().ok());

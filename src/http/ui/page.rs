@@ -1,4 +1,4 @@
-//! What a page says, whatever form it takes: pages for browsers and text for `curl` are written from it.
+//! The format-independent model of a page, from which HTML and text are rendered.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,46 +9,46 @@ use crate::http::rates::Rate;
 /// A piece of a line.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Bit {
-    /// As it stands.
+    /// Plain text.
     Text(String),
-    /// Less important.
+    /// De-emphasized text.
     Soft(String),
-    /// Somebody has to look.
+    /// Text that indicates a problem.
     Bad(String),
     /// IDs, URLs and code.
     Code(String),
-    /// Leads to a path of this collector.
+    /// A link to a path of this collector.
     Link { to: String, text: String, is_code: bool },
-    /// A shape for a state; its word stands beside it.
+    /// An icon for a state, shown next to its name.
     Mark(State),
     /// A point in time.
     Time(SystemTime),
-    /// How a number has gone up and down.
+    /// A sparkline.
     Course(Vec<u64>),
-    /// Loads beside each other, each as so many times the mean.
+    /// A bar chart of loads, each relative to the mean.
     Loads(Vec<f64>),
 }
 
-/// Pieces beside each other.
+/// A sequence of inline pieces.
 pub type Line = Vec<Bit>;
 
-/// How something is doing.
+/// A displayed health state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum State {
-    /// It does not work.
+    /// It has failed.
     Unhealthy,
     /// It has ended.
     Exited,
-    /// It works, but not all of it.
+    /// It works only partly.
     Degraded,
     /// Nothing is known yet.
     Unknown,
-    /// All is well.
+    /// It works.
     Healthy,
 }
 
 impl State {
-    /// The word for it.
+    /// The state's name.
     pub fn word(self) -> &'static str {
         match self {
             Self::Unhealthy => "unhealthy",
@@ -75,63 +75,63 @@ impl From<&Health> for State {
 /// A page.
 #[derive(Debug, Default)]
 pub struct Page {
-    /// For the tab.
+    /// The title of the browser tab.
     pub title: String,
-    /// From top to bottom; the first one is the answer.
+    /// The parts from top to bottom, starting with the summary.
     pub parts: Vec<Part>,
 }
 
-/// A part of a page. Those with an ID are renewed while somebody looks.
+/// A part of a page. Parts with an ID update live.
 #[derive(Debug)]
 pub enum Part {
-    /// What one came for, in a line, and what has to be known of it.
+    /// The page's headline and supporting lines.
     Answer { title: String, more: Vec<Line> },
-    /// What limits that the page says; often nothing.
+    /// Caveats about the page's data, often empty.
     Notes(Vec<String>),
-    /// Links to what comes before and after.
+    /// Pagination links.
     Pages(Line),
-    /// What does not work, worst first, and how much more there is.
+    /// Problems, most severe first, and the number of omitted ones.
     Problems(Vec<Problem>, usize),
-    /// A heading and what belongs to it.
+    /// A heading and its content.
     Section(&'static str, Vec<Part>),
-    /// Sections that stand side by side where there is room.
+    /// Sections that are shown side by side if they fit.
     Columns(Vec<Part>),
-    /// Two runs of parts: one after the other, and side by side in very wide windows.
+    /// Two groups of parts, stacked, or side by side in very wide windows.
     Split([Vec<Part>; 2]),
     /// A paragraph.
     Text(Line),
     /// Rows of cells.
     Table(Table),
-    /// Names and what they stand for, under an ID.
+    /// A definition list with an ID.
     List(&'static str, Vec<(String, Line)>),
     /// Lines of code.
     Code(&'static str, Vec<Line>),
-    /// Asks for the page with other words in its query.
+    /// A form that requests a page with other query parameters.
     Form(Form),
-    /// What passes, the newest of so many first. Rows come while somebody looks.
+    /// A live stream that keeps the newest `rows` items.
     Stream { rows: usize },
-    /// Components and what flows between them.
+    /// The component graph.
     Graph { svg: String, focus: String },
 }
 
-/// Something that does not work.
+/// A displayed problem.
 #[derive(Debug)]
 pub struct Problem {
-    /// How bad it is.
+    /// The severity.
     pub state: State,
-    /// What it is, in a few words.
+    /// A short summary.
     pub what: String,
-    /// Where.
+    /// The affected component and nodes.
     pub on: Line,
-    /// The error's own words.
+    /// The original error message.
     pub why: String,
-    /// Since when.
+    /// When it started.
     pub since: Option<SystemTime>,
-    /// What happens meanwhile.
+    /// The effect on data.
     pub meanwhile: String,
-    /// What to do.
+    /// A remedy.
     pub advice: String,
-    /// Where to look next.
+    /// A link to details.
     pub see: Option<Bit>,
 }
 
@@ -140,17 +140,18 @@ pub struct Problem {
 pub struct Table {
     /// Unique on its page.
     pub id: &'static str,
-    /// The heads; those that end in `#` are numbers, those that begin with `~` go where there is no room.
+    /// The column headers. A `#` suffix marks a numeric column, and a `~` prefix one that narrow windows
+    /// hide.
     pub columns: &'static [&'static str],
-    /// As many cells each as there are columns.
+    /// One cell per column.
     pub rows: Vec<Vec<Line>>,
-    /// What it says without rows.
+    /// The message for an empty table.
     pub empty: Line,
 }
 
 /// A column of a table.
 pub struct Column {
-    /// Its place in a row.
+    /// Its index in a row.
     pub at: usize,
     pub head: &'static str,
     pub is_number: bool,
@@ -158,7 +159,7 @@ pub struct Column {
 }
 
 impl Table {
-    /// The columns in which a row says something.
+    /// Returns the columns that have any content.
     pub fn shown(&self) -> Vec<Column> {
         let is_said = |bit: &Bit| !matches!(bit, Bit::Text(text) | Bit::Code(text) if text.is_empty());
         let is_used = |at: usize| self.rows.iter().filter_map(|row| row.get(at)).flatten().any(is_said);
@@ -172,48 +173,48 @@ impl Table {
     }
 }
 
-/// Asks for a page.
+/// A query form.
 #[derive(Debug, Default)]
 pub struct Form {
-    /// The path that is asked; none for that of the page itself.
+    /// The path to submit to, or `None` for the current page.
     pub action: Option<&'static str>,
-    /// What can be chosen.
+    /// The input fields.
     pub fields: Vec<Field>,
-    /// What its button says.
+    /// The label of the submit button.
     pub button: &'static str,
 }
 
-/// One thing that can be chosen.
+/// An input field.
 #[derive(Debug)]
 pub struct Field {
-    /// In the query.
+    /// The query parameter.
     pub name: &'static str,
-    /// For people.
+    /// The displayed label.
     pub label: &'static str,
-    /// As it is now.
+    /// The current value.
     pub value: String,
-    /// How it is chosen.
+    /// The type of input.
     pub control: Control,
 }
 
-/// How something is chosen.
+/// The type of input.
 #[derive(Debug)]
 pub enum Control {
-    /// Words, and an example of them.
+    /// A text field with a placeholder.
     Search(&'static str),
-    /// A number from 0 on.
+    /// A non-negative number.
     Number,
-    /// One of these: what the query says, and what people read.
+    /// A selection, as pairs of value and label.
     Choice(Vec<(String, String)>),
-    /// Yes or no.
+    /// A checkbox.
     Check,
-    /// Not at all: it stays as it is.
+    /// A hidden field that preserves its value.
     Hidden,
 }
 
-/// Where the problems are that a page has no room for.
+/// The URL of the complete list of problems.
 pub const ALL_PROBLEMS: &str = "/api/v1/problems?scope=cluster";
-/// Nodes with so many times the mean load have too much.
+/// A node with more than this multiple of the mean load is highlighted as overloaded.
 pub const UNEVEN: f64 = 1.3;
 
 /// Plain text as a line.
@@ -231,12 +232,12 @@ pub fn component(id: &str) -> Bit {
     Bit::Link { to: format!("/component/{id}"), text: id.to_owned(), is_code: true }
 }
 
-/// Pieces with something between them.
+/// Joins pieces with a separator.
 pub fn joined(bits: impl IntoIterator<Item = Bit>, between: &str) -> Line {
     bits.into_iter().flat_map(|bit| [Bit::Text(between.to_owned()), bit]).skip(1).collect()
 }
 
-/// A state as shape and word.
+/// Renders a state as an icon and its name.
 pub fn state(state: State) -> Line {
     let word = state.word().to_owned();
     let is_bad = matches!(state, State::Unhealthy | State::Exited);
@@ -248,7 +249,7 @@ pub fn since(at: SystemTime) -> Line {
     vec![Bit::Time(at), Bit::Text(format!(", {}", span(at.elapsed().unwrap_or_default())))]
 }
 
-/// A point in time from milliseconds since the epoch; none from 0.
+/// Converts milliseconds since the epoch to a time. Returns `None` for 0.
 pub fn at(ms: i64) -> Option<SystemTime> {
     let ms = u64::try_from(ms).ok().filter(|ms| *ms > 0)?;
     Some(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
@@ -272,7 +273,7 @@ pub fn count(count: usize, one: &str) -> String {
     format!("{} {one}{}", number(count as u64), if count == 1 { "" } else { "s" })
 }
 
-/// What a component hands on: `1,200 samples/s`. Nothing if it hands nothing on.
+/// Formats a component's throughput, such as `1,200 samples/s`. Empty if it has none.
 pub fn rate(rates: Option<&Vec<Rate>>) -> String {
     let one = |rate: &Rate| match rate.per_second {
         few @ 0.05..9.95 => format!("{few:.1} {}/s", rate.items),
@@ -281,7 +282,7 @@ pub fn rate(rates: Option<&Vec<Rate>>) -> String {
     rates.into_iter().flatten().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// A time in one unit, as people say it.
+/// Formats a duration in a single unit.
 pub fn span(time: Duration) -> String {
     let seconds = time.as_secs();
     match seconds {

@@ -1,4 +1,4 @@
-//! `/reference`: arguments and exports of all components, for this version and without a network.
+//! `/reference`: the built-in reference of all components' arguments and exports.
 
 use syntax::{FieldKind, Schema};
 
@@ -53,7 +53,7 @@ pub(super) fn page(api: &Api, name: &str, asked: &Asked) -> Option<Page> {
     Some(Page { title: name.to_owned(), parts: parts.into_iter().chain([back()]).collect() })
 }
 
-/// A block of a component; `block` in the query is the way to it: `endpoint/queue_config`.
+/// Renders a block of a component. The query parameter `block` is its path, such as `endpoint/queue_config`.
 fn block(name: &str, mut schema: &Schema, asked: &Asked) -> Option<Page> {
     let mut doc = "";
     for step in asked.get("block").split('/') {

@@ -1,5 +1,5 @@
-//! Pages of a large cluster: 150 nodes in memory with 10,000 targets, and 300 components on the node that is
-//! asked. `cargo test --release --lib size -- --nocapture` shows how long each page takes.
+//! Tests page sizes in a large cluster: 150 in-memory nodes, 10,000 targets, and 300 components on the
+//! queried node. `cargo test --release --lib size -- --nocapture` prints each page's render time.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -22,7 +22,7 @@ use crate::http::{Api, Flows, Metrics, Phase, Rates};
 const NODES: u8 = 150;
 const TARGETS: usize = 10_000;
 const COMPONENTS: usize = 300;
-/// No page is larger.
+/// The maximum compressed size of a page.
 const MAX_BYTES: usize = 100 << 10;
 
 /// The share of one node.

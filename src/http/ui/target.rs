@@ -1,4 +1,4 @@
-//! `/target/{component}/{key}`: who scrapes a target and why, how that went, and where it comes from.
+//! `/target/{component}/{key}`: a target's owner, last scrape and origin.
 
 use std::time::SystemTime;
 
@@ -11,7 +11,7 @@ use crate::http::{Api, explain, zones_in_words};
 
 pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> {
     let (pool, key) = place.rsplit_once('/')?;
-    // How it does is known to the node that scrapes it, which need not be this one.
+    // Only the owner knows the target's status, and it may be another node.
     let word = |name: &str| asked.get(name).to_owned();
     let wanted = Wanted {
         pool: pool.to_owned(),
@@ -25,14 +25,14 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
     let ((found, mut silent), explained) = tokio::join!(listing::everywhere(api, &wanted), explained);
     let mut row = found.rows.into_iter().next();
     if row.is_none() && !wanted.node.is_empty() {
-        // It has another owner by now.
+        // The target may have moved to another node.
         let wanted = Wanted { node: String::new(), ..wanted };
         let (found, warnings) = listing::everywhere(api, &wanted).await;
         (row, silent) = (found.rows.into_iter().next(), warnings);
     }
     let row = match (row, &explained) {
         (None, None) if silent.is_empty() => return None,
-        // Nobody scrapes it at this moment.
+        // The target may currently have no owner.
         (row, _) => row.unwrap_or_default(),
     };
     let target = explained.unwrap_or_default();
@@ -66,7 +66,7 @@ pub(super) async fn page(api: &Api, place: &str, asked: &Asked) -> Option<Page> 
     Some(Page { title: url.to_owned(), parts })
 }
 
-/// Those that say something.
+/// Keeps the items with a non-empty value.
 fn said(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
     items
         .into_iter()
@@ -102,7 +102,7 @@ fn owner(target: &Value, row: &Row, pool: &str) -> Vec<(String, Line)> {
     let is_shared = target["views"].as_array().is_some_and(|views| !views.is_empty());
     let next = target["candidates"].as_array().into_iter().flatten().map(|next| word(&next["node"]));
     let next: Vec<String> = next.filter(|next| is_shared && *next != node).take(3).collect();
-    // Of a target that only other nodes know, its slots are not known here.
+    // This node has no schedule for a target that only other nodes know.
     let when = target["slots"]["phaseMs"].as_u64().map(|phase| {
         let interval = word(&target["scrapeInterval"]);
         format!("every {interval}, {phase} ms after each full interval, on whichever node")
@@ -135,7 +135,7 @@ fn labels(labels: &Value) -> Vec<(String, Line)> {
         .collect()
 }
 
-/// The components that it has passed, with what their rules have changed.
+/// Lists the components that the target passed through, with the changes that their rules made.
 fn way(target: &Value, pool: &str) -> Table {
     let mut rows: Vec<Vec<Line>> = Vec::new();
     for hop in target["way"].as_array().into_iter().flatten() {

@@ -1,4 +1,4 @@
-//! `/targets`: which targets are down and why, and all others, whoever scrapes them.
+//! `/targets`: the targets of all nodes, with failures and their causes.
 
 use std::time::Duration;
 
@@ -12,15 +12,15 @@ use crate::http::listing::{self, Listing, Order, Row, Wanted};
 
 /// Rows of a page.
 const ROWS: usize = 100;
-/// Not a health: what nobody scrapes.
+/// The value of the `health` parameter that selects dropped targets.
 const DROPPED: &str = "dropped";
 /// Causes that are listed.
 const MAX_CAUSES: usize = 20;
-/// Components that are named where there are no targets.
+/// The maximum number of discovery components listed when there are no targets.
 const MAX_SOURCES: usize = 10;
-/// A link holds no longer URL or cause.
+/// The maximum length of a URL or cause in a link.
 const MAX_LINKED: usize = 500;
-/// Pages that can be reached; who looks further has to filter.
+/// The last reachable page. Further targets require a filter.
 const MAX_PAGE: usize = 1_000;
 
 pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
@@ -81,7 +81,7 @@ pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
     Page { title: count(listing.shown, "target"), parts }
 }
 
-/// Why there are no targets: what those say who find and keep them.
+/// Explains an empty target list with the health of the discovery components.
 fn sources(api: &Api) -> Vec<Line> {
     if api.targets.pools().is_empty() {
         return vec![text("No component scrapes.")];
@@ -92,7 +92,7 @@ fn sources(api: &Api) -> Vec<Line> {
     says.take(MAX_SOURCES).chain([dropped]).collect()
 }
 
-/// What was discovered and is not scraped.
+/// Lists the discovered targets that are not scraped.
 fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
     let question = Question { q: asked.get("q").to_owned(), limit: ROWS, after: (at - 1) * ROWS };
     let (count, all) = dropped::all(api, &question);
@@ -120,7 +120,7 @@ fn left_out(api: &Api, asked: &Asked, at: usize) -> Page {
     Page { title: "Left out".to_owned(), parts }
 }
 
-/// How a target is doing.
+/// Converts a target's health to a state.
 pub(super) fn state(health: &str) -> State {
     match health {
         "up" => State::Healthy,
@@ -152,7 +152,7 @@ fn row(target: &Row) -> Vec<Line> {
     ]
 }
 
-/// What a target that is down is called, if its URL does not say it.
+/// Returns the instance of a failing target, if its URL does not contain it.
 fn name(target: &Row) -> Option<String> {
     let is_new =
         !target.error.is_empty() && !target.instance.is_empty() && !target.url.contains(&target.instance);
@@ -177,7 +177,7 @@ pub(super) fn causes(listing: &Listing) -> Table {
     Table { id: "causes", columns: &["Job", "Down#", "Cause"], rows, ..Table::default() }
 }
 
-/// Leads to the targets of a job that have a cause: to those with the longest part of it that they share.
+/// Links to a job's targets with this failure cause, by searching for its longest address-free part.
 fn like(job: &str, cause: &str) -> String {
     let shared = cause.split('…').max_by_key(|part| part.len()).unwrap_or_default();
     let shared = &shared[..shared.floor_char_boundary(MAX_LINKED)];

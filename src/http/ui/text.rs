@@ -1,11 +1,11 @@
-//! A page as text, for `curl` and for whoever pastes it somewhere.
+//! Renders a page as plain text, for `curl` and for pasting.
 
 use std::fmt::Write as _;
 
 use super::html::timestamp;
 use super::page::{ALL_PROBLEMS, Bit, Column, Line, Page, Part, Problem, Table, count};
 
-/// A cell with more characters does not make the others of its column as wide.
+/// A longer cell does not widen its column.
 const WIDE: usize = 120;
 
 /// The whole page.
@@ -34,7 +34,7 @@ fn joined(line: &Line) -> String {
     out
 }
 
-/// A bar for each of at most 20 stretches.
+/// Draws a sparkline of at most 20 bars.
 fn course(values: &[u64]) -> impl Iterator<Item = char> {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     let stretches = values.chunks(values.len().div_ceil(20).max(1));
@@ -44,7 +44,7 @@ fn course(values: &[u64]) -> impl Iterator<Item = char> {
     sums.into_iter().map(move |sum| BARS[(sum * 7 / most) as usize])
 }
 
-/// What others have written must not look like lines of its own, nor speak to the terminal.
+/// Replaces control characters, so that untrusted text cannot add lines or control the terminal.
 pub fn clean(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
 }
@@ -104,7 +104,7 @@ fn write_problem(problem: &Problem, out: &mut String) {
     }
 }
 
-/// Columns under each other; numbers to the right.
+/// Writes a table with aligned columns. Numbers are right-aligned.
 fn write_table(table: &Table, out: &mut String) {
     if table.rows.is_empty() {
         if !table.empty.is_empty() {
@@ -113,7 +113,7 @@ fn write_table(table: &Table, out: &mut String) {
         return;
     }
     let mut columns = table.shown();
-    columns.retain(|column| !column.head.is_empty() || !column.is_extra); // those are drawings
+    columns.retain(|column| !column.head.is_empty() || !column.is_extra); // charts
     let heads: Vec<String> = columns.iter().map(|column| column.head.to_owned()).collect();
     let cells = |row: &Vec<Line>| columns.iter().filter_map(|column| row.get(column.at)).map(line).collect();
     let rows: Vec<Vec<String>> = std::iter::once(heads).chain(table.rows.iter().map(cells)).collect();

@@ -15,7 +15,7 @@ use crate::http::{Api, answered, failed, success};
 
 /// Elements of a page.
 const ROWS: usize = 50;
-/// A list with more elements does not stand among the others.
+/// A longer list gets its own page.
 const LONG: usize = 10;
 
 /// The elements of an attribute, if it is a long list.
@@ -30,14 +30,14 @@ fn list(statement: &Statement) -> Option<(&str, &[Value])> {
     }
 }
 
-/// Finds out whether `path` is that of a value: component, `arguments` or `exports`, and name.
+/// Parses the path of a value into the component, `arguments` or `exports`, and the name.
 pub(super) fn place(path: &str) -> Option<(&str, &str, &str)> {
     let (before, name) = path.rsplit_once('/')?;
     let (id, kind) = before.rsplit_once('/')?;
     ["arguments", "exports"].contains(&kind).then_some((id, kind, name))
 }
 
-/// How many elements a list has, and those with `q` in them, by their places.
+/// Returns a list's length, and the elements that contain `q` with their indices.
 async fn find(
     api: &Api,
     (id, kind, name): (&str, &str, &str),
@@ -56,7 +56,7 @@ async fn find(
     Some((elements.len(), found))
 }
 
-/// Answers `/api/v1/value/{id}/arguments/{name}` and `…/exports/{name}`.
+/// Handles `/api/v1/value/{id}/arguments/{name}` and `…/exports/{name}`.
 pub(in crate::http) async fn as_json(
     State(api): State<Api>,
     Path(path): Path<String>,

@@ -1,5 +1,5 @@
-//! A block as it was written: with numbers of lines, with the values of what is not written out, and with
-//! links to the components that it names.
+//! Renders a block's source with line numbers, the values of its expressions, and links to referenced
+//! components.
 
 use std::collections::HashMap;
 
@@ -9,9 +9,9 @@ use syntax::ast::{Body, Expr, ExprKind, Stmt};
 
 use super::page::{Bit, Line};
 
-/// Some blocks have whole configurations of others in them.
+/// The maximum number of lines. Some blocks embed whole configurations of other programs.
 const MAX_LINES: usize = 200;
-/// Longer values stand among the arguments alone.
+/// Longer values appear only in the arguments section.
 const MAX_VALUE: usize = 80;
 
 /// The lines of a component's block.
@@ -42,7 +42,7 @@ pub(super) fn lines(component: &ComponentDetail) -> Vec<Line> {
     lines
 }
 
-/// What attributes have become that refer to something, each with the line on which it ends.
+/// Collects the values of non-literal attributes, each with the line on which it ends.
 fn evaluated(body: &Body, statements: &[Statement], values: &mut Vec<(usize, String)>) {
     // Blocks of one name are in the order in which they were written.
     let mut passed: HashMap<String, usize> = HashMap::new();
@@ -75,7 +75,7 @@ fn evaluated(body: &Body, statements: &[Statement], values: &mut Vec<(usize, Str
     }
 }
 
-/// Whether an expression says its value itself.
+/// Whether an expression consists only of literals.
 fn is_plain(expression: &Expr) -> bool {
     match &expression.kind {
         ExprKind::Literal(_) => true,
@@ -86,7 +86,7 @@ fn is_plain(expression: &Expr) -> bool {
     }
 }
 
-/// Text in which the names of other components lead to them.
+/// Appends text, with the names of referenced components as links.
 fn linked(mut text: &str, info: &ComponentInfo, line: &mut Line) {
     let local = |id: &'_ str| {
         id.strip_prefix(&*info.module_id).map_or(0, |rest| id.len() - rest.trim_start_matches('/').len())

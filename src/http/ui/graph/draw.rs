@@ -1,4 +1,4 @@
-//! A graph as SVG, in which boxes are links. An open module is a frame around a graph of its own.
+//! Renders a graph as SVG, with boxes as links. An expanded module is a frame around its own graph.
 
 use std::collections::HashMap;
 
@@ -13,12 +13,12 @@ use crate::http::ui::page::State;
 /// Characters that fit into a box.
 const LABEL: usize = 18;
 const KIND: usize = 25;
-/// Around the graph, and inside a frame.
+/// The margin around the graph and inside a frame.
 const MARGIN: f64 = 12.0;
-/// Nobody finds anything among more boxes.
+/// The maximum number of boxes. Larger graphs are unreadable.
 pub(super) const MAX_DRAWN: usize = 500;
 
-/// What a graph is drawn from, and what is in it afterwards.
+/// The inputs of a drawing, and a record of what was drawn.
 pub(super) struct Drawing<'a> {
     pub asked: &'a Asked,
     pub rates: &'a HashMap<String, Vec<Rate>>,
@@ -28,7 +28,7 @@ pub(super) struct Drawing<'a> {
     pub is_open: &'a dyn Fn(&str) -> bool,
     pub drawn: Vec<&'a ComponentInfo>,
     pub edges: Vec<(&'a str, &'a str)>,
-    /// For how many there was no room.
+    /// The number of components omitted because of the limit.
     pub left_out: usize,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Drawing<'a> {
         let state = self.states[&*component.id];
         let (sign, state) = (sign(state), state.word());
         let label = component.label.as_deref().unwrap_or(&component.name);
-        // What `foreach` makes has one label.
+        // The instances of a `foreach` share a label, so add the item.
         let item = component.module_id.rsplit_once("/foreach_").filter(|(_, item)| !item.contains('/'));
         let label = item.map_or(label.to_owned(), |(_, item)| format!("{label} {item}"));
         format!(
@@ -138,7 +138,7 @@ fn at(x: f64, y: f64, elements: &str) -> String {
     format!("<g transform=\"translate({x:.0},{y:.0})\">{elements}</g>")
 }
 
-/// Not everybody tells colours apart.
+/// Returns a symbol for a state, so that color is not the only indicator.
 pub(super) fn sign(state: State) -> &'static str {
     match state {
         State::Unhealthy | State::Exited => "✕ ",
@@ -147,7 +147,7 @@ pub(super) fn sign(state: State) -> &'static str {
     }
 }
 
-/// All kinds of items in one figure: an edge has no room for more.
+/// Sums all kinds of items, because an edge has space for only one rate.
 pub(super) fn short_rate(rates: Option<&Vec<Rate>>) -> String {
     let sum = rates.into_iter().flatten().map(|rate| rate.per_second).reduce(|a, b| a + b);
     sum.map(|per_second| Rate { items: "", per_second }.short()).unwrap_or_default()

@@ -1,24 +1,22 @@
-//! Places the boxes of a graph: in layers from left to right, within a layer in an order with few crossings,
-//! and each as near to its neighbours as the spacing allows. Parts without an edge between them stand one
-//! below the other.
+//! Layered graph layout. Layers run from left to right, are ordered to reduce crossings, and place each box
+//! close to its neighbors. Disconnected parts are stacked vertically.
 
 use std::collections::HashMap;
 
 /// Width and height of a component's box.
 pub const BOX: (f64, f64) = (172.0, 38.0);
-/// Between layers, and between the boxes of one.
+/// The gaps between layers, and between the boxes of a layer.
 const GAP: (f64, f64) = (72.0, 14.0);
-/// What a line takes that passes a layer.
+/// The height reserved for an edge that crosses a layer.
 const BEND: f64 = 10.0;
-/// Width by height that a graph of many parts should have, and the height up to which they stand below each
-/// other.
+/// The target aspect ratio of a graph with many parts, and the height up to which they stay in one column.
 const SHAPE: f64 = 1.8;
 const LOW: f64 = 600.0;
-/// How often each layer is put in order, and moved.
+/// The number of ordering passes and of positioning passes.
 const ORDERED: usize = 12;
 const MOVED: usize = 16;
 
-/// A box, or the place where a long edge passes a layer.
+/// A box, or a bend where a long edge crosses a layer.
 #[derive(Debug)]
 pub struct Item {
     /// The node; for a bend, the one that its edge leads to.
@@ -27,22 +25,22 @@ pub struct Item {
     pub x: f64,
     /// Its upper edge.
     pub y: f64,
-    /// Width and height; nothing for a bend.
+    /// Width and height, which are zero for a bend.
     pub size: (f64, f64),
-    /// The width of its layer: lines go straight that far.
+    /// The width of its layer, across which edges run straight.
     pub across: f64,
     layer: usize,
-    /// Its place within the layer.
+    /// Its index in the layer.
     at: f64,
     before: Vec<usize>,
     after: Vec<usize>,
 }
 
-/// Where everything is.
+/// The computed layout.
 #[derive(Debug, Default)]
 pub struct Layout {
     pub items: Vec<Item>,
-    /// Pieces of edges, between items.
+    /// Edge segments, as pairs of item indices.
     pub lines: Vec<(usize, usize)>,
     pub width: f64,
     pub height: f64,
@@ -53,7 +51,7 @@ impl Item {
         self.size.1
     }
 
-    /// Where lines reach it.
+    /// The vertical position where edges attach.
     pub fn middle(&self) -> f64 {
         self.y + self.height() / 2.0
     }
@@ -85,8 +83,8 @@ pub fn layout(sizes: &[(f64, f64)], edges: &[(usize, usize)]) -> Layout {
     layout
 }
 
-/// An order in which edges lead forwards, and the layer of each node: as far left as its inputs allow, then
-/// as far right as its outputs allow, so that edges are short. Nodes in a circle come last.
+/// Returns a topological order and the layer of each node. Nodes are placed as far left as their inputs
+/// allow, then moved as far right as their outputs allow, which shortens edges. Nodes in a cycle come last.
 fn layers(after: &[Vec<usize>], before: &[Vec<usize>]) -> (Vec<usize>, Vec<usize>) {
     let mut layers = vec![0_usize; after.len()];
     let mut waits: Vec<usize> = before.iter().map(Vec::len).collect();
@@ -111,7 +109,7 @@ fn layers(after: &[Vec<usize>], before: &[Vec<usize>]) -> (Vec<usize>, Vec<usize
     (order, layers)
 }
 
-/// Nodes that hang together.
+/// Returns the connected components of the graph.
 fn parts(order: &[usize], after: &[Vec<usize>], before: &[Vec<usize>]) -> Vec<Vec<usize>> {
     let mut part_of = vec![None; after.len()];
     let mut count = 0;
@@ -135,7 +133,7 @@ fn parts(order: &[usize], after: &[Vec<usize>], before: &[Vec<usize>]) -> Vec<Ve
 }
 
 impl Layout {
-    /// Places a part below those that are there.
+    /// Places a part below the existing ones.
     fn place(&mut self, part: &[usize], sizes: &[(f64, f64)], after: &[Vec<usize>], layers: &[usize]) {
         let first = self.items.len();
         let items: HashMap<usize, usize> =
@@ -174,8 +172,7 @@ impl Layout {
         self.settle(first);
     }
 
-    /// Puts parts beside each other that would make a long list. `places`: the first item and the top of
-    /// each.
+    /// Wraps a tall stack of parts into columns. `places` has the first item and the top of each part.
     fn wrap(&mut self, places: &[(usize, f64)]) {
         let step = self.width + GAP.0;
         let most = (self.height * step / SHAPE).sqrt();
@@ -209,7 +206,7 @@ impl Layout {
         }
     }
 
-    /// Without a size it is a bend.
+    /// Adds an item, which is a bend if it has no size.
     fn add(&mut self, node: usize, layer: usize, size: Option<(f64, f64)>) -> usize {
         let (is_bend, size) = (size.is_none(), size.unwrap_or_default());
         let (before, after) = (Vec::new(), Vec::new());
@@ -234,7 +231,7 @@ impl Layout {
         self.lines.push((from, to));
     }
 
-    /// Each box goes to where its neighbours are, forwards and backwards in turn.
+    /// Orders each layer by the mean position of its items' neighbors, in alternating directions.
     fn order(&mut self, columns: &mut [Vec<usize>]) {
         self.number(columns);
         for round in 0..ORDERED {
@@ -249,7 +246,7 @@ impl Layout {
                 };
                 let mut wishes: Vec<(f64, usize)> =
                     columns[column].iter().map(|item| (wish(item), *item)).collect();
-                wishes.sort_by(|a, b| a.0.total_cmp(&b.0)); // equal ones stay as they are
+                wishes.sort_by(|a, b| a.0.total_cmp(&b.0)); // stable
                 columns[column] = wishes.into_iter().map(|(_, item)| item).collect();
                 self.number(&columns[column..=column]);
             }
@@ -264,8 +261,8 @@ impl Layout {
         }
     }
 
-    /// Heights: each box wants the mean of its neighbours; those that would overlap move as one (isotonic
-    /// regression).
+    /// Moves each box toward the mean height of its neighbors. Boxes that would overlap move together
+    /// (isotonic regression).
     fn lift(&mut self, columns: &[Vec<usize>]) {
         for column in columns {
             let mut y = 0.0;
@@ -312,7 +309,7 @@ impl Layout {
         }
     }
 
-    /// Moves what is new below what was there.
+    /// Moves the items from `first` on below the earlier ones.
     fn settle(&mut self, first: usize) {
         let new = &mut self.items[first..];
         let top = new.iter().map(|item| item.y).fold(f64::INFINITY, f64::min);

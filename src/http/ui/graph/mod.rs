@@ -1,4 +1,4 @@
-//! `/graph`: what flows from where to where, sources on the left and receivers on the right.
+//! `/graph`: the data flow between components, from sources on the left to destinations on the right.
 
 mod draw;
 mod layout;
@@ -12,7 +12,7 @@ use super::{Asked, component};
 use crate::http::Api;
 use draw::{Drawing, MAX_DRAWN, short_rate};
 
-/// With more components than this, modules are folded until somebody opens them.
+/// With more components than this, modules are collapsed by default.
 const MOST_OPEN: usize = 60;
 
 pub(super) async fn page(api: &Api, asked: &Asked) -> Page {
@@ -74,7 +74,7 @@ fn is_within(id: &str, outer: &str) -> bool {
     id.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Keeps those on the way through a component, or through the module that it is in.
+/// Keeps the components upstream and downstream of `focus`, or of the module that contains it.
 fn keep_way(shown: &mut Vec<&ComponentInfo>, focus: &str) {
     let Some(&focus) = shown.iter().find(|one| is_within(focus, &one.id)) else { return };
     let edges = shown.iter().flat_map(|&from| from.data_flow_edges_to.iter().map(|to| (&*from.id, &**to)));
@@ -104,7 +104,7 @@ fn folding(asked: &Asked, open: &str) -> Line {
     }
 }
 
-/// Who has made a module: an item of `foreach` belongs to that.
+/// Returns the component that created a module. For a `foreach` item, that is the `foreach` block.
 pub(super) fn owner(module: &str) -> &str {
     match module.rsplit_once('/') {
         Some((owner, item)) if item.starts_with("foreach_") => owner,
@@ -141,7 +141,7 @@ fn form(ids: BTreeSet<&str>, asked: &Asked) -> Form {
     }
 }
 
-/// A component with all that come before it and all that come after it.
+/// Returns a component with everything upstream and downstream of it.
 fn way<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
     let follow = |is_back: bool| {
         let (mut seen, mut next) = (BTreeSet::from([id]), vec![id]);
@@ -158,7 +158,7 @@ fn way<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a str> {
     if id.is_empty() { BTreeSet::new() } else { &follow(true) | &follow(false) }
 }
 
-/// How components are doing. A module is degraded with whatever is inside: it may be folded.
+/// Returns the state of each component. A module is degraded if anything in it is, since it may be collapsed.
 fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
     let mut states: HashMap<_, _> = all.iter().map(|one| (&*one.id, State::from(&one.health))).collect();
     for id in all.iter().filter(|one| one.health.is_flawed).map(|one| &one.id) {
@@ -169,7 +169,7 @@ fn states(all: &[ComponentInfo]) -> HashMap<&str, State> {
     states
 }
 
-/// Lines of ID, what it hands on, its state and the sign for that: for a graph that is looked at.
+/// Formats live updates for the graph: one line per component, with its ID, rate, state and symbol.
 pub(super) fn figures(api: &Api) -> String {
     let (all, rates) = (api.controller.components(), api.rates.now());
     let states = states(&all);
