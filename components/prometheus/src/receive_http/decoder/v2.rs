@@ -166,7 +166,7 @@ fn metadata(mut message: Reader<'_>) -> Result<Said, Malformed> {
     let mut said = Said::default();
     while let Some((number, value)) = message.field()? {
         match number {
-            1 => said.kind = u8::try_from(value.varint()?).unwrap_or_default(), // what is not known is unspecified
+            1 => said.kind = u8::try_from(value.varint()?).unwrap_or_default(), // unknown means unspecified
             3 => said.help = value.varint()? as u32,
             4 => said.unit = value.varint()? as u32,
             _ => {}
