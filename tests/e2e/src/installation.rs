@@ -21,6 +21,7 @@ use crate::verify::{Expected, verify};
 const TIMEOUT: Duration = Duration::from_secs(240);
 /// How long data may take to arrive after the action under test has finished.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_FINDINGS: usize = 40;
 const LOG_TAIL_LINES: usize = 25;
@@ -255,8 +256,15 @@ impl<'a> Installation<'a> {
         self.cluster.api.get(&format!("/api/v1/namespaces/{namespace}/pods/{pod}/proxy{path}"))
     }
 
+    /// Calls a control endpoint of the receiver. All of them are idempotent, so errors are retried.
     pub fn call_receiver(&self, path: &str) -> Result<String> {
-        self.get(&self.apps, "receiver:8080", path)
+        let start = Instant::now();
+        loop {
+            match self.get(&self.apps, "receiver:8080", path) {
+                Err(_) if start.elapsed() < RETRY_TIMEOUT => std::thread::sleep(POLL_INTERVAL),
+                result => return result,
+            }
+        }
     }
 
     pub fn records(&self) -> Result<Records> {
