@@ -1,36 +1,36 @@
-//! The configuration that a collector gets here, in Alloy's language: discovery over HTTP, clustered
-//! scraping, remote write. One text for all nodes of a cluster, as a cluster demands.
+//! Generates the Alloy configuration of the nodes under test: HTTP discovery, clustered scraping and remote
+//! write. Clustering requires the same configuration on all nodes.
 
 use std::fmt;
 use std::time::Duration;
 
-/// A pipeline from service discovery to a receiver; prints itself as a configuration file.
+/// A pipeline from service discovery to a receiver. `Display` renders it as a configuration file.
 #[derive(Clone, Debug)]
 pub struct Pipeline {
-    /// Where the targets are listed.
+    /// The HTTP service discovery URL.
     pub sd_url: String,
-    /// Where samples go.
+    /// The remote write URL.
     pub write_url: String,
-    /// How often each target is scraped; the timeout is the same, but 10 s at most.
+    /// The scrape interval. The timeout is the same, capped at 10 s.
     pub interval: Duration,
-    /// How often the list of targets is read.
+    /// The discovery refresh interval.
     pub refresh: Duration,
     /// The `job` label.
     pub job: String,
     /// Whether the nodes share the targets.
     pub clustering: bool,
-    /// How long the sender may wait for a full request; `None` leaves its default.
+    /// The value of `batch_send_deadline`. `None` keeps the default.
     pub batch_deadline: Option<Duration>,
-    /// How many endpoints samples are sent to: the same receiver under as many names.
+    /// The number of endpoints. All of them point to the same receiver.
     pub endpoints: usize,
-    /// How many rules relabel the metrics on the way; all of them look, none changes much.
+    /// The number of metric relabel rules. All are evaluated, but they change few labels.
     pub relabel_rules: usize,
-    /// Further blocks, appended as they are.
+    /// Additional blocks, appended verbatim.
     pub more: String,
 }
 
 impl Pipeline {
-    /// A clustered pipeline with the usual settings.
+    /// Creates a clustered pipeline with default settings.
     #[must_use]
     pub fn new(sd_url: String, write_url: String, interval: Duration) -> Self {
         Self {
@@ -49,7 +49,7 @@ impl Pipeline {
 }
 
 impl Pipeline {
-    /// Rules as people have them: some drop, some copy, some rewrite.
+    /// Writes a realistic mix of rules that drop, copy and rewrite.
     fn relabel(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.relabel_rules == 0 {
             return Ok(());

@@ -1,5 +1,5 @@
-//! Targets or judge alone, for a cluster that runs elsewhere, such as in Kubernetes: each serves until it is
-//! ended, and tells from time to time how it goes.
+//! Runs only the targets or only the judge, for a cluster that runs elsewhere, such as in Kubernetes. Each
+//! serves until it is stopped and prints its progress periodically.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,62 +17,64 @@ use crate::receiver::{Pages, Receiver};
 use crate::report::short;
 use crate::targets::{TargetOptions, Targets, TargetsError};
 
-/// How often a line tells how it goes.
+/// The interval between progress lines.
 const TELL_EVERY: Duration = Duration::from_secs(10);
-/// How often the list of targets is read, of which the judge expects samples.
+/// The refresh interval of the list of expected targets.
 const READ_EVERY: Duration = Duration::from_secs(10);
-/// How long reading it may take.
+/// The timeout for fetching that list.
 const READ_WITHIN: Duration = Duration::from_secs(10);
-/// Samples of each followed series that the judge keeps: at an interval of 15 s, half a day.
+/// The number of samples kept per tracked series: 12 hours at an interval of 15 s.
 const HISTORY: usize = 2880;
 
-/// What a judge alone is told.
+/// Options for a standalone judge.
 #[derive(Clone, Debug)]
 pub struct JudgeAlone {
-    /// Where it receives remote write and answers for its report.
+    /// The listen address for remote write and the report.
     pub listen: SocketAddr,
-    /// The scrape interval of what it judges.
+    /// The scrape interval of the cluster under test.
     pub interval: Duration,
     /// Judge only series of this job.
     pub job: Option<String>,
-    /// Where the targets are listed that must be there (HTTP service discovery); without it, each is expected
-    /// from its first sample on.
+    /// The HTTP service discovery URL of the expected targets. If unset, each target is expected from its
+    /// first sample onwards.
     pub expect: Option<String>,
-    /// How long it judges; without it, until it is ended.
+    /// The duration of the run. If unset, the judge runs until it is stopped.
     pub length: Option<Duration>,
-    /// The report on standard output as JSON.
+    /// Whether to print the report to standard output as JSON.
     pub json: bool,
 }
 
-/// How a judge alone ended.
+/// The result of a standalone judge.
 #[derive(Clone, Debug)]
 pub struct Judged {
-    /// Whether it was ended by a signal.
+    /// Whether the run was interrupted.
     pub interrupted: bool,
-    /// Whether there was something to judge, and no gap, duplicate, refused sample or wrong marker in it.
+    /// Whether samples were expected and there were no gaps, duplicates, rejected samples or wrong staleness
+    /// markers.
     pub passed: bool,
 }
 
-/// Why a judge alone could not go on.
+/// An error that stops a standalone judge.
 #[derive(Debug, thiserror::Error)]
 pub enum AloneError {
-    /// Its address can't be had.
+    /// The listen address could not be bound.
     #[error("can't listen at {address}: {source}; give an address of this machine with a port that is free")]
     Listen {
-        /// Where.
+        /// The listen address.
         address: SocketAddr,
-        /// The system's answer.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// The list of targets can't be read.
+    /// The list of expected targets could not be fetched.
     #[error("the targets that are to be expected: {0}; --expect takes the URL of their service discovery")]
     Expect(#[from] FetchError),
 }
 
-/// Serves targets until a signal ends it.
+/// Serves targets until a signal arrives.
 ///
 /// # Errors
-/// An option out of its range, or an address that can't be had.
+///
+/// Fails if an option is out of range or the address cannot be bound.
 pub async fn targets(
     options: TargetOptions,
     listen: SocketAddr,
@@ -109,10 +111,11 @@ pub async fn targets(
     }
 }
 
-/// Judges until its time is over or a signal ends it, and prints the report.
+/// Verifies samples until the duration elapses or a signal arrives, then prints the report.
 ///
 /// # Errors
-/// An address that can't be had, or a list of targets that can't be read at the beginning.
+///
+/// Fails if the address cannot be bound or the first fetch of the target list fails.
 pub async fn judge(options: JudgeAlone) -> Result<Judged, AloneError> {
     let told = JudgeOptions {
         job: options.job.clone(),
@@ -149,7 +152,7 @@ async fn over(length: Option<Duration>) {
     }
 }
 
-/// Tells how it goes and reads the list of targets again, for ever.
+/// Prints progress and refreshes the target list. Never returns.
 async fn watch(options: &JudgeAlone, judge: &Judge, expected: &mut Expected) -> std::convert::Infallible {
     let mut read = Instant::now();
     let mut before = judge.totals().samples;
@@ -180,7 +183,8 @@ async fn watch(options: &JudgeAlone, judge: &Judge, expected: &mut Expected) -> 
     }
 }
 
-/// Where the report is JSON, standard output is for the report alone.
+/// Prints a progress line. In JSON mode it goes to standard error, so that standard output contains only the
+/// report.
 fn tell(options: &JudgeAlone, line: &str) {
     if options.json { eprintln!("{line}") } else { println!("{line}") }
 }
@@ -214,7 +218,7 @@ fn flawless(report: &Report) -> bool {
     report.expected > 0 && flaws.iter().chain(&refused).all(|count| *count == 0)
 }
 
-/// `/report` for the whole time, `/report?last=5m` for its end; `/-/ready` for who waits.
+/// Serves `/report` for the whole run, `/report?last=5m` for its most recent part, and `/-/ready`.
 fn pages(judge: Arc<Judge>, begun_ms: i64, interval: Duration) -> Pages {
     Arc::new(move |path, query| match path {
         "/-/ready" => Some(json!("ready")),
@@ -235,8 +239,8 @@ fn page(report: &Report) -> Value {
     page
 }
 
-/// From the beginning, or a while ago, until what is surely delivered: batches wait for seconds, and what is
-/// on its way is no gap.
+/// Returns the window to score: the whole run, or its `last` part. The window ends before now, because
+/// batches wait for several seconds and samples in flight are not gaps.
 fn window(begun_ms: i64, interval: Duration, last: Option<Duration>) -> Window {
     const ON_THE_WAY: Duration = Duration::from_secs(10);
     let to_ms = now_ms() - millis(interval + ON_THE_WAY);
@@ -244,7 +248,7 @@ fn window(begun_ms: i64, interval: Duration, last: Option<Duration>) -> Window {
     Window { from_ms, to_ms }
 }
 
-/// The targets that must be there.
+/// The expected targets.
 #[derive(Default)]
 struct Expected(Vec<String>);
 
@@ -257,8 +261,7 @@ struct Group {
 }
 
 impl Expected {
-    /// Reads the list; what is new must be there some intervals later, what is gone need not be there any
-    /// more.
+    /// Refreshes the list. New targets are expected after a grace period, and removed targets are retired.
     async fn read(&mut self, url: &str, judge: &Judge, interval: Duration) -> Result<(), FetchError> {
         let groups: Vec<Group> = Client::new(READ_WITHIN).get_json(url).await?;
         let mut listed: Vec<String> = Vec::new();
@@ -270,7 +273,7 @@ impl Expected {
         }
         listed.sort_unstable();
         let now = now_ms();
-        // A cluster reads its list once a minute by default.
+        // The default discovery refresh interval of a cluster is one minute.
         let from = now + millis(Duration::from_secs(60) + 2 * interval);
         judge.expect(listed.iter().filter(|target| self.0.binary_search(target).is_err()).cloned(), from);
         self.0

@@ -1,32 +1,32 @@
-//! Wall-clock milliseconds, as samples carry them, and durations as people write them. Everything that waits
-//! uses tokio's clock instead.
+//! Wall-clock timestamps in milliseconds, and duration parsing. Timers use tokio's clock instead.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Milliseconds since the Unix epoch; 0 on a machine whose clock stands before it.
+/// Returns milliseconds since the Unix epoch, or 0 if the clock is set before it.
 #[must_use]
 pub fn now_ms() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// A duration in whole milliseconds, as timestamps are counted; saturates.
+/// Converts a duration to whole milliseconds, saturating on overflow.
 #[must_use]
 pub fn millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// What a duration must look like.
+/// An invalid duration.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{text:?} is not a duration: write numbers with units, such as 500ms, 10s, 2m or 1h30m")]
 pub struct BadDuration {
     text: String,
 }
 
-/// Reads a duration as configurations have it: `500ms`, `10s`, `1.5m` or `1h30m`.
+/// Parses a duration in configuration syntax: `500ms`, `10s`, `1.5m` or `1h30m`.
 ///
 /// # Errors
-/// Text without a known unit, a negative or absurd number (over 365 days).
+///
+/// Fails if the unit is unknown, or the duration is negative or longer than 365 days.
 pub fn parse_duration(text: &str) -> Result<Duration, BadDuration> {
     const YEAR: Duration = Duration::from_secs(365 * 86_400);
     let parsed = syntax::parse_duration(text.trim()).ok().filter(|d| *d <= YEAR);

@@ -1,5 +1,5 @@
-//! Plays a scenario on a cluster of real processes, with targets and a judge on this machine, and shows what
-//! goes on. What it came to is weighed in `report`.
+//! Runs a scenario on a cluster of real processes, with targets and a judge on this machine, and displays its
+//! progress. The `report` module evaluates the results.
 
 mod config;
 mod perform;
@@ -23,33 +23,33 @@ use stage::Stage;
 pub use story::Event;
 pub(crate) use story::{Done, Mark, Moment};
 
-/// How a scenario is run.
+/// Options for running a scenario.
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
     /// The collector's binary; usually the running program itself.
     pub binary: PathBuf,
-    /// Another one, which the nodes of the start run until they are restarted.
+    /// A different binary that the initial nodes run until they are restarted.
     pub upgrade_from: Option<PathBuf>,
     /// How the nodes after the first are started.
     pub launch: Launch,
-    /// Arguments of every node besides those of the scenario.
+    /// Arguments for every node, in addition to those of the scenario.
     pub arguments: Vec<String>,
-    /// Grafana Alloy's binary, for which the same scenario is played afterwards.
+    /// The binary of Grafana Alloy. If set, the scenario is repeated with Alloy nodes.
     pub alloy: Option<PathBuf>,
-    /// What is put before it: a program that runs it, and its arguments.
+    /// A wrapper command and its arguments, placed before the binary.
     pub runner: Vec<String>,
     /// Name of the cluster.
     pub cluster_name: String,
-    /// Keep configurations, logs and storage here.
+    /// The directory in which to keep configurations, logs and storage.
     pub dir: Option<PathBuf>,
-    /// Lines instead of a table that is redrawn; anyway so where there is no terminal.
+    /// Whether to print lines instead of redrawing a table. Implied if the output is not a terminal.
     pub plain: bool,
-    /// The report on standard output as JSON, and what goes on on standard error.
+    /// Whether to print the report to standard output as JSON, and everything else to standard error.
     pub json: bool,
 }
 
 impl EngineOptions {
-    /// The usual for a binary.
+    /// Returns the default options for a binary.
     #[must_use]
     pub fn new(binary: PathBuf) -> Self {
         Self {
@@ -66,10 +66,11 @@ impl EngineOptions {
         }
     }
 
-    /// The same with Alloy nodes, if its binary was given.
+    /// Returns the options for the Alloy run, if an Alloy binary was given.
     ///
     /// # Errors
-    /// There is no such program.
+    ///
+    /// Fails if the binary does not exist.
     pub fn for_alloy(&self) -> Result<Option<Self>, EngineError> {
         match &self.alloy {
             Some(binary) if !binary.is_file() => Err(EngineError::NoAlloy(binary.clone())),
@@ -77,7 +78,7 @@ impl EngineOptions {
         }
     }
 
-    /// They have no `join`, and must not report their use to their makers.
+    /// Adapts the options to Alloy, which has no `join` command and must not send usage reports.
     fn with_alloy(&self, binary: PathBuf) -> Self {
         let dir = self.dir.as_ref().map(|dir| dir.join("alloy"));
         let arguments = vec!["--disable-reporting".to_owned()];
@@ -85,41 +86,41 @@ impl EngineOptions {
     }
 }
 
-/// How a run ended.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
-    /// Whether it was broken off.
+    /// Whether the run was interrupted.
     pub interrupted: bool,
-    /// What came of it; `None` if it was broken off before the first samples.
+    /// The report, or `None` if the run was interrupted before one could be made.
     pub report: Option<Report>,
 }
 
 impl Outcome {
-    /// Whether all promises were kept, as far as it went.
+    /// Returns whether all guarantees held for the part of the scenario that ran.
     #[must_use]
     pub fn passed(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.passed)
     }
 }
 
-/// Why a run broke off without a report.
+/// An error that aborts a run.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// A scenario that makes no sense.
+    /// The scenario is invalid.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
-    /// A template of a configuration that is none.
+    /// A configuration template is invalid.
     #[error("{file}: {reason}")]
     Template {
         /// The file.
         file: PathBuf,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
-    /// There is no such program.
+    /// The Alloy binary does not exist.
     #[error("--alloy {0}: there is no such file; give the path of Alloy's binary")]
     NoAlloy(PathBuf),
-    /// Alloy's run broke off, after that of the collector.
+    /// The Alloy run failed after the collector's run finished.
     #[error("with Alloy: {0}")]
     Alloy(Box<EngineError>),
     /// The targets could not be started.
@@ -128,30 +129,30 @@ pub enum EngineError {
     /// The receiver could not be started, or lost its port.
     #[error("the receiver: {0}")]
     Receiver(std::io::Error),
-    /// A node did not do what it should.
+    /// A node operation failed.
     #[error(transparent)]
     LocalCluster(#[from] ClusterError),
-    /// A step has nobody to happen to.
+    /// A step selects a node that is not running.
     #[error("{word}: {choice} does not run at that time; look at its log with --dir")]
     Nobody {
         /// The action.
         word: &'static str,
-        /// Who was to be chosen.
+        /// The node selector.
         choice: Choice,
     },
-    /// A step was lost with its task.
+    /// The task of a step panicked or was cancelled.
     #[error("a step broke off: {0}")]
     Task(#[from] tokio::task::JoinError),
-    /// The samples did not come.
+    /// The first samples did not arrive in time.
     #[error(
         "only {seen} of {targets} targets were scraped and received within {within:?} after all nodes were ready; the end of the first node's log:\n{log}"
     )]
     NoSamples {
-        /// Targets that were received.
+        /// The number of targets with received samples.
         seen: usize,
-        /// Targets that there are.
+        /// The number of targets.
         targets: usize,
-        /// How long was waited.
+        /// The timeout that elapsed.
         within: std::time::Duration,
         /// The end of the first node's log.
         log: String,
@@ -159,7 +160,7 @@ pub enum EngineError {
 }
 
 impl EngineError {
-    /// Whether the user asked for something that can't be, before anything was started.
+    /// Returns whether this is a usage error, detected before anything was started.
     #[must_use]
     pub fn is_usage(&self) -> bool {
         matches!(
@@ -172,13 +173,14 @@ impl EngineError {
     }
 }
 
-/// Runs a scenario and prints it, then the same with Alloy if its binary was given; Ctrl-C and SIGTERM end it
-/// early and in order, with the report of what there was; a second one at once.
+/// Runs a scenario and prints the report, then repeats it with Alloy if a binary was given.
 ///
-/// A step that can't be done ends it too; that is told in the report.
+/// Ctrl-C or SIGTERM stops the run gracefully with a partial report, and a second signal stops it
+/// immediately. A failed step also stops the run and is recorded in the report.
 ///
 /// # Errors
-/// A scenario that makes no sense, or what can't be started.
+///
+/// Fails if the scenario is invalid or the test environment cannot be started.
 pub async fn run(options: EngineOptions, scenario: Scenario) -> Result<Outcome, EngineError> {
     let problems = check(&scenario);
     if !problems.is_empty() {
@@ -206,13 +208,13 @@ pub async fn run(options: EngineOptions, scenario: Scenario) -> Result<Outcome, 
     Ok(outcome)
 }
 
-/// Plays a scenario to its end or until it is broken off, and weighs it.
+/// Runs a scenario until it finishes or is interrupted, and evaluates it.
 async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Result<Outcome, EngineError> {
     let mut stop = pin!(interrupted());
     let begun = async { Ok::<_, EngineError>(Arc::new(Stage::set(options, scenario, screen).await?)) };
     let stage = tokio::select! {
         stage = begun => stage?,
-        // Whatever runs is dropped here, and so ended.
+        // Dropping the setup future kills everything that it has started.
         () = &mut stop => {
             screen.finish("interrupted before the first samples: the processes are ended, there is no report");
             return Ok(Outcome { interrupted: true, report: None });
@@ -232,7 +234,7 @@ async fn play(options: EngineOptions, scenario: Scenario, screen: &Screen) -> Re
     }
 }
 
-/// Waits for what is under way, weighs it, and ends the nodes in order.
+/// Waits for in-flight data, builds the report and stops the nodes gracefully.
 async fn end(stage: &Stage, screen: &Screen, interrupted: bool, error: Option<EngineError>) -> Outcome {
     if interrupted {
         screen.line("interrupted: ending the nodes; once more to end them at once");

@@ -1,5 +1,5 @@
-//! A small HTTP server and a client that fetches one page: what targets, receiver and cluster have in common.
-//! No routing and no TLS: each handler matches the paths it serves.
+//! A minimal HTTP server and client, shared by the targets, the receiver and the cluster. There is no routing
+//! or TLS; each handler matches its own paths.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -22,30 +22,30 @@ use hyper_util::server::conn::auto;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{JoinHandle, JoinSet};
 
-/// Connections that one listener keeps open; agents keep one per target alive.
+/// The maximum number of connections per listener. Agents keep one open per target.
 const MAX_CONNECTIONS: usize = 16_384;
-/// Connections that wait to be accepted; what tokio takes by default.
+/// The listen backlog, equal to tokio's default.
 const BACKLOG: u32 = 1024;
-/// Pause after a failed accept (out of descriptors), so that it does not spin.
+/// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// A port on loopback that the system gives.
+/// An ephemeral loopback port.
 pub(crate) const LOOPBACK: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// What a handler answers with.
+/// The response type of a handler.
 pub(crate) type Reply = Response<Pieces>;
 
-/// Answers the requests of one listener.
+/// Handles the requests of one listener.
 pub(crate) trait Handler: Send + Sync + 'static {
-    /// Answers one request; errors are answers too.
+    /// Handles one request. Errors are returned as responses.
     fn handle(&self, request: Request<Incoming>) -> impl Future<Output = Reply> + Send;
 }
 
-/// Any handler, so that hyper's server is compiled once and not for each of them.
+/// A type-erased handler, so that hyper's server is compiled only once.
 type Answer = Arc<dyn Fn(Request<Incoming>) -> Answering + Send + Sync>;
 type Answering = Pin<Box<dyn Future<Output = Result<Reply, Infallible>> + Send>>;
 
-/// A listener; dropping it ends it and its connections.
+/// An HTTP server. Dropping it closes the listener and its connections.
 #[derive(Debug)]
 pub(crate) struct Server {
     address: SocketAddr,
@@ -53,7 +53,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Binds an address, [`LOOPBACK`] for any port on loopback, and serves HTTP/1.1 and HTTP/2 without TLS.
+    /// Binds an address and serves HTTP/1.1 and HTTP/2 without TLS. Use [`LOOPBACK`] for an ephemeral port.
     pub(crate) async fn bind<H: Handler>(address: SocketAddr, handler: Arc<H>) -> io::Result<Self> {
         Self::serve(TcpListener::bind(address).await?, handler)
     }
@@ -66,10 +66,10 @@ impl Server {
         Ok(Self { address: listener.local_addr()?, accepting: tokio::spawn(accept(listener, answer)) })
     }
 
-    /// Ends the listener and its connections, and keeps the port: whoever connects is refused.
+    /// Closes the listener and its connections but keeps the port bound, so that new connections are refused.
     pub(crate) async fn shut(mut self) -> io::Result<Shut> {
         self.accepting.abort();
-        // The listener goes with its task, which is aborted only at its next turn.
+        // The task owns the listener and drops it only when the abort takes effect.
         let _ = (&mut self.accepting).await;
         let socket = if self.address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
         socket.set_reuseaddr(true)?;
@@ -77,18 +77,18 @@ impl Server {
         Ok(Shut(socket))
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 }
 
-/// The port of a server that is shut.
+/// The reserved port of a stopped server.
 #[derive(Debug)]
 pub(crate) struct Shut(TcpSocket);
 
 impl Shut {
-    /// Serves there again.
+    /// Resumes serving on the port.
     pub(crate) fn open<H: Handler>(self, handler: Arc<H>) -> io::Result<Server> {
         Server::serve(self.0.listen(BACKLOG)?, handler)
     }
@@ -100,7 +100,7 @@ impl Drop for Server {
     }
 }
 
-/// Accepts until it is aborted; the connections live in its set, so that they end with it.
+/// Accepts connections until the task is aborted, which also aborts the connection tasks.
 async fn accept(listener: TcpListener, answer: Answer) {
     let mut connections = JoinSet::new();
     loop {
@@ -114,15 +114,15 @@ async fn accept(listener: TcpListener, answer: Answer) {
     }
 }
 
-/// Serves one connection to its end; a client that breaks off is its own affair.
+/// Serves one connection. Client errors are ignored.
 async fn serve(stream: TcpStream, answer: Answer) {
-    // Answers are small and waited for: without this, Nagle adds up to 40 ms to some.
+    // Responses are small, and Nagle's algorithm would delay some by up to 40 ms.
     let _ = stream.set_nodelay(true);
     let service = service_fn(|request| answer(request));
     let _ = auto::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
 }
 
-/// A body of ready pieces, sent without being joined.
+/// A body of prepared chunks, sent without concatenating them.
 #[derive(Debug)]
 pub(crate) struct Pieces {
     pieces: std::vec::IntoIter<Bytes>,
@@ -158,13 +158,13 @@ impl Body for Pieces {
     }
 }
 
-/// An answer of one plain-text line, or none.
+/// Builds a plain-text response of one line, or an empty one.
 pub(crate) fn text(status: StatusCode, message: &str) -> Reply {
     let body = if message.is_empty() { Vec::new() } else { vec![Bytes::from(format!("{message}\n"))] };
     with_type(status, HeaderValue::from_static("text/plain; charset=utf-8"), body)
 }
 
-/// An answer with a content type.
+/// Builds a response with a content type.
 pub(crate) fn with_type(status: StatusCode, content_type: HeaderValue, body: Vec<Bytes>) -> Reply {
     let mut reply = Response::new(Pieces::from(body));
     *reply.status_mut() = status;
@@ -172,70 +172,70 @@ pub(crate) fn with_type(status: StatusCode, content_type: HeaderValue, body: Vec
     reply
 }
 
-/// Why a page could not be fetched.
+/// An error from an HTTP request.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
-    /// The address can't be requested.
+    /// The URL is invalid.
     #[error("{url}: not a valid address: {reason}")]
     Address {
-        /// What was asked for.
+        /// The request URL.
         url: String,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
     /// Connecting, sending or reading failed.
     #[error("{url}: {reason}")]
     Transport {
-        /// What was asked for.
+        /// The request URL.
         url: String,
         /// The failure and its cause.
         reason: String,
     },
-    /// No whole answer in time.
+    /// The request timed out.
     #[error("{url}: no answer within {within:?}")]
     Timeout {
-        /// What was asked for.
+        /// The request URL.
         url: String,
-        /// How long was waited.
+        /// The timeout that elapsed.
         within: Duration,
     },
-    /// The answer was not the status that was needed.
+    /// The response had an unexpected status.
     #[error("{url}: answered {status}: {body}")]
     Status {
-        /// What was asked for.
+        /// The request URL.
         url: String,
         /// The HTTP status.
         status: u16,
         /// The beginning of the body.
         body: String,
     },
-    /// The answer could not be read as what it should be.
+    /// The response body could not be parsed.
     #[error("{url}: unreadable answer: {reason}")]
     Content {
-        /// What was asked for.
+        /// The request URL.
         url: String,
-        /// What is wrong with it.
+        /// The cause.
         reason: String,
     },
 }
 
-/// A client that keeps its connections; cloning shares them.
+/// An HTTP client. Clones share its connection pool.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     pool: PooledClient<HttpConnector, Empty<Bytes>>,
     timeout: Duration,
 }
 
-/// What a fetched page may be long; a cluster's target list of 10,000 targets takes about 10 MB.
+/// The maximum response size. A list of 10,000 targets takes about 10 MB.
 const MAX_PAGE_BYTES: usize = 64 << 20;
 
 impl Client {
-    /// A client whose requests may take `timeout` altogether.
+    /// Creates a client with a total timeout per request.
     pub(crate) fn new(timeout: Duration) -> Self {
         Self { pool: PooledClient::builder(TokioExecutor::new()).build_http(), timeout }
     }
 
-    /// Fetches a page of any status.
+    /// Sends a GET request and returns the status and body.
     pub(crate) async fn get(&self, url: &str) -> Result<(StatusCode, Bytes), FetchError> {
         let uri = url
             .parse::<http::Uri>()
@@ -250,7 +250,7 @@ impl Client {
         tokio::time::timeout(self.timeout, fetch).await.unwrap_or_else(|_| Err(late()))
     }
 
-    /// Fetches a page that must be answered with 200.
+    /// Sends a GET request and fails unless the status is 200.
     pub(crate) async fn get_ok(&self, url: &str) -> Result<Bytes, FetchError> {
         let (status, body) = self.get(url).await?;
         if status == StatusCode::OK {
@@ -260,7 +260,7 @@ impl Client {
         Err(FetchError::Status { url: url.to_owned(), status: status.as_u16(), body })
     }
 
-    /// Fetches and reads JSON.
+    /// Sends a GET request and parses the response as JSON.
     pub(crate) async fn get_json<T: serde::de::DeserializeOwned>(&self, url: &str) -> Result<T, FetchError> {
         let body = self.get_ok(url).await?;
         serde_json::from_slice(&body)
@@ -268,7 +268,7 @@ impl Client {
     }
 }
 
-/// A transport failure with its innermost cause, which names what happened (`connection refused`).
+/// Builds a transport error from the innermost cause, which is the informative one (`connection refused`).
 fn transport(url: &str, error: &(dyn std::error::Error + 'static)) -> FetchError {
     let mut innermost = error;
     while let Some(cause) = innermost.source() {

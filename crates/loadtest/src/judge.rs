@@ -1,7 +1,8 @@
-//! The judge of a cluster: takes remote-write requests and tells whether every series got exactly one sample
-//! per interval, as defined in spec/reliability.md §8. It refuses what Prometheus refuses (samples out of
-//! order, other values for a time that is taken). Memory is bounded: `up`, `probe_seq` and a few series per
-//! target are kept sample by sample, every other series by its newest sample.
+//! The judge receives remote-write requests and verifies that every series has exactly one sample per
+//! interval. Like Prometheus, it rejects out-of-order samples and conflicting values for a timestamp.
+//!
+//! Memory is bounded. The judge tracks the history of `up`, `probe_seq` and a few other series per target,
+//! and keeps only the latest sample of every other series.
 
 mod history;
 mod ledger;
@@ -27,28 +28,29 @@ pub use slots::Grid;
 pub use target::Live;
 use target::{Role, Target, role};
 
-/// What is judged.
+/// Options for a judge.
 #[derive(Clone, Debug)]
 pub struct JudgeOptions {
     /// The scrape interval, at least 1 ms.
     pub interval: Duration,
-    /// Whether to refuse (400) requests with samples that Prometheus would refuse; otherwise they are counted
-    /// and taken.
+    /// Whether to reject (400) requests with samples that Prometheus would reject. Otherwise such samples are
+    /// counted and accepted.
     pub strict: bool,
-    /// Metrics followed sample by sample besides `up` and `probe_seq` (at most 16 series per target).
+    /// Metrics whose history is tracked in addition to `up` and `probe_seq`, up to 16 series per target.
     pub follow: Vec<String>,
     /// Judge only series of this job.
     pub job: Option<String>,
-    /// Most series that are judged; samples of further ones are only counted. Each costs about 50 bytes.
+    /// The maximum number of verified series, at about 50 bytes each. Samples of further series are only
+    /// counted.
     pub max_series: usize,
-    /// Most targets.
+    /// The maximum number of targets.
     pub max_targets: usize,
-    /// Samples kept per followed series; older ones are forgotten.
+    /// The number of samples kept per tracked series. Older samples are evicted.
     pub max_samples: usize,
 }
 
 impl JudgeOptions {
-    /// The usual for an interval.
+    /// Returns the default options for an interval.
     #[must_use]
     pub fn new(interval: Duration) -> Self {
         Self {
@@ -63,7 +65,7 @@ impl JudgeOptions {
     }
 }
 
-/// Judges what it receives; share it with a [`crate::receiver::Receiver`].
+/// Verifies received samples. Share it with a [`crate::receiver::Receiver`].
 #[derive(Debug)]
 pub struct Judge {
     options: JudgeOptions,
@@ -80,7 +82,7 @@ struct State {
     pending: Vec<Pending>,
 }
 
-/// A sample of a request that is being looked at.
+/// A sample of the request being processed.
 #[derive(Clone, Copy, Debug)]
 struct Pending {
     identity: u64,
@@ -88,12 +90,12 @@ struct Pending {
     role: Role,
     ts_ms: i64,
     bits: u64,
-    /// Whether it has been counted as a flaw already.
+    /// Whether the sample has already been counted as invalid.
     objected: bool,
 }
 
 impl Judge {
-    /// A judge that has seen nothing.
+    /// Creates an empty judge.
     #[must_use]
     pub fn new(options: JudgeOptions) -> Arc<Self> {
         let interval_ms = millis(options.interval).max(1);
@@ -107,8 +109,8 @@ impl Judge {
         Arc::new(Self { options, interval_ms, state: Mutex::new(state) })
     }
 
-    /// From `from_ms` (Unix milliseconds) on, these targets (by `instance`) must be there: what was never
-    /// received counts as gaps.
+    /// Expects samples from these targets (by `instance`) from `from_ms` (Unix milliseconds) onwards. Slots
+    /// without a sample count as gaps, even if the target is never seen.
     pub fn expect(&self, targets: impl IntoIterator<Item = String>, from_ms: i64) {
         let mut state = self.state.lock();
         for name in targets {
@@ -120,7 +122,8 @@ impl Judge {
         }
     }
 
-    /// From `at_ms` on, a target need not be there; its series must end with markers within two intervals.
+    /// Stops expecting a target from `at_ms` onwards. Its series must end with staleness markers within two
+    /// intervals.
     pub fn retire(&self, target: &str, at_ms: i64) {
         let mut state = self.state.lock();
         if let Some(number) = state.by_name.get(target).copied() {
@@ -128,28 +131,29 @@ impl Judge {
         }
     }
 
-    /// How many targets have been scraped and received at least once.
+    /// Returns the number of targets with at least one successful scrape received.
     #[must_use]
     pub fn targets_seen(&self) -> usize {
         self.state.lock().targets.iter().filter(|t| t.seen()).count()
     }
 
-    /// What each target has shown in passing, by `instance`.
+    /// Returns the running counters of each target, by `instance`.
     #[must_use]
     pub fn live(&self) -> HashMap<String, Live> {
         self.state.lock().targets.iter().map(|t| (t.name.clone(), t.live)).collect()
     }
 
-    /// What was seen over all series so far.
+    /// Returns the totals over all series.
     #[must_use]
     pub fn totals(&self) -> Totals {
         let state = self.state.lock();
         Totals { series: state.ledger.len() as u64, ..state.totals }
     }
 
-    /// The score of a window. `served` tells the newest `probe_seq` that a target (by `instance`) has
-    /// answered with, so that a gap at the end can be told apart as well: never scraped or lost. Ask late
-    /// enough: what is still on its way at the window's end is a gap.
+    /// Scores a window. Samples still in flight count as gaps, so call this well after the window's end.
+    ///
+    /// `served` returns the latest `probe_seq` that a target (by `instance`) has served. It is used to
+    /// classify trailing gaps as never scraped or lost.
     #[must_use]
     pub fn report(&self, window: Window, served: impl Fn(&str) -> Option<u64>) -> Report {
         let scores = self.scores(window, served);
@@ -163,8 +167,7 @@ impl Judge {
         state.targets.iter().map(|t| t.score(self.interval_ms, window, served(&t.name))).collect()
     }
 
-    /// How many series have ended without a marker, of all that there ever were, as seen at a time (Unix
-    /// milliseconds).
+    /// Returns the number of series that had ended without a staleness marker by `at_ms` (Unix milliseconds).
     #[must_use]
     pub fn missing_stale(&self, at_ms: i64) -> u64 {
         let state = self.state.lock();
@@ -218,7 +221,7 @@ impl Accept for Judge {
 }
 
 impl State {
-    /// The number of a target, new or known; `None` when there are too many.
+    /// Returns the index of a target, adding it if necessary, or `None` if the limit is reached.
     fn target(&mut self, name: &str, options: &JudgeOptions) -> Option<u32> {
         if let Some(number) = self.by_name.get(name) {
             return Some(*number);
@@ -232,8 +235,8 @@ impl State {
         Some(number)
     }
 
-    /// Adds a series' samples to those that are looked at; returns how many and whether the series belongs to
-    /// a target that is judged.
+    /// Adds the samples of a series to the pending list. Returns their count and whether the series belongs
+    /// to a verified target.
     fn read(
         &mut self,
         series: Series<'_>,
@@ -265,7 +268,8 @@ impl State {
         Ok((samples, target.is_some()))
     }
 
-    /// Counts the samples that can't be stored; if they are to be refused, says why.
+    /// Counts the samples that cannot be stored. In strict mode, returns the reason for rejecting the
+    /// request.
     fn object(&mut self, strict: bool) -> Option<String> {
         let mut refusal = None;
         for pending in &mut self.pending {
@@ -280,7 +284,7 @@ impl State {
         refusal.filter(|_| strict)
     }
 
-    /// Stores the samples that are looked at, except those that are known or, without a history, too old.
+    /// Stores the pending samples, except resends and out-of-order samples of untracked series.
     fn store(&mut self, arrival_ms: i64) {
         let mut pending = std::mem::take(&mut self.pending);
         for one in pending.drain(..) {
@@ -293,7 +297,8 @@ impl State {
         let target = &mut self.targets[one.target as usize];
         let sample = Sample { ts_ms: one.ts_ms, bits: one.bits, arrival_ms };
         if self.ledger.order(one.identity, one.ts_ms, one.bits) != Order::Newer {
-            // Either taken although it is flawed, or at odds with a sample of the same request.
+            // The sample is invalid but was accepted, or it conflicts with another sample of the same
+            // request.
             if !one.objected {
                 flaw(&self.ledger, target, one, &mut self.totals);
             }
@@ -307,7 +312,7 @@ impl State {
             return;
         };
         target.keep(one.role, sample);
-        // All series of a target end when it does not answer.
+        // A failed scrape legitimately marks all series of the target stale.
         found.false_stale &= !target.was_silent(found.marker_ms);
         if one.role == Role::Probe {
             target.live.gaps += found.gaps;
@@ -317,8 +322,8 @@ impl State {
     }
 }
 
-/// Counts what is wrong with a sample's place in its series, and names it unless it is a harmless resend of
-/// the newest. Where the series is followed, an older sample that was received before is recognised.
+/// Counts a resent, conflicting or out-of-order sample and returns a description, except for a harmless
+/// resend of the latest sample. Resends of older samples are recognised only in tracked series.
 fn flaw(ledger: &Ledger, target: &Target, sample: &Pending, totals: &mut Totals) -> Option<&'static str> {
     let order = ledger.order(sample.identity, sample.ts_ms, sample.bits);
     let known = target.history(sample.role).map(|h| h.know(sample.ts_ms, sample.bits));
@@ -343,9 +348,9 @@ fn flaw(ledger: &Ledger, target: &Target, sample: &Pending, totals: &mut Totals)
     }
 }
 
-/// What a series' labels say.
+/// Information extracted from the labels of a series.
 struct Described<'a> {
-    /// The same for the same labels in any order.
+    /// A hash of the labels that is independent of their order.
     identity: u64,
     metric: &'a str,
     instance: Option<&'a str>,

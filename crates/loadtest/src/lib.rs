@@ -1,7 +1,8 @@
-//! The test bench of the cluster: synthetic scrape targets, a remote-write receiver with a judge that looks
-//! for gaps and duplicates, clusters of real collector processes, an engine that plays scenarios on them, and
-//! a comparison of agents. `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks
-//! are built from it. It knows the collector only as a binary with flags and an HTTP API, never as a library.
+//! Load testing for clusters: synthetic scrape targets, a remote-write receiver with a judge that detects
+//! gaps and duplicates, clusters of real collector processes, a scenario engine and agent comparisons.
+//!
+//! `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks use this crate. It drives
+//! the collector only through flags and the HTTP API, never as a library.
 
 #![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
 

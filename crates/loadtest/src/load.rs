@@ -1,6 +1,5 @@
-//! The load that a run is given: how many targets of which sizes, scraped how often, and how they behave. One
-//! set of options for every program of this crate and for the section `targets` of a scenario; what is not
-//! said is taken from the run's own basis.
+//! The load of a run: the number, size, scrape interval and behaviour of the targets. All programs in this
+//! crate and the `targets` section of a scenario share these options. Each run supplies its own defaults.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,21 +11,21 @@ use serde::{Deserialize, Deserializer};
 use crate::clock::parse_duration;
 use crate::targets::{Churn, Size, TargetOptions};
 
-/// How often churning series change where nothing else is said.
+/// The default churn period.
 const CHURN_EVERY: Duration = Duration::from_secs(600);
 
-/// The load, as far as it was given. Each program says in its help what it takes for the rest.
+/// The load options. Each program lists its defaults in its help.
 #[derive(Args, Clone, Debug, Default, Deserialize, PartialEq)]
 #[serde(deny_unknown_fields, default)]
 pub struct Load {
-    /// Synthetic targets
+    /// Number of synthetic targets
     #[arg(long, value_name = "COUNT")]
     #[serde(rename = "count")]
     pub targets: Option<usize>,
-    /// Series of each target
+    /// Number of series per target
     #[arg(long, value_name = "COUNT", conflicts_with = "mix")]
     pub series: Option<usize>,
-    /// Targets of several sizes, as shares and their series: 90%:500,9%:5000,1%:100000
+    /// Targets of several sizes, as shares and series counts: 90%:500,9%:5000,1%:100000
     #[arg(long, value_name = "SHARE:SERIES,…")]
     #[serde(deserialize_with = "from_text")]
     pub mix: Option<Mix>,
@@ -34,46 +33,46 @@ pub struct Load {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     #[serde(deserialize_with = "duration")]
     pub interval: Option<Duration>,
-    /// Share of the series that get a new identity from time to time, as when pods are replaced: 5%
+    /// Share of the series that periodically get a new identity, as when pods are replaced: 5%
     #[arg(long, value_name = "SHARE")]
     #[serde(deserialize_with = "from_text")]
     pub churn: Option<Share>,
-    /// How often they do [default: 10m]
+    /// How often those series change [default: 10m]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     #[serde(deserialize_with = "duration")]
     pub churn_every: Option<Duration>,
-    /// Let lines change places from scrape to scrape
+    /// Reorder the lines between scrapes
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true)]
     pub shuffle: Option<bool>,
-    /// Bytes of labels that each series gets besides its own, as pods have them
+    /// Bytes of additional pod-style labels on each series
     #[arg(long, value_name = "BYTES")]
     pub label_bytes: Option<usize>,
-    /// How long each target takes to answer
+    /// Response latency of each target
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     #[serde(deserialize_with = "duration")]
     pub latency: Option<Duration>,
-    /// Share of the scrapes that are answered with 503: 1%
+    /// Share of the scrapes that fail with 503: 1%
     #[arg(long, value_name = "SHARE")]
     #[serde(deserialize_with = "from_text")]
     pub failure_rate: Option<Share>,
-    /// Chooses values, failures, and who is meant by `any` in a scenario
+    /// Random seed for values, failures and the node that `any` selects in a scenario
     #[arg(long, value_name = "NUMBER")]
     pub seed: Option<u64>,
 }
 
-/// What a run takes where its load says nothing.
+/// The defaults for unset load options.
 #[derive(Clone, Copy, Debug)]
 pub struct Basis {
-    /// Targets.
+    /// The number of targets.
     pub targets: usize,
-    /// Series of each.
+    /// The number of series per target.
     pub series: usize,
     /// How often each is scraped.
     pub interval: Duration,
 }
 
 impl Load {
-    /// This load, and where it says nothing, the other.
+    /// Returns this load with unset options taken from `below`.
     #[must_use]
     pub fn over(&self, below: &Self) -> Self {
         let sized = self.series.is_some() || self.mix.is_some();
@@ -100,7 +99,8 @@ impl Load {
         self.interval.unwrap_or(basis.interval)
     }
 
-    /// The targets of this load; values move once an interval, and no log is kept.
+    /// Returns the target options for this load. Values change once per interval, and the scrape log is
+    /// disabled.
     #[must_use]
     pub fn targets(&self, basis: Basis) -> TargetOptions {
         let usual = TargetOptions::default();
@@ -122,11 +122,11 @@ impl Load {
     }
 }
 
-/// A share, 0 to 1; people write `5%` or `0.05`.
+/// A fraction from 0 to 1, written as `5%` or `0.05`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Share(pub f64);
 
-/// What a share must look like.
+/// An invalid share.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a share: write 0% to 100%, or a number from 0 to 1")]
 pub struct BadShare(String);
@@ -142,19 +142,19 @@ impl FromStr for Share {
     }
 }
 
-/// Shares of the targets and their sizes; people write `90%:500,10%:5000`.
+/// A distribution of target sizes, written as `90%:500,10%:5000`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Mix(pub Vec<Size>);
 
-/// What a mix must look like.
+/// An invalid mix.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadMix {
-    /// One of its parts can't be read.
+    /// An entry could not be parsed.
     #[error(
         "{0:?} is no part of a mix: write shares of the targets with their series, such as 90%:500,9%:5000,1%:100000"
     )]
     Part(String),
-    /// Its shares are not the whole.
+    /// The shares do not add up to 100%.
     #[error("the shares of the mix add up to {0} %, not to 100 %")]
     Sum(String),
 }
@@ -180,7 +180,7 @@ impl FromStr for Mix {
     }
 }
 
-/// Reads a value that people write as text.
+/// Deserializes a value from its string form.
 pub(crate) fn from_text<'de, D: Deserializer<'de>, T: FromStr<Err: fmt::Display>>(
     deserializer: D,
 ) -> Result<Option<T>, D::Error> {

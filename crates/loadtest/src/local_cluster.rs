@@ -1,6 +1,6 @@
-//! A cluster of real collector processes on loopback: started, joined, stopped, killed and paused one by one,
-//! and asked over their HTTP API how they are. It knows the collector's command line and pages (those of
-//! Alloy), and nothing of what it is configured to do.
+//! A cluster of real collector processes on loopback. Nodes can be started, stopped, killed and paused
+//! individually, and queried over HTTP. This module depends only on the Alloy-compatible command line and
+//! API, not on the configuration.
 
 mod node;
 mod status;
@@ -23,7 +23,7 @@ pub use status::{ActiveTarget, FetchError, Peer, metric_sum};
 /// The environment variable that holds a node's name, for use in its configuration.
 pub(crate) const NODE_VARIABLE: &str = "LOADTEST_NODE";
 
-/// How nodes are told to find each other.
+/// The command with which nodes join the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Launch {
     /// `run --cluster.enabled --cluster.join-addresses=…`
@@ -32,39 +32,40 @@ pub enum Launch {
     Join,
 }
 
-/// What a cluster is made of.
+/// Options for a cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
     /// The collector's binary.
     pub binary: PathBuf,
-    /// Another one, which the nodes of the start run until they are restarted.
+    /// A different binary that the initial nodes run until they are restarted.
     pub upgrade_from: Option<PathBuf>,
-    /// How many nodes there are at the start.
+    /// The initial number of nodes.
     pub nodes: usize,
     /// The text of the configuration; the same for all nodes.
     pub config: String,
-    /// What is put before the binary: a program that runs it, and its arguments.
+    /// A wrapper command and its arguments, placed before the binary.
     pub runner: Vec<String>,
-    /// Whether nodes reach each other over relays that can be cut.
+    /// Whether traffic between nodes passes through relays, which can simulate partitions.
     pub relays: bool,
     /// The cluster's name.
     pub cluster_name: String,
     /// How further nodes are started; the first is always `run`.
     pub launch: Launch,
-    /// Further arguments of every node.
+    /// Additional arguments for every node.
     pub arguments: Vec<String>,
-    /// Further environment of every node. `COLLECTOR_*` variables of this process are not handed on.
+    /// Additional environment variables for every node. `COLLECTOR_*` variables are not inherited.
     pub environment: Vec<(String, String)>,
-    /// How long a node may take until `/-/ready` answers 200.
+    /// The timeout for `/-/ready` to return 200.
     pub ready_within: Duration,
-    /// How long a node may take from SIGTERM to its end.
+    /// The timeout for a node to exit after SIGTERM.
     pub stop_within: Duration,
-    /// Where configuration, logs and storage go; without it a temporary directory, removed with the cluster.
+    /// The directory for configuration, logs and storage. Defaults to a temporary directory that is removed
+    /// with the cluster.
     pub dir: Option<PathBuf>,
 }
 
 impl ClusterOptions {
-    /// A cluster of three with the usual settings.
+    /// Returns the default options: three nodes.
     #[must_use]
     pub fn new(binary: PathBuf, config: String) -> Self {
         Self {
@@ -79,39 +80,39 @@ impl ClusterOptions {
             arguments: Vec::new(),
             environment: Vec::new(),
             ready_within: Duration::from_secs(30),
-            // A leave has 25 s: hand over, flush, exit.
+            // A graceful leave takes up to 25 s to hand over, flush and exit.
             stop_within: Duration::from_secs(30),
             dir: None,
         }
     }
 }
 
-/// Why a cluster did not do what it should.
+/// An error from a cluster operation.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
-    /// A node did not start, get ready or end.
+    /// A node failed to start, become ready or stop.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// A file, directory or port could not be had.
+    /// A file, directory or port operation failed.
     #[error("cluster: {what}: {source}")]
     System {
-        /// What was tried.
+        /// The operation.
         what: String,
-        /// The system's answer.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// There is no such node.
     #[error("cluster: there is no node {0}")]
     Unknown(usize),
-    /// A node did not take its new configuration.
+    /// A node failed to reload its configuration.
     #[error("{name}: did not take its new configuration: {reason}")]
     Reload {
         /// The node.
         name: String,
-        /// What it said.
+        /// The reload error.
         reason: String,
     },
-    /// A start was lost with its task.
+    /// The task that starts a node panicked or was cancelled.
     #[error("cluster: a start broke off: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
@@ -126,21 +127,22 @@ pub struct LocalCluster {
     _temporary: Option<TempDir>,
 }
 
-/// What all nodes have in common.
+/// State shared by all nodes.
 #[derive(Debug)]
 pub(crate) struct Plan {
     pub(crate) options: ClusterOptions,
     pub(crate) dir: PathBuf,
-    /// What nodes that start from now on are configured with.
+    /// The configuration for nodes that start from now on.
     pub(crate) config: Mutex<String>,
     pub(crate) cuts: Cuts,
 }
 
 impl LocalCluster {
-    /// Starts the nodes and waits until all are ready: the first alone, the others at once as its peers.
+    /// Starts the first node, then the others concurrently, and waits until all are ready.
     ///
     /// # Errors
-    /// A node that does not get ready, told with the end of its log.
+    ///
+    /// Fails if a node does not become ready. The error includes the end of its log.
     pub async fn start(options: ClusterOptions) -> Result<Self, ClusterError> {
         let wanted = options.nodes;
         let (dir, temporary) = directory(options.dir.as_deref())?;
@@ -155,10 +157,11 @@ impl LocalCluster {
         Ok(cluster)
     }
 
-    /// Starts one more node with all live ones as its peers, and waits until it is ready.
+    /// Starts a node with all live nodes as its peers, and waits until it is ready.
     ///
     /// # Errors
-    /// It does not get ready.
+    ///
+    /// Fails if the node does not become ready.
     pub async fn join(&self) -> Result<Arc<Node>, ClusterError> {
         let peers = self.addresses();
         let node = self.add()?;
@@ -166,10 +169,11 @@ impl LocalCluster {
         Ok(node)
     }
 
-    /// Starts several nodes at once, with all live ones as their peers, and waits until all are ready.
+    /// Starts several nodes concurrently with all live nodes as their peers, and waits until all are ready.
     ///
     /// # Errors
-    /// One does not get ready.
+    ///
+    /// Fails if a node does not become ready.
     pub async fn join_several(&self, count: usize) -> Result<Vec<Arc<Node>>, ClusterError> {
         let peers = self.addresses();
         let mut starts = JoinSet::new();
@@ -185,25 +189,27 @@ impl LocalCluster {
         Ok(joined)
     }
 
-    /// Starts an ended node again: same name, port and storage.
+    /// Restarts an exited node with the same name, port and storage.
     ///
     /// # Errors
-    /// There is no such node, or it does not get ready.
+    ///
+    /// Fails if the node does not exist or does not become ready.
     pub async fn restart(&self, index: usize) -> Result<(), ClusterError> {
         let node = self.node(index)?;
         let peers = self.addresses().into_iter().filter(|a| *a != node.advertised()).collect();
         node.start(peers).await
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Sends SIGTERM to a node and waits for it to exit.
     ///
     /// # Errors
-    /// There is no such node, or it had to be killed.
+    ///
+    /// Fails if the node does not exist, has already exited or had to be killed.
     pub async fn stop(&self, index: usize) -> Result<Stopped, ClusterError> {
         self.node(index)?.stop().await
     }
 
-    /// Ends all nodes that run, at once; returns how each ended, with its name.
+    /// Stops all running nodes concurrently. Returns the name and result of each.
     pub async fn stop_all(&self) -> Vec<(String, Result<Stopped, ClusterError>)> {
         let mut stops = JoinSet::new();
         for node in self.nodes().into_iter().filter(|n| n.is_alive()) {
@@ -214,55 +220,55 @@ impl LocalCluster {
         stopped
     }
 
-    /// A node by its place, counted from 0 in the order of their starts.
+    /// Returns a node by its zero-based index in start order.
     ///
     /// # Errors
-    /// There is none.
+    ///
+    /// Fails if the node does not exist.
     pub fn node(&self, index: usize) -> Result<Arc<Node>, ClusterError> {
         self.nodes.lock().get(index).cloned().ok_or(ClusterError::Unknown(index))
     }
 
-    /// All nodes, ended ones too.
+    /// Returns all nodes, including those that have exited.
     #[must_use]
     pub fn nodes(&self) -> Vec<Arc<Node>> {
         self.nodes.lock().clone()
     }
 
-    /// Where configuration, logs and storage are.
+    /// Returns the directory for configuration, logs and storage.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.plan.dir
     }
 
-    /// Gives nodes that start from now on another configuration; those that run get it by
-    /// [`Node::reconfigure`].
+    /// Sets the configuration for nodes that start from now on. Use [`Node::reconfigure`] for running nodes.
     pub fn set_config(&self, text: &str) {
         text.clone_into(&mut self.plan.config.lock());
     }
 
-    /// Cuts nodes off from all others, if the cluster has relays; the number is for [`Self::heal`].
+    /// Partitions nodes from all others, if the cluster has relays. Returns an ID for [`Self::heal`].
     #[must_use]
     pub fn cut(&self, nodes: &[Arc<Node>], mode: CutMode) -> u64 {
         let pid = |node: &Arc<Node>| node.process().map_or(0, |p| p.pid());
         self.plan.cuts.cut(Cut { nodes: nodes.iter().map(|n| (n.name().to_owned(), pid(n))).collect(), mode })
     }
 
-    /// Ends a cut.
+    /// Heals one partition.
     pub fn heal(&self, cut: u64) {
         self.plan.cuts.heal(cut);
     }
 
-    /// Ends all cuts.
+    /// Heals all partitions.
     pub fn heal_all(&self) {
         self.plan.cuts.heal_all();
     }
 
-    /// Where the nodes that run are reached by others.
+    /// Returns the advertised addresses of the running nodes.
     fn addresses(&self) -> Vec<String> {
         self.nodes.lock().iter().filter(|n| n.is_alive()).map(|n| n.advertised()).collect()
     }
 
-    /// A new node that is not started yet; it counts as alive only then.
+    /// Adds a node without starting it.
     pub(crate) fn add(&self) -> Result<Arc<Node>, ClusterError> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
         let node = Arc::new(Node::new(&self.plan, number)?);
@@ -272,7 +278,7 @@ impl LocalCluster {
 }
 
 impl Drop for LocalCluster {
-    /// Kills here, since others may hold on to a node.
+    /// Kills the nodes explicitly, because other references to them may exist.
     fn drop(&mut self) {
         self.nodes.lock().iter().for_each(|node| node.kill());
     }
@@ -282,7 +288,7 @@ fn directory(wanted: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), Cluste
     if let Some(dir) = wanted {
         std::fs::create_dir_all(dir)
             .map_err(|source| system(format!("can't make {}", dir.display()), source))?;
-        // Nodes run in folders of their own.
+        // The path must be absolute, because each node has its own working directory.
         let dir = std::path::absolute(dir)
             .map_err(|source| system(format!("where is {}", dir.display()), source))?;
         return Ok((dir, None));

@@ -1,5 +1,5 @@
-//! Measuring agents for the benchmarks: they run against the same targets and sink, are warmed up and
-//! measured ([`compare`]).
+//! Benchmarks of agents. Each runs against the same targets and sink and is measured after a warm-up
+//! ([`compare`]).
 
 mod agent;
 mod cases;

@@ -1,5 +1,5 @@
-//! One real process: started with its output in a file, signalled by its id, reaped, and killed when dropped.
-//! Knows nothing of what runs in it: clusters and comparisons build on it.
+//! A child process with its output redirected to a file. It is signalled by PID, reaped on exit and killed on
+//! drop. Clusters and agent comparisons both use it.
 
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::net::{Ipv4Addr, TcpListener};
@@ -14,12 +14,12 @@ use tokio::task::JoinHandle;
 
 use crate::http::Client;
 
-/// How much of a log an error quotes.
+/// The number of log bytes quoted in an error.
 const TAIL_BYTES: u64 = 4096;
-/// Between two looks whether a process is ready; cheap, and small against any start.
+/// The readiness poll interval, which is short compared with any startup time.
 const READY_POLL: Duration = Duration::from_millis(50);
 
-/// Why a process did not do what it should.
+/// An error from a process operation.
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     /// It could not be started.
@@ -27,27 +27,27 @@ pub enum ProcessError {
     Start {
         /// The process.
         name: String,
-        /// What was to be run.
+        /// The executable.
         program: String,
-        /// The system's answer.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// Its log file could not be made.
+    /// The log file could not be created.
     #[error("{name}: can't write its log {path}: {source}")]
     Log {
         /// The process.
         name: String,
         /// The file.
         path: PathBuf,
-        /// The system's answer.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
-    /// It ended before it was ready.
+    /// The process exited before it was ready.
     #[error("{name}: ended before it was ready ({status}); the end of its log:\n{log}")]
     Ended {
         /// The process.
         name: String,
-        /// How it ended.
+        /// The exit status.
         status: String,
         /// The end of its output.
         log: String,
@@ -57,50 +57,50 @@ pub enum ProcessError {
     NotReady {
         /// The process.
         name: String,
-        /// Where it was asked.
+        /// The request URL.
         url: String,
-        /// How long was waited.
+        /// The timeout that elapsed.
         within: Duration,
-        /// The last answer.
+        /// The last response or error.
         last: String,
         /// The end of its output.
         log: String,
     },
-    /// It was told to end and did not.
+    /// The process did not exit after SIGTERM.
     #[error("{name}: still running {within:?} after SIGTERM, so it was killed; the end of its log:\n{log}")]
     Stuck {
         /// The process.
         name: String,
-        /// How long was waited.
+        /// The timeout that elapsed.
         within: Duration,
         /// The end of its output.
         log: String,
     },
 }
 
-/// What a process can be told.
+/// A signal to send to a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Signal {
-    /// SIGTERM: end in order.
+    /// SIGTERM: shut down gracefully.
     Terminate,
-    /// SIGKILL: end at once.
+    /// SIGKILL: exit immediately.
     Kill,
-    /// SIGSTOP: stand still.
+    /// SIGSTOP: suspend.
     Pause,
-    /// SIGCONT: go on.
+    /// SIGCONT: resume.
     Resume,
 }
 
-/// How a process ended after it was asked to.
+/// The result of a graceful stop.
 #[derive(Clone, Copy, Debug)]
 pub struct Stopped {
-    /// From the signal to the end.
+    /// The time from the signal to the exit.
     pub took: Duration,
     /// Its exit status.
     pub status: ExitStatus,
 }
 
-/// A running or ended process.
+/// A running or exited process.
 #[derive(Debug)]
 pub struct Process {
     name: String,
@@ -111,11 +111,12 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a command with its output in the file `log`, which is appended to. It gets a process group of
-    /// its own, so that Ctrl-C in a terminal reaches only the program that watches over it.
+    /// Spawns a command and appends its output to the file `log`. The child gets its own process group, so
+    /// that Ctrl-C in a terminal reaches only the supervising process.
     ///
     /// # Errors
-    /// The log can't be written or the program not run.
+    ///
+    /// Fails if the log cannot be opened or the program cannot be executed.
     pub fn spawn(name: &str, mut command: Command, log: &Path) -> Result<Self, ProcessError> {
         let log_error = |source| ProcessError::Log { name: name.to_owned(), path: log.to_owned(), source };
         let out = std::fs::File::options().create(true).append(true).open(log).map_err(log_error)?;
@@ -130,25 +131,25 @@ impl Process {
         Ok(Self { name: name.to_owned(), pid, log: log.to_owned(), ended, reaper })
     }
 
-    /// What it is called in messages.
+    /// Returns the name used in messages.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its id; of another process, perhaps, once it has ended.
+    /// Returns the PID, which may be reused after the process exits.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.pid
     }
 
-    /// Where its output is.
+    /// Returns the path of the log file.
     #[must_use]
     pub fn log(&self) -> &Path {
         &self.log
     }
 
-    /// How it ended; `None` while it runs.
+    /// Returns the exit status, or `None` while the process runs.
     #[must_use]
     pub fn exit_status(&self) -> Option<ExitStatus> {
         *self.ended.borrow()
@@ -167,21 +168,22 @@ impl Process {
             Signal::Pause => UnixSignal::STOP,
             Signal::Resume => UnixSignal::CONT,
         };
-        // Fails only if it ended just now.
+        // This fails only if the process has just exited.
         let _ = kill_process(pid, signal);
     }
 
-    /// Waits for its end.
+    /// Waits for the process to exit.
     pub async fn ended(&self) -> ExitStatus {
         let mut ended = self.ended.clone();
         let status = ended.wait_for(Option::is_some).await.ok().and_then(|s| *s);
         status.unwrap_or_default()
     }
 
-    /// SIGTERM, and SIGKILL if it runs on for longer than `within`.
+    /// Sends SIGTERM, then SIGKILL if the process is still running after `within`.
     ///
     /// # Errors
-    /// It had to be killed.
+    ///
+    /// Fails if the process had to be killed.
     pub async fn stop(&self, within: Duration) -> Result<Stopped, ProcessError> {
         let begun = Instant::now();
         self.signal(Signal::Terminate);
@@ -195,10 +197,11 @@ impl Process {
         }
     }
 
-    /// Waits until a page answers 200.
+    /// Waits until `url` returns 200.
     ///
     /// # Errors
-    /// It ended before, or took longer than `within`.
+    ///
+    /// Fails if the process exits first or `within` elapses.
     pub async fn ready(&self, url: &str, within: Duration) -> Result<(), ProcessError> {
         let client = Client::new(Duration::from_secs(2));
         let deadline = Instant::now() + within;
@@ -248,7 +251,7 @@ impl Drop for Process {
     }
 }
 
-/// Owns the child: waits for its end and tells it.
+/// Owns the child, waits for it to exit and publishes the status.
 async fn reap(mut child: Child, tell: watch::Sender<Option<ExitStatus>>) {
     let status = child.wait().await.unwrap_or_default();
     tell.send_replace(Some(status));
@@ -263,7 +266,7 @@ fn tail(path: &Path) -> std::io::Result<String> {
     Ok(String::from_utf8_lossy(&end).into_owned())
 }
 
-/// Does the work of the program `name` until it ends or is told to, and says what went wrong.
+/// Runs `work` until it finishes or a signal arrives. Prints any error, prefixed with `name`.
 pub async fn until_interrupted<E: std::fmt::Display>(
     name: &str,
     work: impl Future<Output = Result<(), E>>,
@@ -279,8 +282,8 @@ pub async fn until_interrupted<E: std::fmt::Display>(
     ExitCode::SUCCESS
 }
 
-/// Waits for Ctrl-C or SIGTERM. Whoever runs processes must wait for it and drop them: they don't get the
-/// terminal's signals.
+/// Waits for Ctrl-C or SIGTERM. Code that spawns processes must wait for this and then drop them, because
+/// they do not receive the terminal's signals.
 pub async fn interrupted() {
     let terminate = async {
         match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
@@ -299,7 +302,7 @@ pub async fn interrupted() {
     }
 }
 
-/// A free loopback port, held until it is dropped right before a process takes it.
+/// A reserved loopback port. Drop it immediately before a process binds the port.
 #[derive(Debug)]
 pub(crate) struct Port {
     _held: TcpListener,
@@ -307,7 +310,7 @@ pub(crate) struct Port {
 }
 
 impl Port {
-    /// A port that the system gives.
+    /// Reserves an ephemeral port.
     pub(crate) fn hold() -> std::io::Result<Self> {
         let held = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let number = held.local_addr()?.port();
@@ -379,8 +382,7 @@ mod tests {
         let mut ended = process.ended.clone();
         let pid = Pid::from_raw(i32::try_from(process.pid()).unwrap()).unwrap();
         drop(process);
-        // Either the reaper still saw the end or it was aborted before: both close the channel, after the
-        // kill was sent.
+        // The channel closes after the kill was sent, whether the reaper saw the exit or was aborted first.
         while ended.changed().await.is_ok() {}
         while rustix::process::test_kill_process(pid).is_ok() {
             tokio::time::sleep(Duration::from_millis(5)).await;

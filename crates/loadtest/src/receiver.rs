@@ -1,6 +1,6 @@
-//! A remote write 1.0 receiver: checks what the protocol demands, unpacks a request within bounds and hands
-//! it to whoever accepts it: [`Sink`] counts, [`crate::judge::Judge`] looks at every sample. Failures can be
-//! ordered. Cheap, since it runs beside what is measured.
+//! A remote write 1.0 receiver with fault injection. It validates the request, decompresses it within limits
+//! and passes it to a handler: [`Sink`] counts samples, and [`crate::judge::Judge`] verifies them. It must be
+//! cheap, because it shares the machine with the agent being measured.
 
 mod faults;
 pub mod wire;
@@ -24,37 +24,38 @@ use crate::targets::NODE_HEADER;
 pub use faults::{Failure, Faults, Lasts};
 use wire::{Counts, Malformed};
 
-/// Most bytes of a request, packed or unpacked: what Prometheus allows since its remote-read advisory
-/// (spec/reliability.md §6).
+/// The maximum request size, compressed or decompressed. Prometheus has used this limit since its remote-read
+/// advisory.
 const MAX_REQUEST_BYTES: usize = 32 << 20;
-/// Answers that are remembered one by one.
+/// The number of responses kept in the log.
 const MAX_ANSWERS: usize = 4096;
 
-/// Why a request was refused.
+/// The reason for rejecting a request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    /// It can't be read.
+    /// The request could not be decoded.
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    /// It holds samples that can't be stored: out of order, or other values for a time that is taken.
+    /// The request contains out-of-order samples or conflicting values for a timestamp.
     #[error("{0}")]
     Samples(String),
-    /// It is no push of log lines.
+    /// The request is not a valid Loki push request.
     #[error("not a push request of Loki: {0}")]
     Lines(&'static str),
 }
 
-/// Takes unpacked requests.
+/// Handles decompressed requests.
 pub trait Accept: Send + Sync + 'static {
-    /// Where requests come.
+    /// Returns the path on which requests are accepted.
     fn path(&self) -> &'static str {
         "/api/v1/write"
     }
 
-    /// Takes one request that arrived at `arrival_ms` (Unix milliseconds), wholly or not at all.
+    /// Accepts or rejects a whole request that arrived at `arrival_ms` (Unix milliseconds).
     ///
     /// # Errors
-    /// What the sender is told with status 400, which means: drop this, don't send it again.
+    ///
+    /// The error is returned to the sender with status 400, which is not retried.
     fn accept(&self, request: &[u8], arrival_ms: i64) -> Result<Counts, Refused>;
 
     /// Like [`Self::accept`], for implementations that record the sender or deduplicate replicas. `sender` is
@@ -76,7 +77,7 @@ pub struct Accepted {
     pub deduplicated: bool,
 }
 
-/// Counts and forgets.
+/// Counts samples and discards them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Sink;
 
@@ -86,26 +87,26 @@ impl Accept for Sink {
     }
 }
 
-/// What a receiver has taken since its start.
+/// The totals of a receiver since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Received {
     /// Requests of any outcome.
     pub requests: u64,
-    /// Requests that were taken.
+    /// Accepted requests.
     pub accepted: u64,
-    /// Bytes of the bodies that were taken, packed, without headers.
+    /// Compressed bytes of accepted bodies, excluding headers.
     pub wire_bytes: u64,
-    /// Bytes of the bodies that were taken, unpacked.
+    /// Decompressed bytes of accepted bodies.
     pub decoded_bytes: u64,
-    /// Time series in the requests that were taken, each once per request.
+    /// Time series in accepted requests, counted once per request.
     pub series: u64,
-    /// Float samples that were taken.
+    /// Accepted float samples.
     pub samples: u64,
-    /// Native histograms that were taken.
+    /// Accepted native histograms.
     pub histograms: u64,
 }
 
-/// When a request was answered, and how.
+/// The time and response status of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Answer {
     /// When the request arrived, in Unix milliseconds.
@@ -114,7 +115,7 @@ pub struct Answer {
     pub status: u16,
 }
 
-/// A running receiver; dropping it ends it.
+/// A running receiver. Dropping it stops the server.
 #[derive(Debug)]
 pub struct Receiver {
     shared: Arc<Shared>,
@@ -126,12 +127,11 @@ pub struct Receiver {
 enum Door {
     Open(Server),
     Shut(Shut),
-    /// The port was lost on the way.
+    /// The port was lost while stopping or restarting the listener.
     Gone,
 }
 
-/// Answers GET requests for pages beside `/api/v1/write`, by path and query: JSON, or `None` for a page that
-/// there is not.
+/// Serves additional GET endpoints. Maps a path and query to JSON, or to `None` for an unknown path.
 pub type Pages = Arc<dyn Fn(&str, &str) -> Option<serde_json::Value> + Send + Sync>;
 
 struct Shared {
@@ -154,18 +154,20 @@ struct Counters {
 }
 
 impl Receiver {
-    /// Starts on a loopback port that the system gives.
+    /// Starts a receiver on an ephemeral loopback port.
     ///
     /// # Errors
-    /// No port could be opened.
+    ///
+    /// Fails if no port can be bound.
     pub async fn start(accept: Arc<dyn Accept>) -> std::io::Result<Self> {
         Self::bind(LOOPBACK, accept, None).await
     }
 
-    /// Starts at an address, with further pages.
+    /// Starts a receiver on an address, with additional endpoints.
     ///
     /// # Errors
-    /// The address can't be had.
+    ///
+    /// Fails if the address cannot be bound.
     pub async fn listen(address: SocketAddr, accept: Arc<dyn Accept>, pages: Pages) -> std::io::Result<Self> {
         Self::bind(address, accept, Some(pages)).await
     }
@@ -182,16 +184,17 @@ impl Receiver {
         Ok(Self { shared, address: server.address(), door: tokio::sync::Mutex::new(Door::Open(server)) })
     }
 
-    /// Where it listens.
+    /// Returns the listen address.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Goes down: breaks all connections and refuses new ones, until [`Self::open`].
+    /// Closes all connections and refuses new ones until [`Self::open`] is called.
     ///
     /// # Errors
-    /// The port was lost to somebody else.
+    ///
+    /// Fails if another process has bound the port.
     pub async fn shut(&self) -> std::io::Result<()> {
         let mut door = self.door.lock().await;
         *door = match std::mem::replace(&mut *door, Door::Gone) {
@@ -201,10 +204,11 @@ impl Receiver {
         Ok(())
     }
 
-    /// Comes back at the same address.
+    /// Resumes listening on the same address.
     ///
     /// # Errors
-    /// It can't listen there any more.
+    ///
+    /// Fails if the socket cannot listen.
     pub async fn open(&self) -> std::io::Result<()> {
         let mut door = self.door.lock().await;
         *door = match std::mem::replace(&mut *door, Door::Gone) {
@@ -214,25 +218,25 @@ impl Receiver {
         Ok(())
     }
 
-    /// The address for a sender's configuration.
+    /// Returns the URL for a sender's configuration.
     #[must_use]
     pub fn url(&self) -> String {
         format!("http://{}{}", self.address(), self.shared.accept.path())
     }
 
-    /// What it has taken so far.
+    /// Returns the totals so far.
     #[must_use]
     pub fn received(&self) -> Received {
         self.shared.received.read()
     }
 
-    /// The newest answers (up to 4096), oldest first.
+    /// Returns up to 4096 of the latest responses, oldest first.
     #[must_use]
     pub fn answers(&self) -> Vec<Answer> {
         self.shared.answers.lock().iter().copied().collect()
     }
 
-    /// The failures it answers with.
+    /// Returns the fault injector.
     #[must_use]
     pub fn faults(&self) -> &Faults {
         &self.shared.faults
@@ -292,7 +296,7 @@ impl Handler for Shared {
 }
 
 impl Shared {
-    /// What is not a write request, where there are pages.
+    /// Serves a request for one of the additional endpoints, if it matches one.
     fn page(&self, request: &Request<Incoming>) -> Option<Reply> {
         let pages = self.pages.as_ref().filter(|_| request.method() == Method::GET)?;
         let page = pages(request.uri().path(), request.uri().query().unwrap_or_default())?;
@@ -326,7 +330,7 @@ impl Shared {
         reply
     }
 
-    /// Unpacks a body and hands it on.
+    /// Decompresses a body and passes it to the handler.
     fn take(&self, sender: &str, body: &Bytes, at_ms: i64) -> Reply {
         // One buffer per worker thread, grown to the largest request.
         thread_local!(static UNPACKED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) });
@@ -346,8 +350,7 @@ impl Shared {
     }
 }
 
-/// Unpacks snappy's block format into `buffer`; the length that the block declares is checked before anything
-/// is allocated for it.
+/// Decompresses a Snappy block into `buffer`. The declared length is checked before allocating.
 fn unpack(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
     let declared = snap::raw::decompress_len(body).map_err(|e| format!("not a snappy block: {e}"))?;
     if declared > MAX_REQUEST_BYTES {
@@ -361,7 +364,7 @@ fn unpack(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
     snap::raw::Decoder::new().decompress(body, buffer).map_err(|e| format!("a broken snappy block: {e}"))
 }
 
-/// What is wrong with method, path or headers.
+/// Returns an error response if the method, path or headers are invalid.
 fn check_head(request: &Request<Incoming>, path: &str) -> Option<Reply> {
     let headers = request.headers();
     if request.uri().path() != path {

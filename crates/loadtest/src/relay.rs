@@ -1,7 +1,6 @@
-//! Relays before the listeners of a cluster's nodes: each node advertises its relay's address, so that
-//! everything between nodes runs through here, where it can be cut. Cut connections stall, as in a network
-//! that swallows packets, or are reset. What the nodes do with anybody else (targets, receiver) is not
-//! touched.
+//! TCP relays that simulate network partitions. Each node advertises its relay's address, so all traffic
+//! between nodes passes through a relay. Partitioned connections either stall, as if packets were dropped, or
+//! are reset. Traffic to targets and the receiver is unaffected.
 
 mod dialler;
 
@@ -19,30 +18,30 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use crate::http::LOOPBACK;
 
-/// Connections that one relay carries; a node has a few to each peer.
+/// The maximum number of connections per relay. A node has a few per peer.
 const MAX_CONNECTIONS: usize = 4096;
-/// Pause after a failed accept (out of descriptors), so that it does not spin.
+/// The delay after a failed accept, which prevents a busy loop when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// What happens to what is cut.
+/// How a partition affects the connections that cross it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CutMode {
-    /// Nothing moves, and nobody is told.
+    /// Connections stall silently.
     Stall,
-    /// Connections are reset, also new ones.
+    /// Existing and new connections are reset.
     Reset,
 }
 
-/// A cut between some nodes and all others.
+/// A partition between some nodes and all others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
-    /// The nodes on one side, by name, with the ids of their processes.
+    /// The names and PIDs of the nodes on one side.
     pub nodes: Vec<(String, u32)>,
-    /// What happens to connections between the sides.
+    /// How a partition affects the connections that cross it.
     pub mode: CutMode,
 }
 
-/// The cuts of a cluster; shared by its relays.
+/// The active partitions of a cluster, shared by its relays.
 #[derive(Clone, Debug)]
 pub(crate) struct Cuts(watch::Sender<Arc<Vec<(u64, Cut)>>>);
 
@@ -53,7 +52,7 @@ impl Default for Cuts {
 }
 
 impl Cuts {
-    /// Cuts; the number is for [`Self::heal`].
+    /// Adds a partition and returns an ID for [`Self::heal`].
     pub(crate) fn cut(&self, cut: Cut) -> u64 {
         let mut number = 0;
         self.0.send_modify(|cuts| {
@@ -63,18 +62,18 @@ impl Cuts {
         number
     }
 
-    /// Ends all cuts.
+    /// Heals all partitions.
     pub(crate) fn heal_all(&self) {
         self.0.send_modify(|cuts| Arc::make_mut(cuts).clear());
     }
 
-    /// Ends one cut.
+    /// Heals one partition.
     pub(crate) fn heal(&self, number: u64) {
         self.0.send_modify(|cuts| Arc::make_mut(cuts).retain(|(other, _)| *other != number));
     }
 }
 
-/// The relay of one node; dropping it ends it and its connections.
+/// The relay of one node. Dropping it closes the listener and its connections.
 #[derive(Debug)]
 pub(crate) struct Relay {
     address: SocketAddr,
@@ -83,8 +82,7 @@ pub(crate) struct Relay {
 }
 
 impl Relay {
-    /// Listens on a loopback port that the system gives, for the node of this name, whose listener is told by
-    /// [`Self::lead_to`].
+    /// Starts the relay of `node` on an ephemeral loopback port. Set its upstream with [`Self::lead_to`].
     pub(crate) fn start(node: &str, cuts: &Cuts) -> std::io::Result<Self> {
         let listener = std::net::TcpListener::bind(LOOPBACK)?;
         listener.set_nonblocking(true)?;
@@ -105,7 +103,7 @@ impl Relay {
         self.address
     }
 
-    /// Leads new connections to the listener at this address.
+    /// Sets the upstream address for new connections.
     pub(crate) fn lead_to(&self, upstream: SocketAddr) {
         *self.upstream.lock() = upstream;
     }
@@ -117,7 +115,7 @@ impl Drop for Relay {
     }
 }
 
-/// What a connection has to know.
+/// The context of a relayed connection.
 #[derive(Clone, Debug)]
 struct Way {
     node: String,
@@ -145,7 +143,7 @@ async fn accept(listener: TcpListener, way: Way) {
     }
 }
 
-/// Carries one connection to its end; a side that breaks off is its own affair.
+/// Relays one connection. I/O errors on either side are ignored.
 async fn carry(mut near: TcpStream, from: SocketAddr, mut way: Way) {
     if !way.opened(from).await {
         let _ = near.set_zero_linger();
@@ -159,9 +157,9 @@ async fn carry(mut near: TcpStream, from: SocketAddr, mut way: Way) {
     }
 }
 
-/// Copies to and fro while there is no cut; false if the connection is to be reset.
+/// Copies in both directions while there is no partition. Returns `false` if the connection must be reset.
 async fn flow(near: &mut TcpStream, far: &mut TcpStream, from: SocketAddr, way: &mut Way) -> bool {
-    // One future for all of the time: what it has read and not yet written must not be lost in a stall.
+    // Keep the same future across stalls, so that data it has buffered is not lost.
     let mut copied = pin!(copy_bidirectional(near, far));
     loop {
         if !way.opened(from).await {
@@ -175,7 +173,7 @@ async fn flow(near: &mut TcpStream, far: &mut TcpStream, from: SocketAddr, way: 
 }
 
 impl Way {
-    /// Waits until the connection from an address may be used; false if it is to be reset.
+    /// Waits until the connection from `from` is not stalled. Returns `false` if it must be reset.
     async fn opened(&mut self, from: SocketAddr) -> bool {
         loop {
             let cuts = self.cuts.borrow_and_update().clone();
@@ -191,15 +189,14 @@ impl Way {
         }
     }
 
-    /// Whether a cut lies between this relay's node and whoever dials from an address. Who is no node is not
-    /// on the cut side.
+    /// Returns the mode of a partition between this relay's node and the client at `from`, if any. A client
+    /// that is not a node counts as outside the isolated group.
     async fn between(&self, cuts: &[(u64, Cut)], from: SocketAddr) -> Option<CutMode> {
         for (_, cut) in cuts {
             let here = cut.nodes.iter().any(|(name, _)| *name == self.node);
             let pids: HashSet<u32> = cut.nodes.iter().map(|(_, pid)| *pid).collect();
             let relay = self.relay;
-            // Reads files of the kernel, which takes milliseconds where processes have thousands of
-            // descriptors.
+            // This reads `/proc`, which takes milliseconds if processes have thousands of descriptors.
             let looked = tokio::task::spawn_blocking(move || dialler::is_one_of(&pids, from, relay)).await;
             if looked.unwrap_or(false) != here {
                 return Some(cut.mode);
@@ -215,7 +212,7 @@ mod tests {
 
     use super::*;
 
-    /// A server that sends back what it gets, and a relay before it.
+    /// Starts an echo server behind a relay.
     async fn echo() -> (Relay, Cuts) {
         let cuts = Cuts::default();
         let relay = Relay::start("node-1", &cuts).unwrap();
@@ -279,14 +276,14 @@ mod tests {
     #[tokio::test]
     async fn both_on_one_side_still_hear_each_other_and_others_too() {
         let (relay, cuts) = echo().await;
-        // This process dials, and is the one that is cut off together with node-1.
+        // This process is the client, and it is isolated together with node-1.
         cuts.cut(Cut {
             nodes: vec![("node-1".to_owned(), u32::MAX), ("node-2".to_owned(), std::process::id())],
             mode: CutMode::Reset,
         });
         let mut stream = TcpStream::connect(relay.address()).await.unwrap();
         assert_eq!(&say(&mut stream, b"ping").await.unwrap(), b"ping");
-        // Cut off alone, it reaches node-1 no more.
+        // Once isolated on its own, it can no longer reach node-1.
         cuts.cut(cut("node-2", std::process::id(), CutMode::Reset));
         let mut heard = [0; 4];
         assert!(stream.read_exact(&mut heard).await.is_err());

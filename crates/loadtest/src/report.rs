@@ -1,6 +1,5 @@
-//! What a scenario came to: per step and altogether what was expected, what arrived, and whether the promises
-//! were kept; per node what it did and cost. Plain data that prints itself as JSON (docs/loadtest.md
-//! describes the fields) and, in `table`, for people.
+//! The report of a scenario: expected and received data and guarantee checks per step and in total, and the
+//! cost of each node. It serializes to JSON (see docs/loadtest.md), and `table` renders it as text.
 
 mod figures;
 mod growth;
@@ -23,51 +22,49 @@ pub use table::table;
 pub(crate) use table::{clock, columns, short};
 pub(crate) use weigh::Evidence;
 
-/// The whole.
+/// The report of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
     /// Name of the scenario.
     pub scenario: String,
-    /// Whether all promises were kept, as far as it went.
+    /// Whether all guarantees held for the part of the scenario that ran.
     pub passed: bool,
-    /// Whether it was broken off before its end.
+    /// Whether the run was interrupted.
     pub interrupted: bool,
-    /// Why it broke off by itself: a step that could not be done.
+    /// The error of a failed step that aborted the run.
     pub error: Option<String>,
-    /// How long it took, from the first samples on, in seconds.
+    /// The duration in seconds, measured from the first samples.
     pub seconds: f64,
     /// Scrape interval in milliseconds.
     pub interval_ms: i64,
     /// Targets at the end.
     pub targets: usize,
-    /// Series that the receiver has seen, all that have ended included.
+    /// Series seen by the receiver, including those that have ended.
     pub series: u64,
-    /// Samples of series beyond what the judge can remember: they were only counted.
+    /// Samples of series beyond the judge's limit, which were counted but not verified.
     pub unjudged_samples: u64,
-    /// Everything together.
+    /// The totals over all steps.
     pub total: Figures,
     /// The time before the first step, then each step with the time until the next.
     pub steps: Vec<StepReport>,
-    /// The nodes, in the order of their joining.
+    /// The nodes, in join order.
     pub nodes: Vec<NodeCost>,
-    /// The longest that a node, or the load test itself, was kept from running within one second although it
-    /// was ready to, in milliseconds: the sum over its threads. More than a third of an interval may break
-    /// promises on its own.
+    /// The longest time that a node or the load test waited for a CPU within one second, in milliseconds,
+    /// summed over its threads. More than a third of an interval can violate guarantees by itself.
     pub stood_still_ms: u64,
-    /// What the receiver has taken.
+    /// The totals of a receiver since it started.
     pub receiver: Received,
-    /// The worst targets (up to 10), by gaps and duplicates over the whole time; targets without a flaw are
-    /// left out.
+    /// Up to 10 targets with the most gaps, duplicates and partial scrapes. Targets with none are omitted.
     pub worst: Vec<TargetScore>,
-    /// What happened, in order.
+    /// The event log, in time order.
     pub events: Vec<Event>,
-    /// What became of the log lines, if the scenario has some.
+    /// The log delivery results, if the scenario writes logs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<LogReport>,
-    /// Of each node that ran at the scenario's `steady_after` and at the end.
+    /// The resource growth of each node that ran both at `steady_after` and at the end.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub growth: Vec<Growth>,
-    /// The same scenario on Alloy nodes, if it was played.
+    /// The report of the same scenario on Alloy nodes, if it was run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alloy: Option<Box<Report>>,
 }
@@ -75,60 +72,60 @@ pub struct Report {
 /// One step.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct StepReport {
-    /// `start`, or what was done: `join`, `leave`, `kill` and so on.
+    /// `start`, or the action: `join`, `leave`, `kill` and so on.
     pub step: String,
-    /// The same with what is special about it: `receiver down`, `targets +20`.
+    /// The action with its details: `receiver down`, `targets +20`.
     pub what: String,
-    /// When it began, in milliseconds from the first samples on.
+    /// The start time, in milliseconds since the first samples.
     pub at_ms: i64,
-    /// The nodes that it happened to.
+    /// The affected nodes.
     pub nodes: Vec<String>,
-    /// How long it took until it was done, in milliseconds: for `join` until all were ready, for `leave`
-    /// until all had ended; `null` if it was not done.
+    /// The duration in milliseconds, or `null` if the step did not finish. A `join` finishes when all nodes
+    /// are ready, and a `leave` when all have exited.
     pub took_ms: Option<u64>,
-    /// After a kill or a pause: from its beginning to the next scrape of one of the node's targets, by
-    /// whoever took over or by itself, in milliseconds.
+    /// Milliseconds from the start of a kill or pause until any node next scraped one of the affected
+    /// targets.
     pub first_scrape_ms: Option<i64>,
-    /// The same until all of its targets were scraped again.
+    /// Milliseconds until all affected targets had been scraped again.
     pub all_scraped_ms: Option<i64>,
-    /// What was counted from this step until the next.
+    /// The counts from this step until the next.
     pub figures: Figures,
-    /// What was promised, and whether it was kept.
+    /// The guarantees and their results.
     pub promises: Vec<Promise>,
 }
 
-/// One promise.
+/// The check of one guarantee.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Promise {
-    /// What there may be only so much of: `gaps` altogether, or where a step may cost some, `gaps of a target
-    /// that is hit` and `gaps of all other targets`; `duplicates`, `refused`, `markers`, `moved`.
+    /// The limited quantity: `gaps`, `duplicates`, `refused`, `markers` or `moved`. If the step allows gaps,
+    /// `gaps` is split into `gaps of a target that is hit` and `gaps of all other targets`.
     pub of: &'static str,
-    /// From when to when, in milliseconds from the first samples on.
+    /// The start time, in milliseconds since the first samples.
     pub from_ms: i64,
-    /// The end of that time.
+    /// The end time, in milliseconds since the first samples.
     pub to_ms: i64,
-    /// How much there may be: a number or `any`.
+    /// The limit: a number or `any`.
     pub limit: Limit,
-    /// How much there was.
+    /// The observed count.
     pub found: u64,
-    /// Whether it was kept.
+    /// Whether the guarantee held.
     pub kept: bool,
 }
 
-/// What a node has done and cost since the story began, as it was last seen to run.
+/// The work and cost of a node from the start of the scenario until it was last seen running.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct NodeCost {
     /// Its name.
     pub name: String,
-    /// What became of it.
+    /// The final state.
     pub state: String,
-    /// Targets that it held at the end; `null` if it did not answer.
+    /// The number of targets owned at the end, or `null` if the node did not respond.
     pub targets: Option<usize>,
     /// How long it was watched, in seconds.
     pub seconds: f64,
     /// Samples that it sent.
     pub samples: u64,
-    /// The same per second.
+    /// Samples sent per second.
     pub samples_per_second: Option<f64>,
     /// CPU time, user and system, in seconds.
     pub cpu_seconds: f64,
@@ -136,12 +133,12 @@ pub struct NodeCost {
     pub cpu_us_per_sample: Option<f64>,
     /// Resident memory when it was last seen.
     pub rss_bytes: u64,
-    /// The most it ever was.
+    /// The peak resident memory in bytes.
     pub peak_rss_bytes: u64,
 }
 
 impl StepReport {
-    /// Whether all of its promises were kept.
+    /// Returns whether all guarantees of the step held.
     #[must_use]
     pub fn kept(&self) -> bool {
         self.promises.iter().all(|promise| promise.kept)

@@ -1,5 +1,5 @@
-//! What is done to a cluster, when, and what it may cost: scenarios as files have them, checked before
-//! anything starts. How they are played is for `engine`.
+//! Scenarios: timed actions on a cluster and the losses that each may cause. They are validated before
+//! anything starts, and `engine` runs them.
 
 mod check;
 mod choice;
@@ -22,126 +22,125 @@ use crate::load::{Basis, Load};
 use crate::logs::flow::LogLoad;
 use crate::relay::CutMode;
 
-/// What a scenario takes where it says nothing.
+/// The default load.
 pub const BASIS: Basis = Basis { targets: 60, series: 500, interval: Duration::from_secs(2) };
-/// Nodes where nothing is said.
+/// The default number of nodes.
 pub const NODES: usize = 3;
-/// How long the default story takes.
+/// The duration of the default scenario.
 const STORY: Duration = Duration::from_secs(60);
-/// How long a cluster is watched after the last step where nothing is said, besides the step's own time and
-/// some intervals.
+/// The default observation time after the last step, in addition to the step's duration and four intervals.
 const AFTERMATH: Duration = Duration::from_secs(15);
 
 /// A scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Scenario {
-    /// What it is called in the report.
+    /// The name in the report.
     pub name: String,
     /// The nodes.
     pub cluster: ClusterPart,
     /// The load.
     pub load: Load,
-    /// Log lines that the first nodes read meanwhile, each from files of its own.
+    /// Log lines that the initial nodes tail during the run, each from its own files.
     pub logs: Option<LogLoad>,
-    /// At the end nodes must not take more memory, descriptors and disk than at this time.
+    /// The time of the baseline for memory, descriptor and disk usage, which must not have grown at the end.
     pub steady_after: Option<Duration>,
-    /// In how much time a fault must be noticed; without it, see [`Action::detection`].
+    /// The time allowed for detecting a fault. Defaults to [`Action::detection`].
     pub detection: Option<Duration>,
-    /// How long it takes altogether, from the first samples on.
+    /// The total duration, measured from the first samples.
     pub length: Option<Duration>,
-    /// What happens, in order of time.
+    /// The steps, in time order.
     pub steps: Vec<Step>,
 }
 
 /// The nodes of a scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterPart {
-    /// How many there are at the start; without it, [`NODES`].
+    /// The initial number of nodes. Defaults to [`NODES`].
     pub nodes: Option<usize>,
-    /// Further arguments of each.
+    /// Additional arguments for every node.
     pub arguments: Vec<String>,
-    /// Further environment of each.
+    /// Additional environment variables for every node.
     pub environment: Vec<(String, String)>,
-    /// A template of the configuration; without it, one is written.
+    /// A configuration template. If unset, a configuration is generated.
     pub config: Option<PathBuf>,
 }
 
-/// Something that happens.
+/// A scheduled action.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// When, from the first samples on.
+    /// The start time, measured from the first samples.
     pub at: Duration,
-    /// What.
+    /// The action.
     pub action: Action,
-    /// What the file says that it may cost.
+    /// The overrides of the default allowance.
     pub allow: Override,
-    /// In how much time it must be noticed, where the file says so.
+    /// The override of the detection time.
     pub detection: Option<Duration>,
     /// The line of the file, from 1; 0 for steps that are not from a file.
     pub line: u64,
 }
 
-/// What can happen.
+/// The action of a step.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// So many nodes are started at once.
+    /// Starts this many nodes concurrently.
     Join(usize),
-    /// Nodes are told to leave (SIGTERM).
+    /// Stops nodes gracefully (SIGTERM).
     Leave(Picked),
-    /// Nodes are killed (SIGKILL).
+    /// Kills nodes (SIGKILL).
     Kill(Picked),
-    /// The node of this number, which has left or was killed, is started again on its storage.
+    /// Starts the stopped or killed node with this number again, on its existing storage.
     Start(usize),
-    /// Nodes stand still (SIGSTOP) for a time, then go on (SIGCONT).
+    /// Suspends nodes (SIGSTOP) for a time, then resumes them (SIGCONT).
     Pause(Picked, Duration),
-    /// Nodes are cut off from the others for a time; targets and receiver stay in reach.
+    /// Partitions nodes from the others for a time. Targets and the receiver remain reachable.
     Cut(Picked, Duration, CutMode),
-    /// Nodes are restarted one after the other, with a wait between them; all of them where none is picked.
+    /// Restarts the selected node, or all nodes one at a time with a delay between them.
     Restart(Option<Choice>, Duration),
-    /// The receiver has a fault for a time.
+    /// Injects a receiver fault for a time.
     Receiver(ReceiverFault, Duration),
-    /// Targets come, go or change.
+    /// Adds, removes or changes targets.
     Targets(TargetChange),
-    /// Nodes get another configuration, one after the other, with a wait between them.
+    /// Reconfigures the nodes one at a time, with a delay between them.
     Configure(Change, Duration),
 }
 
-/// What is wrong with the receiver.
+/// A receiver fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReceiverFault {
-    /// It takes no connections, and breaks those that there are.
+    /// The receiver closes its connections and refuses new ones.
     Down,
-    /// It takes nothing and answers with this status.
+    /// The receiver rejects all requests with this status.
     Fails(u16),
-    /// It takes what it gets, and answers so much later.
+    /// The receiver accepts requests but delays its responses.
     Slow(Duration),
 }
 
-/// What changes about the targets.
+/// A change to the targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TargetChange {
-    /// So many more are listed.
+    /// Adds this many targets.
     Add(usize),
-    /// So many fewer are listed.
+    /// Removes this many targets.
     Remove(usize),
-    /// So many of the oldest make way for new ones, as pods do.
+    /// Replaces this many of the oldest targets, as when pods are replaced.
     Replace(usize),
-    /// Series that churn change now.
+    /// Gives the churning series new identities immediately.
     Churn,
 }
 
-/// Another configuration.
+/// A configuration change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    /// This template instead.
+    /// Replaces the configuration with this template.
     Template(PathBuf),
-    /// These blocks at the end of the present one.
+    /// Appends these blocks to the current configuration.
     Append(String),
 }
 
 impl Scenario {
-    /// The story that is played where there is no file: a node joins, one leaves in order, one is killed,
-    /// each after a quarter of the time.
+    /// Returns the default scenario: a node joins, one leaves gracefully and one is killed, at successive
+    /// quarters of the duration.
     #[must_use]
     pub fn story(nodes: usize, length: Option<Duration>) -> Self {
         let length = length.unwrap_or(STORY);
@@ -173,20 +172,20 @@ impl Scenario {
         self.load.interval(BASIS)
     }
 
-    /// How long it takes.
+    /// Returns the total duration.
     #[must_use]
     pub fn length(&self) -> Duration {
         let end = |step: &Step| step.at + step.action.lasts() + AFTERMATH + 4 * self.interval();
         self.length.unwrap_or_else(|| self.steps.iter().map(end).max().unwrap_or(STORY))
     }
 
-    /// Whether nodes must reach each other over relays.
+    /// Returns whether the scenario has partitions and therefore needs relays.
     #[must_use]
     pub fn cuts(&self) -> bool {
         self.steps.iter().any(|step| matches!(step.action, Action::Cut(..)))
     }
 
-    /// Targets at most, all that come later included.
+    /// Returns the maximum number of targets, including those added later.
     #[must_use]
     pub fn most_targets(&self) -> usize {
         let first = self.load.targets.unwrap_or(BASIS.targets);
@@ -205,7 +204,7 @@ impl Scenario {
 }
 
 impl Action {
-    /// How long it takes by its own nature: what is slow or lasts by itself is not in it.
+    /// Returns the scheduled duration of the action, excluding the time that nodes need to react.
     #[must_use]
     pub fn lasts(&self) -> Duration {
         match self {
@@ -219,14 +218,14 @@ impl Action {
         }
     }
 
-    /// Whether it is a fault that the cluster has to notice: its nodes lose samples, and others must take
-    /// over.
+    /// Returns whether the action is a fault that the cluster must detect, so that other nodes take over the
+    /// targets.
     #[must_use]
     pub fn is_fault(&self) -> bool {
         matches!(self, Self::Kill(_) | Self::Pause(..) | Self::Cut(..))
     }
 
-    /// In a few words, for the report.
+    /// Returns a short description for the report.
     #[must_use]
     pub fn what(&self) -> String {
         let word = self.word();
@@ -242,7 +241,7 @@ impl Action {
         }
     }
 
-    /// In a word, as files have it.
+    /// Returns the key of the action in scenario files.
     #[must_use]
     pub fn word(&self) -> &'static str {
         match self {
@@ -260,7 +259,7 @@ impl Action {
     }
 }
 
-/// The text of a file, whatever editor saved it, or why there is none.
+/// Reads a text file, detecting its encoding.
 pub(crate) fn read_text(path: &Path) -> Result<String, String> {
     let bytes = std::fs::read(path).map_err(|error| format!("can't read it: {error}"))?;
     syntax::decode_text(&bytes).map(std::borrow::Cow::into_owned).map_err(|error| error.to_string())

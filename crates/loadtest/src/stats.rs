@@ -1,4 +1,4 @@
-//! What a process has cost, read from `/proc/<pid>` (proc(5)). Linux only.
+//! The resource usage of a process, read from `/proc/<pid>` (proc(5)). Linux only.
 
 use std::io;
 use std::path::Path;
@@ -11,20 +11,21 @@ pub struct ProcessStats {
     pub cpu_seconds: f64,
     /// Resident memory now, in bytes.
     pub rss_bytes: u64,
-    /// The part of it that is no page of a file, such as the program: the kernel can't take it back.
+    /// The resident memory that is not file-backed, which the kernel cannot reclaim.
     pub anonymous_bytes: u64,
-    /// The most it ever was, in bytes.
+    /// The peak resident memory in bytes.
     pub peak_rss_bytes: u64,
-    /// How long the threads that it has now were ready to run and had no processor, all together, in seconds;
-    /// 0 where the kernel does not tell.
+    /// The total time that the current threads have waited for a CPU, in seconds, or 0 if the kernel does not
+    /// report it.
     pub cpu_wait_seconds: f64,
 }
 
 impl ProcessStats {
-    /// Reads the figures of a running process.
+    /// Reads the statistics of a running process.
     ///
     /// # Errors
-    /// There is no such process, or the kernel's files look otherwise than documented.
+    ///
+    /// Fails if the process does not exist or the files have an unexpected format.
     pub fn read(pid: u32) -> io::Result<Self> {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
         let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
@@ -40,7 +41,7 @@ impl ProcessStats {
     }
 }
 
-/// The sizes of all files in a folder and below.
+/// Returns the total size of the files in a directory, recursively.
 pub(crate) fn bytes_below(folder: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| {
         let about = entry.metadata().ok()?;

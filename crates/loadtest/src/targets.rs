@@ -1,7 +1,8 @@
-//! Synthetic scrape targets behind one or a few listeners: each with its own path, all listed by `GET /sd`
-//! for HTTP service discovery. Every target tells with `probe_seq` how many scrapes it has answered, so that
-//! a receiver's data shows what was scraped and lost. What becomes of the samples is for `receiver` and
-//! `judge`.
+//! Synthetic scrape targets behind one or a few listeners. Each target has its own path, and `GET /sd` lists
+//! them for HTTP service discovery.
+//!
+//! Every target exposes its scrape count as `probe_seq`, so the received data reveals scrapes that were lost.
+//! The `receiver` and `judge` modules process the samples.
 
 mod body;
 mod catalogue;
@@ -33,12 +34,12 @@ pub use options::{Churn, Size, TargetOptions, TargetsError};
 use render::Edition;
 pub(crate) use render::mix;
 
-/// The series that counts the scrapes a target has answered.
+/// The series that counts the scrapes that a target has served.
 pub const PROBE_SEQ: &str = "probe_seq";
-/// The request header by which a scraping node may name itself in the log.
+/// The request header that identifies the scraping node in the log.
 pub const NODE_HEADER: &str = "x-probe-node";
 
-/// Running targets; dropping them ends them.
+/// Running targets. Dropping this stops them.
 #[derive(Debug)]
 pub struct Targets {
     shared: Arc<Shared>,
@@ -53,7 +54,7 @@ struct Shared {
     targets: Vec<Target>,
     /// The targets in service discovery.
     listed: parking_lot::Mutex<Range<usize>>,
-    /// How often churning series were told to change besides.
+    /// The number of churn events triggered explicitly, in addition to the periodic ones.
     turns: AtomicU64,
     addresses: OnceLock<Addresses>,
     clients: Clients,
@@ -61,14 +62,14 @@ struct Shared {
     discovery_delay: Delay,
 }
 
-/// Where targets are listed to be.
+/// The addresses that service discovery advertises.
 #[derive(Clone, Debug)]
 enum Addresses {
-    /// At the listeners, in turn.
+    /// The listener addresses, round-robin.
     Listeners(Vec<SocketAddr>),
-    /// At this `host:port`.
+    /// A fixed `host:port`.
     Given(String),
-    /// Where whoever asks has asked: its `Host` header.
+    /// The `Host` header of the discovery request.
     AsAsked,
 }
 
@@ -97,10 +98,11 @@ impl Delay {
 }
 
 impl Targets {
-    /// Starts them on loopback ports that the system gives.
+    /// Starts the targets on ephemeral loopback ports.
     ///
     /// # Errors
-    /// An option out of its range, or no port.
+    ///
+    /// Fails if an option is out of range or no port can be bound.
     pub async fn start(options: TargetOptions) -> Result<Self, TargetsError> {
         check(&options)?;
         let listeners = options.listeners;
@@ -113,11 +115,12 @@ impl Targets {
         Ok(Self { shared, servers })
     }
 
-    /// Starts them at one address, for collectors elsewhere. Service discovery lists them at `advertised`
-    /// (`host:port`), or else where it was asked itself, which is right for everybody who reaches it.
+    /// Starts the targets on one address, for remote collectors. Service discovery lists them at `advertised`
+    /// (`host:port`) or, by default, at the address that the client used for discovery.
     ///
     /// # Errors
-    /// An option out of its range, or an address that can't be had.
+    ///
+    /// Fails if an option is out of range or the address cannot be bound.
     pub async fn listen(
         options: TargetOptions,
         address: SocketAddr,
@@ -130,13 +133,13 @@ impl Targets {
         Ok(Self { shared, servers })
     }
 
-    /// Where the first listener is.
+    /// Returns the address of the first listener.
     #[must_use]
     pub fn listening(&self) -> SocketAddr {
         self.servers[0].address()
     }
 
-    /// Where the list of targets is, in Prometheus' HTTP service discovery format.
+    /// Returns the URL of the Prometheus HTTP service discovery endpoint.
     #[must_use]
     pub fn sd_url(&self) -> String {
         format!("http://{}/sd", self.servers[0].address())
@@ -148,7 +151,7 @@ impl Targets {
         self.listed().len()
     }
 
-    /// Which ones they are.
+    /// Returns the range of listed targets.
     #[must_use]
     pub fn listed(&self) -> Range<usize> {
         self.shared.listed.lock().clone()
@@ -165,7 +168,7 @@ impl Targets {
         self.shared.classes.series(target)
     }
 
-    /// How many targets there are, announced or not.
+    /// Returns the number of targets, including unlisted ones.
     #[must_use]
     pub fn len(&self) -> usize {
         self.shared.targets.len()
@@ -211,7 +214,7 @@ impl Targets {
         *self.shared.listed.lock() = targets.start..targets.end.min(self.len());
     }
 
-    /// Makes a target answer with 503, or well again.
+    /// Sets whether a target responds with 503.
     pub fn set_down(&self, target: usize, down: bool) {
         if let Some(target) = self.shared.targets.get(target) {
             target.down.store(down, Ordering::Relaxed);
@@ -230,13 +233,13 @@ impl Targets {
         self.shared.discovery_delay.set(delay);
     }
 
-    /// How many scrapes a target has answered: its newest `probe_seq`.
+    /// Returns the number of scrapes that a target has served, which is its latest `probe_seq`.
     #[must_use]
     pub fn served(&self, target: usize) -> u64 {
         self.shared.targets.get(target).map_or(0, |t| t.log.counts().0)
     }
 
-    /// How many scrapes all targets have answered.
+    /// Returns the number of scrapes that all targets have served.
     #[must_use]
     pub fn served_total(&self) -> u64 {
         self.shared.targets.iter().map(|t| t.log.counts().0).sum()
@@ -376,19 +379,19 @@ async fn listen(address: SocketAddr, shared: &Arc<Shared>) -> Result<Server, Tar
     Server::bind(address, Arc::clone(shared)).await.map_err(|source| TargetsError::Listen { address, source })
 }
 
-/// Where a request was sent to, in HTTP/1.1 and HTTP/2.
+/// Returns the host of an HTTP/1.1 or HTTP/2 request.
 fn asked_host(request: &Request<Incoming>) -> &str {
     let header = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     header.or(request.uri().authority().map(|a| a.as_str())).unwrap_or_default()
 }
 
-/// Who scrapes: the node header, else the User-Agent.
+/// Identifies the client by the node header, or else by its User-Agent.
 fn client(headers: &HeaderMap) -> &str {
     let name = headers.get(NODE_HEADER).or_else(|| headers.get(header::USER_AGENT));
     name.and_then(|v| v.to_str().ok()).unwrap_or_default()
 }
 
-/// Whether `gzip` is among the encodings that are asked for, and not with weight 0.
+/// Returns whether `Accept-Encoding` includes `gzip` with a non-zero weight.
 fn accepts_gzip(headers: &HeaderMap) -> bool {
     let values = headers.get_all(header::ACCEPT_ENCODING).into_iter().filter_map(|v| v.to_str().ok());
     values.flat_map(|v| v.split(',')).any(|encoding| {

@@ -1,6 +1,6 @@
-//! Measures the collector on loads that differ from the plain one in one respect each: `cargo bench --bench
-//! cases`. Prints a table; what happens meanwhile goes to standard error. Exits with 1 if a case costs more
-//! than its bound.
+//! Measures the collector under loads that each differ from the plain load in one respect: `cargo bench
+//! --bench cases`. Prints a table, with progress on standard error. Exits with 1 if a case exceeds its cost
+//! bound.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use loadtest::load::{Basis, Load};
 use loadtest::measure::{Agent, CASES, Case, CompareError, CompareOptions, Outcome, cases_table, compare};
 use loadtest::process::interrupted;
 
-/// What is measured where the options say nothing.
+/// The default load.
 const BASIS: Basis = Basis { targets: 200, series: 1000, interval: Duration::from_secs(2) };
 
 /// Runs the collector on each case in turn.
@@ -57,7 +57,7 @@ async fn main() -> ExitCode {
     }
 }
 
-/// Whether all cases are within their bounds.
+/// Runs the cases and returns whether all are within their bounds.
 async fn run(options: &Options) -> Result<bool, CompareError> {
     let wanted = |case: &&Case| {
         case.name == "plain" || options.only.is_empty() || options.only.iter().any(|name| name == case.name)

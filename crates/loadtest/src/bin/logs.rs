@@ -1,5 +1,5 @@
-//! Measures what reading log files costs the collector, and vlagent beside it: `cargo bench --bench logs`.
-//! Prints the figures of each as JSON.
+//! Measures the cost of tailing log files in the collector and in vlagent: `cargo bench --bench logs`. Prints
+//! the results of each as JSON.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -8,16 +8,16 @@ use clap::Parser;
 use loadtest::measure::{LogAgent, LogLoad, read_logs};
 use loadtest::process::until_interrupted;
 
-/// Has agents read log files and send their lines, one agent after the other.
+/// Runs each agent in turn to tail log files and send their lines.
 #[derive(Debug, Parser)]
 struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: PathBuf,
-    /// vlagent's binary, to have it do the same.
+    /// The binary of vlagent, to measure it as well.
     #[arg(long)]
     vlagent: Option<PathBuf>,
-    /// Grafana Alloy's, likewise.
+    /// The binary of Grafana Alloy, to measure it as well.
     #[arg(long)]
     alloy: Option<PathBuf>,
     #[command(flatten)]

@@ -1,5 +1,5 @@
-//! Measures what passing OpenTelemetry's data on costs the collector, and OpenTelemetry's collector beside
-//! it: `cargo bench --bench otlp`. Prints the figures of each as JSON.
+//! Measures the cost of forwarding OTLP data in the collector and in the OpenTelemetry Collector: `cargo
+//! bench --bench otlp`. Prints the results of each as JSON.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -8,13 +8,13 @@ use clap::Parser;
 use loadtest::measure::{OtlpAgent, OtlpCase, OtlpLoad, pass_otlp};
 use loadtest::process::until_interrupted;
 
-/// Has agents pass spans and log records on, one agent after the other.
+/// Runs each agent in turn to forward spans and log records.
 #[derive(Debug, Parser)]
 struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: PathBuf,
-    /// The binary of OpenTelemetry's collector, to have it do the same.
+    /// The binary of the OpenTelemetry Collector, to measure it as well.
     #[arg(long)]
     otelcol: Option<PathBuf>,
     #[command(flatten)]

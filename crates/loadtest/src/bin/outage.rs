@@ -1,5 +1,5 @@
-//! Measures what a receiver that is down costs the collector: `cargo bench --bench outage`. Prints the
-//! figures as JSON; what happens meanwhile goes to standard error.
+//! Measures the cost of a receiver outage to the collector: `cargo bench --bench outage`. Prints the results
+//! as JSON, with progress on standard error.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -11,7 +11,7 @@ use loadtest::load::{Basis, Load};
 use loadtest::measure::{Agent, CompareOptions, withstand};
 use loadtest::process::until_interrupted;
 
-/// What is measured where the options say nothing.
+/// The default load.
 const BASIS: Basis = Basis { targets: 500, series: 1000, interval: Duration::from_secs(10) };
 
 /// Runs the collector through an outage of its receiver.

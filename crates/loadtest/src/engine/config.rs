@@ -1,5 +1,5 @@
-//! What the nodes are configured with: a pipeline that is written for the scenario, or the user's template
-//! with the addresses filled in.
+//! The configuration of the nodes: either a generated pipeline or the user's template with its placeholders
+//! filled in.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,24 +10,25 @@ use crate::receiver::Receiver;
 use crate::scenario::{Action, Change, Scenario, read_text};
 use crate::targets::Targets;
 
-/// How long a sender of a written configuration may wait for a full batch.
+/// The `batch_send_deadline` of a generated configuration.
 pub(super) const BATCH_DEADLINE: Duration = Duration::from_secs(1);
-/// How often a written configuration reads the list of targets, or once an interval if that is longer.
+/// The minimum discovery refresh interval of a generated configuration. A longer scrape interval overrides
+/// it.
 const REFRESH: Duration = Duration::from_secs(1);
 
-/// Where the targets are listed.
+/// The HTTP service discovery URL.
 const SD_URL: &str = "{{SD_URL}}";
-/// Where samples go.
+/// The remote write URL.
 const WRITE_URL: &str = "{{WRITE_URL}}";
 /// The scrape interval, such as `2000ms`.
 const INTERVAL: &str = "{{INTERVAL}}";
 
-/// How often the list of targets is read.
+/// The discovery refresh interval.
 pub(super) fn refresh(scenario: &Scenario) -> Duration {
     REFRESH.max(scenario.interval())
 }
 
-/// The configuration for a scenario.
+/// Generates the configuration for a scenario.
 pub(super) fn written(targets: &Targets, receiver: &Receiver, scenario: &Scenario) -> String {
     let interval = scenario.interval();
     Pipeline {
@@ -51,7 +52,7 @@ pub(super) fn template(file: &Path) -> Result<String, EngineError> {
     }
 }
 
-/// The templates of all steps that bring one, read before anything starts.
+/// Reads the templates of all steps that have one. Called before anything starts.
 pub(super) fn templates(scenario: &Scenario) -> Result<Vec<Option<String>>, EngineError> {
     let of = |action: &Action| match action {
         Action::Configure(Change::Template(file), _) => template(file).map(Some),
@@ -60,7 +61,7 @@ pub(super) fn templates(scenario: &Scenario) -> Result<Vec<Option<String>>, Engi
     scenario.steps.iter().map(|step| of(&step.action)).collect()
 }
 
-/// Fills in the addresses.
+/// Replaces the placeholders of a template.
 pub(super) fn fill(template: &str, targets: &Targets, receiver: &Receiver, scenario: &Scenario) -> String {
     let interval = format!("{}ms", scenario.interval().as_millis());
     template

@@ -1,4 +1,4 @@
-//! What each step does, to whom.
+//! Executes scenario steps.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -18,11 +18,11 @@ use crate::receiver::{Failure, Lasts};
 use crate::scenario::{Action, Change, Picked, ReceiverFault, TargetChange};
 use crate::targets::Targets;
 
-/// The nodes that a step happens to: their places in the cluster.
+/// The indices of the nodes that a step affects.
 pub(super) type Cast = Vec<usize>;
 
 impl Stage {
-    /// Chooses who a step happens to and notes down how things stand right before it.
+    /// Selects the nodes for a step and records the state immediately before it.
     pub(super) async fn begin(&self, number: usize) -> Result<Cast, EngineError> {
         let action = &self.scenario.steps[number].action;
         let cast = self.cast(number, action)?;
@@ -55,7 +55,7 @@ impl Stage {
         Ok(cast)
     }
 
-    /// Places of the nodes that run, in the order of their joining.
+    /// Returns the indices of the running nodes, in join order.
     fn running(&self) -> Cast {
         let nodes = self.cluster.nodes();
         nodes
@@ -66,7 +66,7 @@ impl Stage {
             .collect()
     }
 
-    /// The targets of nodes, as they say themselves right now; of one that does not answer, as it said last.
+    /// Queries the nodes for their targets. Uses the last known targets of a node that does not respond.
     async fn share(&self, cast: &Cast) -> HashSet<String> {
         let mut share = HashSet::new();
         for node in self.nodes(cast) {
@@ -84,7 +84,7 @@ impl Stage {
         cast.iter().filter_map(|place| self.cluster.node(*place).ok()).collect()
     }
 
-    /// Does it, and notes down how long it took.
+    /// Executes a step and records its duration.
     pub(super) async fn perform(self: Arc<Self>, number: usize, cast: Cast) -> Result<(), EngineError> {
         let begun = Instant::now();
         let mut joined = Vec::new();
@@ -232,7 +232,7 @@ impl Stage {
         };
         let now = now_ms();
         self.targets.list(listed.clone());
-        // The list is read again, and who takes a target begins with a whole slot.
+        // Allow time for a discovery refresh and for the new owner to start at a full slot.
         let from = now + millis(refresh(&self.scenario) + 3 * self.scenario.interval());
         self.judge.expect((end..listed.end).map(Targets::instance), from);
         for gone in (start..end).filter(|target| !listed.contains(target)) {
@@ -263,7 +263,7 @@ impl Stage {
     }
 }
 
-/// Waits before all but the first.
+/// Sleeps for `apart`, except on the first turn.
 async fn wait(turn: usize, apart: Duration) {
     if turn > 0 {
         sleep(apart).await;
@@ -274,7 +274,7 @@ fn names(nodes: &[Arc<Node>]) -> String {
     nodes.iter().map(|n| n.name()).collect::<Vec<_>>().join(", ")
 }
 
-/// `1.2 s`
+/// Formats a duration as `1.2 s`.
 fn seconds(duration: Duration) -> String {
     format!("{:.1} s", duration.as_secs_f64())
 }

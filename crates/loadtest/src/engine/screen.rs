@@ -1,5 +1,5 @@
-//! The terminal: a table that is redrawn in place, or plain lines where there is no terminal. No colours, at
-//! most 79 columns.
+//! Terminal output: a table that is redrawn in place, or plain lines if the output is not a terminal. It uses
+//! no colours and at most 79 columns.
 
 use std::io::IsTerminal as _;
 
@@ -9,28 +9,28 @@ use super::story::Event;
 use super::watch::{Row, View};
 use crate::report::{clock, short};
 
-/// Longest line: wrapped lines would spoil the redrawing.
+/// The maximum line width. Wrapped lines would break redrawing.
 const COLUMNS: usize = 79;
-/// Events below the table: it must stay on one screen, or it can't be redrawn.
+/// The number of events below the table, which must fit on one screen to be redrawn.
 const EVENTS: usize = 12;
-/// Nodes that are listed, for the same reason; all are in the report.
+/// The number of nodes listed, limited for the same reason. The report lists all nodes.
 const ROWS: usize = 20;
-/// Without a terminal, a line of figures comes with every so many looks.
+/// In plain mode, a status line is printed once per this many updates.
 const PLAIN_EVERY: u64 = 5;
 
-/// Where a run is shown.
+/// The display of a run.
 pub(crate) struct Screen {
     redraw: bool,
-    /// The report is JSON on standard output, and all else goes to standard error.
+    /// Whether to print the report to standard output as JSON, and everything else to standard error.
     json: bool,
     shown: Mutex<Shown>,
 }
 
 #[derive(Default)]
 struct Shown {
-    /// Lines of the table on the screen.
+    /// The number of table lines currently on the screen.
     lines: usize,
-    /// Events that were printed as lines.
+    /// The number of events already printed as lines.
     events: usize,
     looks: u64,
 }
@@ -41,12 +41,12 @@ impl Screen {
         Self { redraw: !plain && terminal, json, shown: Mutex::default() }
     }
 
-    /// Prints a line that stays.
+    /// Prints a permanent line.
     pub(crate) fn line(&self, line: &str) {
         self.write(&format!("{line}\n"));
     }
 
-    /// Shows the newest figures.
+    /// Displays the latest status.
     pub(crate) fn show(&self, view: &View, events: &[Event]) {
         let mut shown = self.shown.lock();
         let text = if self.redraw {
@@ -68,7 +68,7 @@ impl Screen {
         self.write(&text);
     }
 
-    /// Leaves what is shown where it is and prints the end below it.
+    /// Prints the final text below the table, leaving the table in place.
     pub(crate) fn finish(&self, text: &str) {
         self.shown.lock().lines = 0;
         self.write(&format!("\n{text}\n"));
@@ -92,12 +92,12 @@ impl Screen {
     }
 }
 
-/// A closed output (`| head`) is no reason to break off: the verdict is in the exit code.
+/// Ignores write errors: a closed output (`| head`) must not abort the run, whose result is in the exit code.
 fn print(out: &mut impl std::io::Write, text: &str) {
     let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
 }
 
-/// The whole table with its story.
+/// Renders the table and the latest events.
 fn table(view: &View, events: &[Event]) -> String {
     let mut lines = vec![
         format!("{}   {} of {}", view.load, clock(view.elapsed), clock(view.whole)),
@@ -145,7 +145,7 @@ fn cells([node, state, targets, rate, gaps, duplicates, rss]: [String; 7]) -> St
         .to_owned()
 }
 
-/// One line of figures.
+/// Renders a single status line.
 fn plain(view: &View) -> String {
     let states: Vec<String> =
         view.rows.iter().map(|r| format!("{} {} {}", r.name, r.state, r.targets.unwrap_or(0))).collect();

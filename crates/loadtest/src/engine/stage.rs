@@ -1,5 +1,4 @@
-//! Everything that runs: targets, judge, receiver, cluster; and the agenda by which the scenario's steps
-//! come.
+//! The test environment (targets, judge, receiver and cluster) and the schedule of a scenario's steps.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,21 +22,21 @@ use crate::report::{Evidence, Footprints, Report};
 use crate::scenario::{Allow, BASIS, Scenario};
 use crate::targets::{TargetOptions, Targets};
 
-/// How often the table is renewed; with many targets, as many seconds as they have thousands, since each node
-/// lists its own each time.
+/// The minimum refresh interval of the table. It grows by a second per 1,000 targets, because each refresh
+/// lists the targets of every node.
 const REDRAW: Duration = Duration::from_secs(1);
-/// How long the first samples may take after all nodes are ready, besides two intervals.
+/// The timeout for the first samples after all nodes are ready, in addition to two intervals.
 const FIRST_SAMPLES: Duration = Duration::from_secs(30);
-/// How long the last samples may take to the receiver, besides two intervals: a backlog comes with them.
+/// The timeout for the last samples, in addition to two intervals. They may be queued behind a backlog.
 const LAST_SAMPLES: Duration = Duration::from_secs(60);
-/// How long one may wait with a configuration of the user's: Alloy's default.
+/// The batch deadline assumed for a user's configuration: Alloy's default.
 const USUAL_DEADLINE: Duration = Duration::from_secs(5);
-/// How long a scrape and a request may be on their way.
+/// The time allowed for a scrape and a request in flight.
 const ON_THE_WAY: Duration = Duration::from_millis(500);
-/// Samples that the judge keeps of a series at least and at most, whatever the length of the run.
+/// The minimum and maximum number of samples that the judge keeps per series.
 const HISTORY: (usize, usize) = (128, 4096);
 
-/// Everything that runs.
+/// The running test environment.
 pub(crate) struct Stage {
     pub(crate) scenario: Scenario,
     pub(crate) targets: Targets,
@@ -45,21 +44,21 @@ pub(crate) struct Stage {
     pub(crate) receiver: Receiver,
     pub(crate) cluster: Arc<LocalCluster>,
     pub(crate) logs: Option<Flow>,
-    /// What nodes took at the scenario's `steady_after`.
+    /// The resource usage of the nodes at the scenario's `steady_after`.
     baseline: Mutex<Footprints>,
     pub(crate) story: Story,
-    /// The configuration in force.
+    /// The current configuration.
     pub(crate) config: Mutex<String>,
-    /// Of each step that brings one, its configuration.
+    /// The configuration of each step that has a template.
     pub(crate) templates: Vec<Option<String>>,
     pub(crate) watch: Mutex<Watch>,
-    /// How old a sample may be that a node has not sent yet.
+    /// The maximum age of a sample that a node has not sent yet.
     pub(crate) unsent: Duration,
 }
 
 impl Stage {
-    /// Starts targets, receiver and cluster, and waits until every target has been received once. The story
-    /// begins then.
+    /// Starts the targets, receiver and cluster, and waits for a sample from every target. The scenario's
+    /// clock starts then.
     pub(crate) async fn set(
         options: EngineOptions,
         scenario: Scenario,
@@ -110,7 +109,7 @@ impl Stage {
         })
     }
 
-    /// Plays the scenario to its end, and until its last step is done.
+    /// Runs the scenario until its time has elapsed and its last step has finished.
     pub(crate) async fn play(self: &Arc<Self>) -> Result<(), EngineError> {
         self.look().await;
         self.watch.lock().begin();
@@ -150,10 +149,11 @@ impl Stage {
         Ok(())
     }
 
-    /// Notes down how things stand.
+    /// Records a checkpoint.
     pub(crate) fn mark(&self, mark: Mark) {
         let at_ms = now_ms();
-        // What a node had scraped and not sent is lost with it: those slots belong to the fault.
+        // Samples that a node scraped but did not send are lost with it, so their slots count towards the
+        // fault.
         let fault = matches!(mark, Mark::Step(number) if self.scenario.steps[number].action.is_fault());
         self.story.mark(Moment {
             mark,
@@ -165,13 +165,13 @@ impl Stage {
         });
     }
 
-    /// Asks all nodes how they are.
+    /// Polls the status of all nodes.
     async fn look(&self) {
         let answers = ask_all(&self.cluster).await;
         self.watch.lock().hear(answers);
     }
 
-    /// Shows what goes on, for ever.
+    /// Refreshes the display periodically. Never returns.
     pub(crate) async fn show(&self, screen: &Screen) -> std::convert::Infallible {
         let every = REDRAW.max(Duration::from_millis(self.targets.len() as u64));
         let mut ticks = tokio::time::interval(every);
@@ -187,7 +187,7 @@ impl Stage {
         }
     }
 
-    /// Ends all faults, waits for the last samples, and weighs everything.
+    /// Clears all faults, waits for the last samples and builds the report.
     pub(crate) async fn weigh(&self, screen: &Screen) -> Report {
         let end_ms = now_ms();
         self.look().await;
@@ -220,16 +220,16 @@ impl Stage {
         })
     }
 
-    /// That of samples, and that of log lines.
+    /// Returns the sample receiver and, if there is one, the log receiver.
     pub(super) fn receivers(&self) -> Vec<&Receiver> {
         [&self.receiver].into_iter().chain(self.logs.as_ref().map(Flow::receiver)).collect()
     }
 
-    /// Makes everything well that a step was broken off in.
+    /// Clears the faults that interrupted steps left active.
     async fn heal(&self) {
         for receiver in self.receivers() {
             receiver.faults().heal();
-            // Where its port is lost, what is missing is told as gaps.
+            // If the port was lost, the missing samples are reported as gaps.
             let _ = receiver.open().await;
         }
         self.cluster.heal_all();
@@ -240,8 +240,8 @@ impl Stage {
             .for_each(|node| node.resume());
     }
 
-    /// Waits until every listed target has a sample from after the end; not for ever, since some may never
-    /// get one.
+    /// Waits until every listed target has a sample from after the end. The wait has a timeout, because some
+    /// targets may never get one.
     async fn last_samples(&self, end_ms: i64) {
         let listed: Vec<String> = self.targets.listed().map(Targets::instance).collect();
         let deadline = Instant::now() + LAST_SAMPLES + 2 * self.scenario.interval();
@@ -254,18 +254,18 @@ impl Stage {
         }
     }
 
-    /// Ends all nodes in order.
+    /// Stops all nodes gracefully.
     pub(crate) async fn stop_all(&self) -> Vec<(String, Result<Stopped, ClusterError>)> {
         self.cluster.stop_all().await
     }
 }
 
-/// When what is to be done or noted.
+/// Returns the steps and checkpoints of a scenario in time order.
 fn agenda(scenario: &Scenario) -> Vec<(Duration, Mark)> {
     let steps = scenario.steps.iter().enumerate();
     let mut agenda: Vec<(Duration, Mark)> =
         steps.clone().map(|(number, step)| (step.at, Mark::Step(number))).collect();
-    // Who costs nothing is never over.
+    // A step without an allowance needs no end checkpoint.
     let costly = steps.filter(|(_, step)| scenario.allow(step) != Allow::NOTHING);
     agenda.extend(costly.map(|(number, step)| (scenario.over(step), Mark::Over(number))));
     agenda.sort_by_key(|(at, mark)| (*at, matches!(mark, Mark::Step(_))));
@@ -293,15 +293,15 @@ async fn first_samples(
     }
 }
 
-/// The judge of a scenario: it remembers the whole of it, within bounds.
+/// Returns judge options that retain the whole scenario, within bounds.
 fn judged(scenario: &Scenario, targets: &Targets) -> JudgeOptions {
     let usual = JudgeOptions::new(scenario.interval());
     let slots = scenario.length().as_nanos() / scenario.interval().as_nanos().max(1);
     let series: usize = (0..targets.len()).map(|t| targets.series(t)).sum();
     JudgeOptions {
-        // Some more slots before the beginning and after the end.
+        // Add slots for the time before the start and after the end.
         max_samples: usize::try_from(slots + slots / 4).unwrap_or(usize::MAX).clamp(HISTORY.0, HISTORY.1),
-        // What churns has several names in time.
+        // A churning series has several identities over time.
         max_series: usual.max_series.max(series * 3),
         max_targets: usual.max_targets.max(targets.len()),
         ..usual
@@ -334,7 +334,7 @@ fn opening(scenario: &Scenario) -> String {
     )
 }
 
-/// `60 targets × 500 series every 2s`
+/// Describes the load, such as `60 targets × 500 series every 2s`.
 fn load(scenario: &Scenario, targets: usize) -> String {
     let options = scenario.load.targets(BASIS);
     let series = match &options.mix[..] {

@@ -1,5 +1,4 @@
-//! What has happened so far: told for people as events, and for the judging as moments between which it is
-//! looked what was missed.
+//! The timeline of a run: events for display, and checkpoints between which the report counts losses.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -10,74 +9,74 @@ use tokio::time::Instant;
 
 use crate::judge::Totals;
 
-/// When the story began.
+/// The start time of the scenario.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Times {
     pub(crate) begun_ms: i64,
     pub(crate) begun: Instant,
 }
 
-/// One thing that happened.
+/// An entry in the event log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Event {
-    /// Milliseconds since the story began.
+    /// Milliseconds since the scenario started.
     pub at_ms: u64,
-    /// What happened.
+    /// The description.
     pub text: String,
 }
 
 impl Event {
-    /// Time since the story began.
+    /// Returns the time since the scenario started.
     #[must_use]
     pub fn at(&self) -> Duration {
         Duration::from_millis(self.at_ms)
     }
 }
 
-/// What a moment is.
+/// The kind of a checkpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mark {
-    /// The story begins.
+    /// The scenario starts.
     Start,
-    /// What was to be missing is not any more: from now on the step of this number may cost nothing.
+    /// The allowance of the step with this index expires.
     Over(usize),
-    /// The step of this number begins.
+    /// The step with this index starts.
     Step(usize),
-    /// The last step has had its time; nothing to note down.
+    /// The scheduled time has elapsed. Nothing is recorded.
     Last,
-    /// The story ends.
+    /// The scenario ends.
     End,
 }
 
-/// How things stood at a moment.
+/// The counters at a checkpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Moment {
     pub(crate) mark: Mark,
-    /// When, in Unix milliseconds.
+    /// The time in Unix milliseconds.
     pub(crate) at_ms: i64,
-    /// Slots from here on belong to what comes after it: what a node that is killed had not sent yet is the
-    /// kill's.
+    /// Slots from this time onwards count towards the following period. This attributes the unsent samples of
+    /// a killed node to the kill.
     pub(crate) slots_ms: i64,
     pub(crate) totals: Totals,
     pub(crate) missing_stale: u64,
-    /// Changes of owners so far.
+    /// The number of ownership changes so far.
     pub(crate) moves: u64,
 }
 
-/// What a step came to.
+/// The result of a step.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Done {
-    /// When it began, in Unix milliseconds.
+    /// The start time in Unix milliseconds.
     pub(crate) at_ms: i64,
-    /// The nodes that it happened to.
+    /// The affected nodes.
     pub(crate) nodes: Vec<String>,
-    /// The targets of those nodes, where the step is a fault.
+    /// The targets of those nodes, if the step is a fault.
     pub(crate) share: Option<HashSet<String>>,
-    /// How long it took, once it is done.
+    /// The duration of the step, once it has finished.
     pub(crate) took: Option<Duration>,
 }
 
-/// What has happened so far.
+/// The timeline of a run.
 #[derive(Debug)]
 pub(crate) struct Story {
     times: Times,
@@ -91,7 +90,7 @@ struct Inner {
     done: Vec<Done>,
 }
 
-/// Events that are kept; the first ones of a longer story are enough to see where it went wrong.
+/// The maximum number of events kept. The first events of a long run are enough to locate a failure.
 const MAX_EVENTS: usize = 10_000;
 
 impl Story {
@@ -128,12 +127,12 @@ impl Story {
         self.inner.lock().moments.clone()
     }
 
-    /// Notes down how a step begins.
+    /// Records the start of a step.
     pub(crate) fn begin(&self, step: usize, done: Done) {
         self.inner.lock().done[step] = done;
     }
 
-    /// Notes down that a step is done, and to whom it happened if that was not known before.
+    /// Records the end of a step, and its nodes if they were unknown at the start.
     pub(crate) fn finish(&self, step: usize, nodes: Vec<String>, took: Duration) {
         let done = &mut self.inner.lock().done[step];
         done.took = Some(took);

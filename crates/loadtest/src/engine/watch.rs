@@ -1,6 +1,5 @@
-//! What the nodes say of themselves while a scenario is played, each asked in turn: for the live table, and
-//! for the report what each has done and cost. Gaps and duplicates that the judge has seen meanwhile are put
-//! down to the node that holds the target.
+//! Polls the nodes during a scenario, for the live table and for the per-node costs in the report. Gaps and
+//! duplicates that the judge finds between polls are attributed to the target's current owner.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,12 +14,12 @@ use crate::local_cluster::{LocalCluster, Node, State, metric_sum};
 use crate::report::NodeCost;
 use crate::stats::ProcessStats;
 
-/// The counter of sent samples: Alloy's name, and so the collector's.
+/// The counter of sent samples, which has the same name in Alloy and the collector.
 const SENT: &str = "prometheus_remote_storage_samples_total";
-/// How long a look may take; a node that does not answer meanwhile shows its last figures.
+/// The poll timeout. A node that does not respond in time keeps its last values.
 const LOOK: Duration = Duration::from_millis(900);
 
-/// From one look to the next, with a look that takes as long as it may and some slack.
+/// The longest expected time between polls, including the poll timeout and some slack.
 const LONGEST_BETWEEN_LOOKS: Duration = Duration::from_millis(2_200);
 
 /// One row.
@@ -35,7 +34,7 @@ pub(crate) struct Row {
     pub(crate) rss_bytes: Option<u64>,
 }
 
-/// One look at the cluster.
+/// A snapshot of the cluster for display.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct View {
     pub(crate) load: String,
@@ -44,29 +43,28 @@ pub(crate) struct View {
     pub(crate) rows: Vec<Row>,
     pub(crate) gaps: u64,
     pub(crate) duplicates: u64,
-    /// Targets whose newest sample came longer ago than two and a half intervals.
+    /// The number of targets whose latest sample arrived more than 2.5 intervals ago.
     pub(crate) late: usize,
     pub(crate) samples_per_second: f64,
 }
 
-/// What was seen before.
+/// The state accumulated from earlier polls.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
     nodes: BTreeMap<String, Seen>,
     live: HashMap<String, Live>,
-    /// Owner by target; the last one known.
+    /// The last known owner of each target.
     owners: HashMap<String, String>,
     moves: u64,
     samples: Option<(Instant, u64)>,
     standstills: Standstills,
 }
 
-/// How long the machine kept somebody from working, so that a promise may have been broken for want of a
-/// processor.
+/// Tracks CPU starvation on the machine, which can cause a guarantee to be violated.
 #[derive(Debug, Default)]
 struct Standstills {
     looked: Option<Instant>,
-    /// What each process had waited for a processor, by its ID.
+    /// The cumulative CPU wait time of each process, by PID.
     waited: HashMap<u32, f64>,
     longest: Duration,
 }
@@ -81,23 +79,23 @@ struct Seen {
     spent: Spent,
 }
 
-/// What a node has done and cost since the story began, over all of its processes.
+/// The work and cost of a node since the scenario started, across all of its processes.
 #[derive(Debug, Default)]
 struct Spent {
     pid: u32,
-    /// Of earlier processes.
+    /// CPU seconds and samples of earlier processes.
     before: (f64, f64),
-    /// Of this one when the story began: CPU seconds, samples.
+    /// CPU seconds and samples of the current process when the scenario started.
     base: (f64, f64),
-    /// Of this one, last seen.
+    /// The latest CPU seconds and samples of the current process.
     last: (f64, f64),
     rss_bytes: u64,
     peak_rss_bytes: u64,
-    /// When it was first and last seen to run.
+    /// The first and last time at which the node was seen running.
     seen: Option<(Instant, Instant)>,
 }
 
-/// What a node answered; `None` where it did not.
+/// The result of polling a node. A field is `None` if its request failed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Answer {
     targets: Option<Vec<String>>,
@@ -107,7 +105,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    /// What the same process did not say this time is what it said last.
+    /// Fills in missing fields from the previous poll of the same process.
     fn complete(&mut self, last: &mut Self) {
         let pid = |answer: &Self| answer.process.map(|(pid, _)| pid);
         if pid(self) == pid(last) {
@@ -118,7 +116,7 @@ impl Answer {
 }
 
 impl Watch {
-    /// Takes in the answers of one look.
+    /// Records the results of one poll.
     pub(crate) fn hear(&mut self, answers: Vec<(String, Answer)>) {
         self.holds(&answers);
         self.standstills.look(answers.iter().filter_map(|(_, answer)| answer.process));
@@ -139,7 +137,7 @@ impl Watch {
         }
     }
 
-    /// Who holds what; a target that two list for a moment stays with the one that had it.
+    /// Updates target ownership. A target that two nodes briefly list stays with its previous owner.
     fn holds(&mut self, answers: &[(String, Answer)]) {
         let mut listed: HashMap<&str, Vec<&str>> = HashMap::new();
         for (name, answer) in answers {
@@ -158,7 +156,7 @@ impl Watch {
         }
     }
 
-    /// The story begins: what the nodes have cost until now was their start.
+    /// Resets the baselines when the scenario starts, so that startup costs are excluded.
     pub(crate) fn begin(&mut self) {
         for seen in self.nodes.values_mut() {
             seen.spent.base = seen.spent.last;
@@ -168,22 +166,22 @@ impl Watch {
         self.standstills.longest = Duration::ZERO;
     }
 
-    /// The longest that a node or the load test itself could not run within a second though it would have.
+    /// Returns the longest time that a node or the load test waited for a CPU between two polls.
     pub(crate) fn stood_still(&self) -> Duration {
         self.standstills.longest
     }
 
-    /// How many targets have changed their owner, as far as it was seen.
+    /// Returns the number of observed ownership changes.
     pub(crate) fn moves(&self) -> u64 {
         self.moves
     }
 
-    /// The targets of a node, as they were last seen.
+    /// Returns the last known targets of a node.
     pub(crate) fn held_by(&self, name: &str) -> Vec<String> {
         self.owners.iter().filter(|(_, owner)| *owner == name).map(|(target, _)| target.clone()).collect()
     }
 
-    /// What each node has done and cost.
+    /// Returns the work and cost of each node.
     pub(crate) fn costs(&self, cluster: &LocalCluster) -> Vec<NodeCost> {
         let cost = |node: &Arc<Node>| {
             let seen = self.nodes.get(node.name())?;
@@ -193,7 +191,7 @@ impl Watch {
         cluster.nodes().iter().filter_map(cost).collect()
     }
 
-    /// Everything that is shown.
+    /// Builds the snapshot for display.
     pub(crate) fn view(&mut self, cluster: &LocalCluster, judge: &Judge, interval: Duration) -> View {
         let live = judge.live();
         let late = late(&live, interval);
@@ -203,7 +201,8 @@ impl Watch {
         View { rows, gaps, duplicates, late, samples_per_second, ..View::default() }
     }
 
-    /// Puts new gaps and duplicates down to the owners of their targets; returns the sums over all targets.
+    /// Attributes new gaps and duplicates to the owners of their targets. Returns the totals over all
+    /// targets.
     fn put_down(&mut self, live: HashMap<String, Live>) -> (u64, u64) {
         for (target, now) in &live {
             let before = self.live.get(target).copied().unwrap_or_default();
@@ -243,7 +242,7 @@ impl Watch {
 }
 
 impl Standstills {
-    /// Takes in what the nodes have waited; what this process has is read here.
+    /// Records the CPU wait times of the nodes and of this process.
     fn look(&mut self, nodes: impl Iterator<Item = (u32, ProcessStats)>) {
         let own = std::process::id();
         let own = ProcessStats::read(own).ok().map(|stats| (own, stats));
@@ -251,7 +250,7 @@ impl Standstills {
             nodes.chain(own).map(|(pid, stats)| (pid, stats.cpu_wait_seconds)).collect();
         let since_then = |(pid, waited): (&u32, &f64)| Some(waited - self.waited.get(pid)?);
         let waited = now.iter().filter_map(since_then).fold(0.0, f64::max);
-        // A machine that stood still as a whole made nobody wait, and the next look late.
+        // A suspended machine accumulates no CPU wait time, but it delays the next poll.
         let late = self
             .looked
             .map_or(Duration::ZERO, |looked| looked.elapsed().saturating_sub(LONGEST_BETWEEN_LOOKS));
@@ -274,7 +273,7 @@ impl Spent {
         self.seen = Some((self.seen.map_or(now, |(first, _)| first), now));
     }
 
-    /// Of this process since the story began.
+    /// Returns the CPU seconds and samples of the current process since the scenario started.
     fn own(&self) -> (f64, f64) {
         (self.last.0 - self.base.0, (self.last.1 - self.base.1).max(0.0))
     }
@@ -299,7 +298,7 @@ impl Spent {
     }
 }
 
-/// Asks all nodes that run, at once.
+/// Polls all running nodes concurrently.
 pub(crate) async fn ask_all(cluster: &LocalCluster) -> Vec<(String, Answer)> {
     let mut asked = JoinSet::new();
     for node in cluster.nodes().into_iter().filter(|n| n.is_alive()) {
@@ -324,12 +323,12 @@ async fn ask(node: Arc<Node>) -> Answer {
     }
 }
 
-/// One page; a slow one takes nothing from the others.
+/// Applies the timeout to one request, so that a slow endpoint does not affect the others.
 async fn in_time<T>(page: impl Future<Output = Result<T, FetchError>>) -> Option<T> {
     tokio::time::timeout(LOOK, page).await.ok()?.ok()
 }
 
-/// What the process does, or what the cluster says of a process that runs.
+/// Returns the process state or, for a running process, its cluster state.
 fn state(of: State, in_cluster: Option<String>) -> String {
     match of {
         State::Starting => "starting".to_owned(),
@@ -447,7 +446,7 @@ mod tests {
             cpu_wait_seconds,
         };
         let mut standstills = Standstills::default();
-        // Two that nobody else has.
+        // Two PIDs that no real process has.
         let (one, other) = (u32::MAX, u32::MAX - 1);
         for (first, second) in [(5.0, 100.0), (55.0, 100.0), (55.0, 120.0), (3.0, 120.0)] {
             standstills.look([(one, waited(first)), (other, waited(second))].into_iter());

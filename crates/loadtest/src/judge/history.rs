@@ -1,4 +1,4 @@
-//! The samples of one series that is followed closely: in time order, bounded.
+//! The bounded, time-ordered sample history of a tracked series.
 
 use std::collections::VecDeque;
 
@@ -22,14 +22,14 @@ impl Sample {
     }
 }
 
-/// What a history says to a sample.
+/// How a sample relates to a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Known {
-    /// There is none of this time.
+    /// There is no sample with this timestamp.
     New,
-    /// The very same was received before.
+    /// An identical sample was received before.
     Same,
-    /// Another value was received for this time.
+    /// A different value was received for this timestamp.
     Other,
 }
 
@@ -45,7 +45,7 @@ impl History {
         Self { samples: VecDeque::new(), max: max.max(1) }
     }
 
-    /// Whether a sample of this time is there already.
+    /// Compares a sample with the stored sample of the same timestamp.
     pub(crate) fn know(&self, ts_ms: i64, bits: u64) -> Known {
         match self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms) {
             Err(_) => Known::New,
@@ -54,7 +54,7 @@ impl History {
         }
     }
 
-    /// Keeps a sample of a new time; the oldest goes when there are too many.
+    /// Inserts a sample with a new timestamp, evicting the oldest if the history is full.
     pub(crate) fn keep(&mut self, sample: Sample) {
         let Err(at) = self.samples.binary_search_by_key(&sample.ts_ms, |s| s.ts_ms) else { return };
         self.samples.insert(at, sample);
@@ -63,22 +63,22 @@ impl History {
         }
     }
 
-    /// The sample of a time.
+    /// Returns the sample with this timestamp.
     pub(crate) fn at(&self, ts_ms: i64) -> Option<&Sample> {
         self.samples.binary_search_by_key(&ts_ms, |s| s.ts_ms).ok().map(|at| &self.samples[at])
     }
 
-    /// Whether there is a sample of this time that is no marker.
+    /// Returns whether there is a sample with this timestamp that is not a staleness marker.
     pub(crate) fn has_real(&self, ts_ms: i64) -> bool {
         self.at(ts_ms).is_some_and(|s| !s.is_stale())
     }
 
-    /// All samples in time order, markers too.
+    /// Iterates over all samples in time order, including staleness markers.
     pub(crate) fn all(&self) -> impl DoubleEndedIterator<Item = &Sample> {
         self.samples.iter()
     }
 
-    /// The samples that are no staleness markers, in time order.
+    /// Iterates over the samples in time order, excluding staleness markers.
     pub(crate) fn real(&self) -> impl DoubleEndedIterator<Item = &Sample> {
         self.samples.iter().filter(|s| !s.is_stale())
     }

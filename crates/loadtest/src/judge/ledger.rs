@@ -1,6 +1,6 @@
-//! One line per series, whatever it is: its newest sample. That suffices to see disorder, conflicts, gaps,
-//! duplicates and wrong staleness markers in passing, over all series, in bounded memory; where each slot
-//! went is for the series with a `history`.
+//! Keeps the latest sample of every series. That is enough to detect out-of-order samples, conflicts, gaps,
+//! duplicates and wrong staleness markers on arrival, in bounded memory. Per-slot results are available only
+//! for series with a `history`.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
@@ -8,12 +8,12 @@ use std::hash::{BuildHasherDefault, Hasher};
 use model::stale::STALE_NAN_BITS;
 use serde::Serialize;
 
-/// What was seen over all series since the judge began.
+/// Totals over all series since the judge started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Totals {
     /// Series that were seen.
     pub series: u64,
-    /// Series beyond the judge's bound, whose samples are only counted.
+    /// Samples of series beyond the judge's limit, which are counted but not verified.
     pub unjudged_series_samples: u64,
     /// Samples that were stored, staleness markers included.
     pub samples: u64,
@@ -23,13 +23,13 @@ pub struct Totals {
     pub gaps: u64,
     /// Samples less than half an interval after the one before.
     pub duplicates: u64,
-    /// The same sample again.
+    /// Resends of an identical sample.
     pub resends: u64,
-    /// Another value for a time that has one.
+    /// Samples with a different value for an existing timestamp.
     pub conflicts: u64,
     /// Samples older than the series' newest.
     pub disorders: u64,
-    /// Markers that a sample followed within two intervals, though the target had answered.
+    /// Markers followed by a sample within two intervals, although the scrape had not failed.
     pub false_stale: u64,
     /// Markers that came more than two and a half intervals after the last sample.
     pub late_stale: u64,
@@ -37,14 +37,14 @@ pub struct Totals {
     pub foreign: u64,
     /// Series with unsorted or repeated labels, counted per request.
     pub bad_labels: u64,
-    /// Requests that were refused for samples in them.
+    /// Requests rejected because of their samples.
     pub refused_requests: u64,
     /// All samples of those requests.
     pub refused_samples: u64,
 }
 
 impl Totals {
-    /// Counts a stored sample and what it showed.
+    /// Counts a stored sample and its anomalies.
     pub(crate) fn add(&mut self, found: Found, marker: bool) {
         self.samples += 1;
         self.markers += u64::from(marker);
@@ -61,30 +61,30 @@ pub(crate) struct Entry {
     pub(crate) target: u32,
     pub(crate) last_ms: i64,
     pub(crate) last_bits: u64,
-    /// The newest sample that is no marker; `i64::MIN` before there is one.
+    /// The timestamp of the latest sample that is not a marker, or `i64::MIN` if there is none.
     pub(crate) real_ms: i64,
 }
 
-/// How a sample relates to what its series has.
+/// Describes how a sample relates to the latest sample of its series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// Newer than all.
+    /// Newer than the latest sample.
     Newer,
-    /// The newest, again.
+    /// Identical to the latest sample.
     Same,
-    /// Of the newest's time with another value.
+    /// A different value was received for this timestamp.
     Conflict,
     /// Older than the newest.
     Older,
 }
 
-/// What a stored sample shows.
+/// The anomalies that a stored sample reveals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) gaps: u64,
     pub(crate) duplicate: bool,
     pub(crate) false_stale: bool,
-    /// When the marker was that a sample has followed too soon; 0 without one.
+    /// The timestamp of the marker that precedes this sample, or 0 if there is none.
     pub(crate) marker_ms: i64,
     pub(crate) late_stale: bool,
 }
@@ -102,12 +102,12 @@ impl Ledger {
         Self { entries: HashMap::default(), max, interval_ms }
     }
 
-    /// How many series there are.
+    /// Returns the number of series.
     pub(crate) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// How a sample relates to what its series has; nothing is changed.
+    /// Describes how a sample relates to the latest sample of its series.
     pub(crate) fn order(&self, identity: u64, ts_ms: i64, bits: u64) -> Order {
         match self.entries.get(&identity) {
             Some(entry) if ts_ms < entry.last_ms => Order::Older,
@@ -117,8 +117,7 @@ impl Ledger {
         }
     }
 
-    /// Writes down a sample that is [`Order::Newer`]; `None` when the ledger is full and the series is
-    /// unknown.
+    /// Records a sample that is [`Order::Newer`]. Returns `None` if the series is new and the ledger is full.
     pub(crate) fn write(&mut self, identity: u64, target: u32, ts_ms: i64, bits: u64) -> Option<Found> {
         let stale = bits == STALE_NAN_BITS;
         let Some(entry) = self.entries.get_mut(&identity) else {
@@ -138,8 +137,8 @@ impl Ledger {
         Some(found)
     }
 
-    /// How many series have ended without a marker: their target went on for two intervals, or has retired
-    /// that long ago.
+    /// Counts the series that ended without a marker: their target continued for two more intervals, or was
+    /// retired that long ago.
     pub(crate) fn missing_stale(&self, ended: impl Fn(&Entry) -> bool) -> u64 {
         self.entries.values().filter(|e| e.last_bits != STALE_NAN_BITS && ended(e)).count() as u64
     }
@@ -170,7 +169,7 @@ fn compare(entry: &Entry, ts_ms: i64, stale: bool, interval_ms: i64) -> Found {
     Found { gaps: u64::try_from(steps - 1).unwrap_or(0), ..Found::default() }
 }
 
-/// Identities are hashes already.
+/// A pass-through hasher, because identities are already hashes.
 #[derive(Debug, Default)]
 pub(crate) struct AsIs(u64);
 

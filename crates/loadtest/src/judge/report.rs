@@ -1,49 +1,48 @@
-//! What a judge says: scores of a window, over all targets and for the worst of them. Plain data that prints
-//! itself as JSON.
+//! The judge's results: the scores of a window, in total and for the worst targets. Serializable as JSON.
 
 use serde::Serialize;
 
 use super::ledger::Totals;
 
-/// A stretch of time, Unix milliseconds; slots belong to it whose middle lies in `from_ms..to_ms`.
+/// A time range in Unix milliseconds. It contains the slots whose middle lies in `from_ms..to_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Window {
-    /// Its beginning.
+    /// The start, inclusive.
     pub from_ms: i64,
-    /// Its end, not included.
+    /// The end, exclusive.
     pub to_ms: i64,
 }
 
-/// The score of one target in a window, slot by slot over the series that are followed.
+/// The score of one target in a window, computed per slot over the tracked series.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct TargetScore {
     /// The target's `instance`.
     pub target: String,
     /// Slots that should be filled.
     pub expected: u64,
-    /// Slots in which every followed series has a sample.
+    /// Slots in which every tracked series has a sample.
     pub filled: u64,
-    /// Slots in which one lacks its sample although the target answered or was not asked.
+    /// Slots with missing samples that a failed scrape does not explain.
     pub gaps: u64,
-    /// Of the gaps: nobody scraped.
+    /// Gaps in which the target was not scraped.
     pub never_scraped: u64,
-    /// Of the gaps: scraped, as `probe_seq` shows, but not received.
+    /// Gaps in which the target was scraped, according to `probe_seq`, but the samples were not received.
     pub lost: u64,
-    /// Slots in which the target did not answer (`up` is 0).
+    /// Slots in which the scrape failed (`up` is 0).
     pub unanswered: u64,
     /// Samples beyond the first in their slots.
     pub duplicates: u64,
     /// The longest run of gaps, in slots.
     pub longest_gap: u64,
-    /// Scrapes of which fewer samples arrived than usually.
+    /// Scrapes from which fewer samples than usual arrived.
     pub partial: u64,
-    /// Samples that its answered scrapes should have brought: slots times what a scrape brings usually.
+    /// The expected number of samples: slots without a failed scrape times the usual samples per scrape.
     pub expected_samples: u64,
-    /// Samples that they brought.
+    /// The number of samples received.
     pub samples: u64,
     /// Largest distance of a sample from the middle of its slot, in milliseconds.
     pub deviation_ms: i64,
-    /// Longest way from a sample's timestamp to its arrival, in milliseconds.
+    /// The longest delay from a sample's timestamp to its arrival, in milliseconds.
     pub lag_ms: i64,
     /// Middles of the first gaps (up to 20), Unix milliseconds.
     pub missing_at_ms: Vec<i64>,
@@ -52,23 +51,23 @@ pub struct TargetScore {
 /// The score of all targets in a window.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Report {
-    /// The window that was asked for.
+    /// The requested window.
     pub window: Option<Window>,
     /// Scrape interval in milliseconds.
     pub interval_ms: i64,
     /// Targets that were expected or seen.
     pub targets: u64,
-    /// Sums over the targets (see [`TargetScore`]).
+    /// Expected slots. This and the following counts are sums of [`TargetScore`] fields.
     pub expected: u64,
     /// Filled slots.
     pub filled: u64,
     /// Gaps.
     pub gaps: u64,
-    /// Gaps that nobody scraped.
+    /// Gaps in which the target was not scraped.
     pub never_scraped: u64,
     /// Gaps that were scraped and lost.
     pub lost: u64,
-    /// Slots in which a target did not answer.
+    /// Slots in which the scrape failed (`up` is 0).
     pub unanswered: u64,
     /// Surplus samples.
     pub duplicates: u64,
@@ -76,7 +75,7 @@ pub struct Report {
     pub longest_gap: u64,
     /// The most gaps of any target.
     pub most_gaps: u64,
-    /// Scrapes that arrived in part.
+    /// Scrapes from which fewer samples than usual arrived.
     pub partial: u64,
     /// Filled per expected slot, 0 to 1; 1 without expected slots.
     pub completeness: f64,
@@ -84,21 +83,21 @@ pub struct Report {
     pub duplication: f64,
     /// Largest distance of a sample from the middle of its slot, in milliseconds.
     pub deviation_ms: i64,
-    /// Longest way from timestamp to arrival, in milliseconds.
+    /// The longest delay from a sample's timestamp to its arrival, in milliseconds.
     pub lag_ms: i64,
     /// Series that ended without a marker, over all series and all time.
     pub missing_stale: u64,
-    /// What was seen over all series and all time.
+    /// Totals over all series since the judge started.
     pub totals: Totals,
-    /// The worst targets (up to 10), by gaps and duplicates; targets without a flaw are left out.
+    /// Up to 10 targets with the most gaps, duplicates and partial scrapes. Targets with none are omitted.
     pub worst: Vec<TargetScore>,
 }
 
-/// Targets that a report names.
+/// The maximum number of targets listed in a report.
 const MAX_WORST: usize = 10;
 
 impl Report {
-    /// Sums up.
+    /// Aggregates the scores of all targets.
     pub(crate) fn of(
         window: Window,
         interval_ms: i64,

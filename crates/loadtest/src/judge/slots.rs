@@ -1,6 +1,6 @@
-//! Time cut into slots: one sample belongs into each. The middle of a slot is where samples are meant to lie,
-//! so that half an interval of jitter to either side is forgiven; how far they stray is told apart from gaps
-//! and duplicates.
+//! Divides time into slots that should each contain one sample. Samples are expected in the middle of a slot,
+//! which tolerates half an interval of jitter either way. The deviation is reported separately from gaps and
+//! duplicates.
 
 /// The slots of one target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,8 +12,8 @@ pub struct Grid {
 }
 
 impl Grid {
-    /// The grid around which timestamps lie: its phase is their median on the circle of one interval, which a
-    /// few late scrapes don't move. Without timestamps the phase is 0.
+    /// Fits a grid to timestamps. The phase is their circular median modulo the interval, which is robust
+    /// against a few late scrapes. It is 0 if there are no timestamps.
     #[must_use]
     pub fn learn(interval_ms: i64, timestamps: impl Iterator<Item = i64>) -> Self {
         let mut residues: Vec<i64> = timestamps.map(|ts| ts.rem_euclid(interval_ms)).collect();
@@ -47,7 +47,7 @@ impl Grid {
     }
 }
 
-/// Cuts the circle at its widest empty arc and takes the median of what is then a line.
+/// Computes a circular median by cutting the circle at its widest empty arc.
 fn median_on_circle(sorted: &[i64], interval_ms: i64) -> Option<i64> {
     let (first, last) = (*sorted.first()?, *sorted.last()?);
     let mut start = 0;

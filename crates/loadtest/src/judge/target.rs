@@ -1,5 +1,4 @@
-//! What a judge remembers of one target, and its score in a window: slots by the series that are followed
-//! closely.
+//! The judge's per-target state, and the scoring of a window from the tracked series.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -8,32 +7,32 @@ use super::report::{TargetScore, Window};
 use super::slots::Grid;
 use crate::targets::PROBE_SEQ;
 
-/// The series that tells whether a target answered.
+/// The series that indicates whether a scrape succeeded.
 pub(crate) const UP: &str = "up";
-/// Gaps of one target that a score lists.
+/// The maximum number of gaps listed per target.
 const MAX_LISTED: usize = 20;
 
 /// One target.
 #[derive(Debug)]
 pub(crate) struct Target {
     pub(crate) name: String,
-    /// From when on it must be there; without it, from its first sample on.
+    /// The time from which samples are expected. If unset, the time of the first sample.
     pub(crate) expected_from: Option<i64>,
-    /// From when on it need not be there.
+    /// The time from which samples are no longer expected.
     pub(crate) retired_at: Option<i64>,
     /// Newest timestamp of any of its series.
     pub(crate) newest_ms: i64,
     pub(crate) live: Live,
     up: History,
     probe: History,
-    /// Further followed series, by identity.
+    /// Other tracked series, by identity.
     others: HashMap<u64, History>,
     /// Samples per timestamp, oldest first.
     counts: VecDeque<(i64, u32)>,
     max: usize,
 }
 
-/// What a target has shown in passing.
+/// The running counters of a target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Live {
     /// Samples of all its series.
@@ -48,22 +47,22 @@ pub struct Live {
     pub newest_ms: i64,
 }
 
-/// Further series that are followed per target.
+/// The maximum number of other tracked series per target.
 const MAX_OTHERS: usize = 16;
 
-/// Which history a series has.
+/// Selects the history in which a series is tracked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Up,
     Probe,
-    /// Followed besides, under its identity.
+    /// Tracked under its identity.
     Other(u64),
     /// Only counted.
     Rest,
 }
 
 impl Role {
-    /// For messages.
+    /// Returns the name used in messages.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Up => UP,
@@ -120,17 +119,17 @@ impl Target {
         }
     }
 
-    /// Whether it has answered and been received.
+    /// Returns whether a successful scrape has been received.
     pub(crate) fn seen(&self) -> bool {
         self.probe.real().next().is_some() || self.up.real().any(|s| s.value() == 1.0)
     }
 
-    /// Whether it did not answer at a time, as its `up` says.
+    /// Returns whether `up` is 0 at this timestamp.
     pub(crate) fn was_silent(&self, ts_ms: i64) -> bool {
         self.up.at(ts_ms).is_some_and(|s| !s.is_stale() && s.value() == 0.0)
     }
 
-    /// The first sample after a time that shows that somebody scraped it.
+    /// Returns the timestamp of the first scrape after `after_ms`.
     pub(crate) fn first_after(&self, after_ms: i64) -> Option<i64> {
         let history = if self.up.real().next().is_some() { &self.up } else { &self.probe };
         history.real().map(|s| s.ts_ms).find(|ts| *ts > after_ms)
@@ -148,8 +147,7 @@ impl Target {
         }
     }
 
-    /// The score in a window; `served` is the newest `probe_seq` that the target has answered with, where it
-    /// is known.
+    /// Scores a window. `served` is the latest `probe_seq` that the target has served, if known.
     pub(crate) fn score(&self, interval_ms: i64, window: Window, served: Option<u64>) -> TargetScore {
         let learned = if self.up.real().next().is_some() { &self.up } else { &self.probe };
         let grid = Grid::learn(interval_ms, learned.real().map(|s| s.ts_ms));
@@ -167,7 +165,7 @@ impl Target {
         score
     }
 
-    /// The slots of a window in which it must be there.
+    /// Returns the range of slots in a window in which samples are expected.
     fn slots(&self, grid: Grid, window: Window) -> Option<(i64, i64)> {
         let begun = match self.expected_from {
             Some(from) => grid.first_from(from),
@@ -178,8 +176,7 @@ impl Target {
         (first < end).then_some((first, end))
     }
 
-    /// How many samples the window's scrapes brought, and which of them brought fewer than most, though the
-    /// target answered.
+    /// Counts the samples in the window, and the successful scrapes that delivered fewer samples than usual.
     fn weigh(&self, score: &mut TargetScore, grid: Grid, first: i64, end: i64) {
         let answered = |ts: i64| self.probe.has_real(ts);
         let mut frequency: HashMap<u32, u32> = HashMap::new();
@@ -200,21 +197,21 @@ impl Target {
     }
 }
 
-/// What each slot of a window holds.
+/// The contents of each slot in a window.
 struct Slots {
     first: i64,
     up: Vec<u32>,
     probe: Vec<u32>,
-    /// Slots whose only `up` says that the target did not answer.
+    /// Whether `up` is 0 in the slot.
     silent: Vec<bool>,
-    /// Whether another followed series lacks its sample.
+    /// Whether another tracked series has no sample in the slot.
     other_gap: Vec<bool>,
     other_extra: u64,
 }
 
 impl Slots {
     fn fill(target: &Target, grid: Grid, first: i64, end: i64) -> Self {
-        // A window of a year at 1 s would be 31 million slots: the histories bound what can be told anyway.
+        // A year at 1 s would be 31 million slots, far more than the histories retain.
         let len = usize::try_from(end - first).unwrap_or(0).min(16 * target.max);
         let place = |s: &Sample| usize::try_from(grid.slot(s.ts_ms) - first).ok().filter(|at| *at < len);
         let mut slots = Self {
@@ -240,8 +237,8 @@ impl Slots {
         slots
     }
 
-    /// A series besides is owed a sample in each slot between two of its samples, unless it was ended between
-    /// them.
+    /// Adds another tracked series. It must have a sample in every slot between two of its samples, unless a
+    /// staleness marker ended it.
     fn add_other(&mut self, history: &History, grid: Grid) {
         let mut last: Option<(i64, bool)> = None;
         for sample in history.all() {
@@ -283,8 +280,8 @@ impl Slots {
         score.duplicates = score.duplicates.max(self.other_extra);
     }
 
-    /// How many gaps were scraped, by the numbers that are missing in `probe_seq` and by slots in which only
-    /// some series lack a sample.
+    /// Counts the gaps that were scraped but lost, from skipped `probe_seq` values and from slots in which
+    /// only some series lack a sample.
     fn lost(&self, probe: &History, grid: Grid, served: Option<u64>) -> u64 {
         let in_part = (0..self.up.len()).filter(|at| self.is_gap(*at) && self.probe[*at] > 0).count() as u64;
         let mut lost = in_part;
@@ -310,7 +307,7 @@ impl Slots {
     }
 }
 
-/// Which role a metric plays; `others` are followed besides.
+/// Returns the role of a metric. `others` lists the additional tracked metrics.
 pub(crate) fn role(metric: &str, identity: u64, others: &[String]) -> Role {
     match metric {
         UP => Role::Up,

@@ -1,4 +1,4 @@
-//! One node of a cluster: its process, its files, and what has been done to it.
+//! A cluster node: its process, files and lifecycle state.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
@@ -14,25 +14,25 @@ use super::{ClusterError, Launch, NODE_VARIABLE, Plan, system};
 use crate::process::{Port, Process, ProcessError, Signal, Stopped};
 use crate::relay::Relay;
 
-/// Ports can be taken between their choice and the node's start; then another is tried this often.
+/// The number of ports to try. Another process can bind a port before the node does.
 const PORT_TRIES: usize = 5;
 
-/// What a node does, as far as its cluster has brought it there.
+/// The lifecycle state of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
     /// Not ready yet.
     Starting,
     /// Ready.
     Running,
-    /// Stands still (SIGSTOP).
+    /// Suspended with SIGSTOP.
     Paused,
-    /// Told to end.
+    /// SIGTERM has been sent.
     Stopping,
-    /// Ended as it was told to, in this time.
+    /// Exited after SIGTERM, within the given time.
     Stopped(Duration),
     /// Killed by its cluster.
     Killed,
-    /// Ended by itself, or did not get ready.
+    /// Exited unexpectedly or did not become ready.
     Failed,
 }
 
@@ -50,11 +50,11 @@ pub struct Node {
 #[derive(Debug)]
 struct Inner {
     port: u16,
-    /// Held until the process is about to take it.
+    /// Reserves the port until the process starts.
     held: Option<Port>,
     state: State,
     process: Option<Arc<Process>>,
-    /// What it runs instead of the cluster's binary, until it has been ready once.
+    /// The binary that replaces the cluster's binary until the node has been ready once.
     first_binary: Option<PathBuf>,
 }
 
@@ -97,19 +97,19 @@ impl Node {
         format!("127.0.0.1:{}", self.inner.lock().port)
     }
 
-    /// `127.0.0.1:port` by which other nodes reach it.
+    /// Returns the `127.0.0.1:port` address that the node advertises to its peers.
     #[must_use]
     pub fn advertised(&self) -> String {
         self.relay.as_ref().map_or_else(|| self.address(), |relay| relay.address().to_string())
     }
 
-    /// The address of one of its pages.
+    /// Returns the URL of a path on this node.
     #[must_use]
     pub fn url(&self, path: &str) -> String {
         format!("http://{}{path}", self.address())
     }
 
-    /// Where its configuration, storage and log are.
+    /// Returns the directory for configuration, logs and storage.
     #[must_use]
     pub fn dir(&self) -> &Path {
         &self.dir
@@ -126,7 +126,7 @@ impl Node {
         self.inner.lock().process.clone()
     }
 
-    /// What it does.
+    /// Returns the lifecycle state.
     #[must_use]
     pub fn state(&self) -> State {
         let inner = self.inner.lock();
@@ -143,7 +143,7 @@ impl Node {
         self.inner.lock().process.as_ref().is_some_and(|p| p.exit_status().is_none())
     }
 
-    /// SIGKILL. Its end may be waited for at [`Node::process`].
+    /// Sends SIGKILL. Use [`Node::process`] to wait for the exit.
     pub fn kill(&self) {
         self.signal(Signal::Kill, State::Killed);
     }
@@ -219,10 +219,11 @@ impl Node {
         Ok(process)
     }
 
-    /// Writes another configuration and has it loaded.
+    /// Writes a new configuration and triggers a reload.
     ///
     /// # Errors
-    /// The file can't be written, or the node refuses it.
+    ///
+    /// Fails if the file cannot be written or the node rejects it.
     pub async fn reconfigure(&self, text: &str) -> Result<(), ClusterError> {
         self.write_config(text)?;
         self.reload()
@@ -282,9 +283,9 @@ impl Node {
         command
     }
 
-    /// SIGTERM, and waits for the end.
+    /// Sends SIGTERM and waits for the process to exit.
     pub(crate) async fn stop(&self) -> Result<Stopped, ClusterError> {
-        // A process that stands still can't end in order.
+        // A suspended process cannot shut down gracefully.
         if self.state() == State::Paused {
             self.resume();
         }

@@ -1,5 +1,4 @@
-//! What a node says of itself over HTTP: targets in Prometheus' format, peers in Alloy's, and its own
-//! metrics.
+//! Queries a node's HTTP API: targets in Prometheus format, peers in Alloy format, and internal metrics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use super::Node;
 use crate::http::Client;
 pub use crate::http::FetchError;
 
-/// How long a page may take; a node that stands still must not hold up its watcher.
+/// The request timeout, so that a suspended node does not block the caller.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A target that a node scrapes (`/api/v1/targets`, the fields that are used here).
@@ -25,11 +24,11 @@ pub struct ActiveTarget {
     pub health: String,
     /// Why the last scrape failed; empty if it did not.
     pub last_error: String,
-    /// The node that scrapes it, where the answer is for the whole cluster.
+    /// The node that scrapes the target. Set only in cluster-wide responses.
     pub owner: Option<String>,
 }
 
-/// A node as the one that was asked sees it (`/api/v0/web/peers`).
+/// A cluster member as seen by the queried node (`/api/v0/web/peers`).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Peer {
@@ -37,7 +36,7 @@ pub struct Peer {
     pub name: String,
     /// `host:port`.
     pub addr: String,
-    /// Whether it is the node that was asked.
+    /// Whether this is the queried node.
     pub is_self: bool,
     /// `viewer`, `participant` or `terminating`.
     pub state: String,
@@ -66,51 +65,56 @@ impl Default for Pages {
 }
 
 impl Node {
-    /// The targets that it scrapes itself.
+    /// Returns the targets that this node scrapes.
     ///
     /// # Errors
-    /// No answer within two seconds, or another than expected.
+    ///
+    /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn targets(&self) -> Result<Vec<ActiveTarget>, FetchError> {
         let all: Targets = self.pages().0.get_json(&self.url("/api/v1/targets?state=active")).await?;
         Ok(all.data.active_targets)
     }
 
-    /// The targets of the whole cluster, with their owners.
+    /// Returns the targets of the whole cluster with their owners.
     ///
     /// # Errors
-    /// No answer within two seconds, or another than expected.
+    ///
+    /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn cluster_targets(&self) -> Result<Vec<ActiveTarget>, FetchError> {
         let all: Targets =
             self.pages().0.get_json(&self.url("/api/v1/targets?state=active&scope=cluster")).await?;
         Ok(all.data.active_targets)
     }
 
-    /// The nodes that it sees, itself included.
+    /// Returns the members known to this node, including itself.
     ///
     /// # Errors
-    /// No answer within two seconds, or another than expected.
+    ///
+    /// Fails on an unexpected response, or if there is none within two seconds.
     pub async fn peers(&self) -> Result<Vec<Peer>, FetchError> {
         self.pages().0.get_json(&self.url("/api/v0/web/peers")).await
     }
 
-    /// Its metrics as text.
+    /// Returns the node's metrics as text.
     ///
     /// # Errors
-    /// No answer within two seconds, or another than 200.
+    ///
+    /// Fails unless the node responds with 200 within two seconds.
     pub async fn metrics(&self) -> Result<String, FetchError> {
         let body = self.pages().0.get_ok(&self.url("/metrics")).await?;
         Ok(String::from_utf8_lossy(&body).into_owned())
     }
 
-    /// Has it read its configuration again.
+    /// Triggers a configuration reload.
     ///
     /// # Errors
-    /// No answer within two seconds, or the reason why it kept the old one.
+    ///
+    /// Fails if the node rejects the configuration or does not respond within two seconds.
     pub async fn reload(&self) -> Result<(), FetchError> {
         self.pages().0.get_ok(&self.url("/-/reload")).await.map(|_| ())
     }
 
-    /// Whether it says that it is ready to work.
+    /// Returns whether `/-/ready` responds with 200.
     pub async fn is_ready(&self) -> bool {
         self.pages().0.get_ok(&self.url("/-/ready")).await.is_ok()
     }

@@ -1,4 +1,4 @@
-//! Lines on their way through nodes: written to files in the nodes' folders, and judged where they arrive.
+//! The log flow of a run: lines are written to files in the nodes' directories and verified at the receiver.
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -17,20 +17,20 @@ use crate::engine::EngineError;
 use crate::local_cluster::{Node, system};
 use crate::receiver::Receiver;
 
-/// Lines that a run can have: the judge keeps 16 bytes of each.
+/// The maximum number of lines in a run. The judge keeps 16 bytes per line.
 const MAX_LINES: usize = 200_000_000;
-/// How long nothing may come at the end while lines are missing.
+/// How long the final drain waits without progress while lines are missing.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How often it is looked whether all lines have come.
+/// The poll interval while waiting for delivery to complete.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// The lines of a run.
+/// The log load of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LogLoad {
-    /// Lines in a second.
+    /// Lines written per second.
     pub rate: usize,
-    /// Files that they go to.
+    /// The number of log files.
     pub files: usize,
     /// How often each file is rotated.
     #[serde(deserialize_with = "duration")]
@@ -48,7 +48,7 @@ impl Default for LogLoad {
 }
 
 impl LogLoad {
-    /// What is wrong with it for a run of this length; `prefix` stands before the names of its fields.
+    /// Validates the load for a run of this length. `prefix` is prepended to field names in the message.
     pub(crate) fn problem(self, length: Duration, prefix: &str) -> Option<String> {
         if self.rate == 0 || self.files == 0 {
             return Some(format!("{prefix}rate and {prefix}files must be at least 1"));
@@ -97,7 +97,7 @@ impl Flow {
         })
     }
 
-    /// The blocks with which a node reads the files below its own folder.
+    /// Returns the configuration blocks with which a node tails the files in its own directory.
     pub(crate) fn configuration(&self) -> String {
         format!(
             "\nloki.source.file \"files\" {{\n  targets    = [{{__path__ = \"logs/*.log\", job = \"loadtest\"}}]\n  \
@@ -107,7 +107,7 @@ impl Flow {
         )
     }
 
-    /// Begins to write, spread over these nodes.
+    /// Starts writing, with the files distributed across these nodes.
     pub(crate) fn begin(&self, nodes: &[Arc<Node>]) {
         let folders: Vec<_> = nodes.iter().map(|node| node.dir().join("logs")).collect();
         let (plan, progress) = (self.plan, self.progress.clone());
@@ -126,19 +126,19 @@ impl Flow {
         self.progress.written.load(Ordering::Relaxed)
     }
 
-    /// Ends when the writer has failed.
+    /// Completes when the writer fails.
     pub(super) async fn failed(&self) {
         while !self.progress.stop.load(Ordering::Relaxed) {
             sleep(LOOK_EVERY).await;
         }
     }
 
-    /// From now on lines may come twice, as they were.
+    /// Records the duplicate count before the first kill. Identical duplicates are allowed afterwards.
     pub(crate) fn before_kill(&self) {
         self.doubled_before_kill.get_or_init(|| self.judge.tally().doubled);
     }
 
-    /// Stops writing, and waits for what is on its way.
+    /// Stops writing and waits for the lines in flight.
     pub(crate) async fn drain(&self) -> Result<(), EngineError> {
         self.progress.stop.store(true, Ordering::Relaxed);
         let Some(writing) = self.writing.lock().take() else { return Ok(()) };
@@ -155,7 +155,7 @@ impl Flow {
         Ok(())
     }
 
-    /// What became of the lines. To be asked when nodes have ended: what they send at their end counts too.
+    /// Builds the report. Call it after the nodes have exited, so that lines flushed at shutdown are counted.
     pub(crate) fn report(&self) -> LogReport {
         let seconds = self.written() as f64 / self.plan.rate as f64;
         let mut report = LogReport { files: self.plan.files, seconds, ..LogReport::default() };

@@ -1,5 +1,4 @@
-//! Receives what is pushed to Loki, and knows of each line whether it came, when it was, and whether it came
-//! again.
+//! Receives Loki push requests and records the timestamp and any duplicates of each line.
 
 use std::collections::BTreeMap;
 
@@ -14,31 +13,31 @@ use crate::receiver::{Accept, Refused};
 /// Nanoseconds in a second.
 const SECOND: i64 = 1_000_000_000;
 
-/// How the lines came, so far.
+/// Counts of the lines received so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
-    /// Lines, each once.
+    /// Distinct lines received.
     pub received: usize,
-    /// Lines that came again with the same time.
+    /// Duplicates with the same timestamp.
     pub doubled: usize,
-    /// Lines that came again with another time.
+    /// Duplicates with a different timestamp, which a receiver cannot deduplicate.
     pub doubled_otherwise: usize,
-    /// Lines that came after a later one of their file.
+    /// Lines that arrived after a later line of the same file.
     pub out_of_order: usize,
-    /// Lines that nobody wrote.
+    /// Lines that do not match any written line.
     pub foreign: usize,
 }
 
-/// Lines of a file that did not come. Lines are counted from 1, over all its rotations.
+/// The missing lines of a file. Lines are numbered from 1, across all rotations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Missing {
     /// The number in the file's name.
     pub file: usize,
-    /// How many.
+    /// The number of missing lines.
     pub lines: usize,
-    /// The first of them.
+    /// The first missing line.
     pub first: usize,
-    /// The last.
+    /// The last missing line.
     pub last: usize,
 }
 
@@ -48,7 +47,7 @@ pub(super) struct Judge {
 }
 
 struct State {
-    /// The time of each line that came, in nanoseconds.
+    /// The timestamp of each received line, in nanoseconds.
     times: Vec<Option<i64>>,
     /// The newest line of each file. Line `n` is in file `n % files`.
     newest: Vec<usize>,
@@ -71,7 +70,7 @@ impl Judge {
         self.state.lock().tally
     }
 
-    /// Which of the first `written` lines did not come, file by file.
+    /// Returns the missing lines among the first `written`, by file.
     pub fn missing(&self, written: usize) -> Vec<Missing> {
         let state = self.state.lock();
         let files = state.newest.len();

@@ -1,11 +1,11 @@
-//! Lines that say which one they are, so that whoever gets one can tell what it must look like.
+//! Self-describing log lines: the content is derived from the line number, so the receiver can verify it.
 
 use std::fmt::Write as _;
 
-/// What comes before a line's number.
+/// The prefix before the line number.
 const BEGINNING: &str = "level=info line=";
 
-/// Writes a line of some 150 bytes.
+/// Writes a line of about 150 bytes.
 pub(super) fn write(line: &mut String, number: usize) {
     line.clear();
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -18,7 +18,7 @@ pub(super) fn write(line: &mut String, number: usize) {
     );
 }
 
-/// The number of a line; none if it is not one of these, or has been changed.
+/// Returns the number of a line, or `None` if the line is unknown or was modified.
 pub(super) fn number(line: &str, scratch: &mut String) -> Option<usize> {
     let number = line.strip_prefix(BEGINNING)?.split(' ').next()?.parse().ok()?;
     write(scratch, number);

@@ -1,5 +1,5 @@
-//! A collector that reads log files while they are rotated, it is restarted and killed, and its receiver is
-//! away: no line may be missing, and none may come twice unless it was killed.
+//! Tests log tailing under file rotation, restarts, a kill and a receiver outage. No line may be lost, and
+//! duplicates are allowed only after the kill.
 
 pub mod flow;
 mod judge;
@@ -21,36 +21,37 @@ use crate::stats::ProcessStats;
 use flow::{Flow, LogLoad};
 pub use report::LogReport;
 
-/// Lines that are written, and what happens meanwhile.
+/// Options for the log load test.
 #[derive(Args, Clone, Debug)]
 pub struct LogLines {
-    /// Lines that are written in a second
+    /// Lines written per second
     #[arg(long, value_name = "COUNT", default_value_t = 10_000)]
     pub rate: usize,
-    /// Files that they go to
+    /// Number of log files
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     pub files: usize,
-    /// How often each file is rotated: by another name, by a copy, or compressed
+    /// How often each file is rotated: by renaming, by copying and truncating, or with compression
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
     pub rotate: Duration,
     /// How long lines are written
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration, default_value = "1m")]
     pub length: Duration,
-    /// For how long of that the receiver answers 503
+    /// How long the receiver responds with 503 during the run
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
     pub outage: Duration,
 }
 
-/// Options that make no sense.
+/// Invalid options.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct BadLogLines(String);
 
 impl LogLines {
-    /// Checks the options.
+    /// Validates the options.
     ///
     /// # Errors
-    /// What is wrong with them.
+    ///
+    /// Returns the first problem found.
     pub fn check(&self) -> Result<(), BadLogLines> {
         let bad = |text: String| Err(BadLogLines(text));
         if self.length < Duration::from_secs(10) || self.outage > self.length / 2 {
@@ -63,7 +64,7 @@ impl LogLines {
         LogLoad { rate: self.rate, files: self.files, rotate: self.rotate }
     }
 
-    /// What happens, by shares of the time.
+    /// Returns the steps, scheduled at fractions of the run's duration.
     fn story(&self) -> [(Duration, Step); 7] {
         let away = self.length.mul_f64(0.3);
         [
@@ -88,19 +89,20 @@ enum Step {
     Over,
 }
 
-/// Everything that runs.
+/// The running test environment.
 struct Run<'a> {
     cluster: LocalCluster,
     flow: &'a Flow,
-    /// Of the collector's processes that have ended.
+    /// The CPU time of the collector processes that have exited.
     cpu_seconds: f64,
     peak_rss_bytes: u64,
 }
 
-/// Writes, reads and judges; Ctrl-C ends it with the report of what there was.
+/// Runs the test. Ctrl-C stops it with a partial report.
 ///
 /// # Errors
-/// What can't be started, or a collector that does not end or get ready.
+///
+/// Fails if the test environment cannot be started, or the collector does not stop or become ready.
 pub async fn run(options: &EngineOptions, lines: &LogLines) -> Result<LogReport, EngineError> {
     let flow = &Flow::new(lines.load(), lines.length).await?;
     let cluster = ClusterOptions {
@@ -184,7 +186,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Adds what a process has cost that is about to end.
+    /// Adds the resource usage of a process that is about to exit.
     fn spent(&mut self, node: &Node) {
         let stats = node.process().and_then(|process| ProcessStats::read(process.pid()).ok());
         if let Some(stats) = stats {

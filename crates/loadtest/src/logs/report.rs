@@ -1,4 +1,4 @@
-//! What became of the lines.
+//! The results of a log load test.
 
 use std::fmt;
 
@@ -7,43 +7,43 @@ use serde::Serialize;
 use super::judge::{Judge, Missing};
 use crate::report::columns;
 
-/// Files with missing lines that are named.
+/// The maximum number of files listed with missing lines.
 const NAMED: usize = 10;
 
-/// What became of the lines.
+/// The results of a log load test.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct LogReport {
-    /// Whether no line is missing, and none came twice but after a kill and as it was.
+    /// Whether no line was lost or modified, and the only duplicates are identical ones after a kill.
     pub passed: bool,
-    /// Whether it was broken off.
+    /// Whether the run was interrupted.
     pub interrupted: bool,
     /// How long lines were written.
     pub seconds: f64,
-    /// Files that they went to.
+    /// The number of log files.
     pub files: usize,
-    /// How often one was rotated.
+    /// The number of rotations.
     pub rotated: usize,
     /// Lines that were written.
     pub written: usize,
-    /// Of those, the ones that came.
+    /// Distinct lines received.
     pub received: usize,
-    /// Those that did not.
+    /// Lines that were not received.
     pub lost: usize,
-    /// Where they were.
+    /// The missing lines, by file.
     pub missing: Vec<Missing>,
-    /// Lines that came again, with the same time.
+    /// Duplicates with the same timestamp.
     pub doubled: usize,
-    /// Of those, the ones that came before the collector was killed.
+    /// The number of those duplicates that arrived before the collector was killed.
     pub doubled_before_kill: usize,
-    /// Lines that came again with another time, so that a receiver keeps both.
+    /// Duplicates with a different timestamp, which a receiver cannot deduplicate.
     pub doubled_otherwise: usize,
-    /// Lines that came after a later one of their file.
+    /// Lines that arrived after a later line of the same file.
     pub out_of_order: usize,
-    /// Lines that were not written like that.
+    /// Lines that do not match any written line.
     pub foreign: usize,
     /// CPU time of the collector, over all its processes.
     pub cpu_seconds: f64,
-    /// The most memory that one of them had.
+    /// The peak RSS of any of those processes.
     pub peak_rss_bytes: u64,
 }
 
@@ -66,7 +66,7 @@ impl LogReport {
         self.passed = written > 0 && wrong == [0; 4];
     }
 
-    /// The counts, and where lines are missing.
+    /// Renders the counts and the locations of missing lines.
     pub(crate) fn table(&self) -> String {
         let names = ["written", "received", "lost", "doubled", "out of order"].map(str::to_owned);
         let counts = [

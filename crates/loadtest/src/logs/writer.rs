@@ -1,5 +1,5 @@
-//! Writes lines to files at a steady rate, and rotates them as logrotate does: a third gets another name, a
-//! third is copied and emptied, a third gets another name and is compressed.
+//! Writes lines to files at a steady rate and rotates them like logrotate. A third of the files are renamed,
+//! a third are copied and truncated, and a third are renamed and compressed.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write as _};
@@ -13,14 +13,14 @@ use flate2::write::GzEncoder;
 
 use super::line;
 
-/// How often what is due is written.
+/// The interval between writes.
 const TICK: Duration = Duration::from_millis(50);
-/// For how long a program goes on writing to a file that has got another name.
+/// How long the writer keeps writing to a file after it is renamed.
 const REOPENS: Duration = Duration::from_millis(300);
-/// Rotated files that are kept of each.
+/// The number of rotated files kept per log.
 const KEPT: usize = 9;
 
-/// What is written.
+/// The parameters of the writer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
     pub files: usize,
@@ -29,12 +29,12 @@ pub(super) struct Plan {
     pub rotate: Duration,
 }
 
-/// How far the writing has come.
+/// The progress of the writer.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
     pub written: AtomicUsize,
     pub rotated: AtomicUsize,
-    /// Nobody wants more lines.
+    /// Set to stop the writer.
     pub stop: AtomicBool,
 }
 
@@ -43,7 +43,7 @@ struct Log {
     file: BufWriter<File>,
     /// When it is rotated next.
     rotates: Instant,
-    /// When the program that writes it notices that its file has another name.
+    /// When the writer reopens the file after a rename.
     reopens: Option<Instant>,
     kind: Kind,
 }
@@ -55,11 +55,11 @@ enum Kind {
     Packed,
 }
 
-/// Writes all lines of a plan; blocks as long as that takes.
+/// Writes all lines of a plan, blocking until it is done.
 pub(super) fn write(folders: &[PathBuf], plan: Plan, progress: &Arc<Progress>) -> io::Result<()> {
     let begun = Instant::now();
     folders.iter().try_for_each(fs::create_dir_all)?;
-    // Each folder gets files of all three kinds.
+    // Each directory gets files with all three kinds of rotation.
     let folder = |file: usize| &folders[file / 3 % folders.len()];
     let mut logs = (0..plan.files)
         .map(|file| Log::new(folder(file), file, plan, begun))
@@ -80,20 +80,20 @@ pub(super) fn write(folders: &[PathBuf], plan: Plan, progress: &Arc<Progress>) -
         progress.written.store(written, Ordering::Relaxed);
         std::thread::sleep(TICK);
     }
-    // A program that has nothing to write notices all the same that its file has another name.
+    // An idle writer still reopens its file after a rename.
     logs.iter_mut().filter(|log| log.reopens.is_some()).try_for_each(Log::reopen)
 }
 
 impl Log {
     fn new(folder: &Path, file: usize, plan: Plan, begun: Instant) -> io::Result<Self> {
         let path = folder.join(format!("{file}.log"));
-        // Not all at the same moment.
+        // Stagger the rotations.
         let rotates = begun + plan.rotate + plan.rotate.mul_f64(file as f64 / plan.files as f64);
         let kind = [Kind::Renamed, Kind::Copied, Kind::Packed][file % 3];
         Ok(Self { file: open(&path)?, path, rotates, reopens: None, kind })
     }
 
-    /// Rotates it if it is time, or goes on with what follows a rotation.
+    /// Performs any rotation or reopening that is due.
     fn turn(&mut self, every: Duration, progress: &Progress) -> io::Result<()> {
         let now = Instant::now();
         if self.reopens.is_some_and(|reopens| reopens <= now) {

@@ -1,12 +1,12 @@
-//! The agents that are compared: how each is configured and started for the same job. Flags and files are
-//! those of the agents' own documentation (Debian 12: Prometheus 2.42, vmagent 1.79.5).
+//! Configures and starts each compared agent for the same job. Flags and files follow the agents' own
+//! documentation (Debian 12: Prometheus 2.42, vmagent 1.79.5).
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::alloy::Pipeline;
 
-/// What an agent has to do.
+/// The parameters of a benchmark job.
 #[derive(Clone, Debug)]
 pub struct Job {
     /// Its own empty directory.
@@ -15,22 +15,22 @@ pub struct Job {
     pub config: PathBuf,
     /// The port on 127.0.0.1 for its own HTTP server.
     pub port: u16,
-    /// Where the targets are listed (HTTP service discovery).
+    /// The HTTP service discovery URL.
     pub sd_url: String,
-    /// Where samples go (remote write 1.0).
+    /// The remote write URL.
     pub write_url: String,
     /// How often each target is scraped.
     pub interval: Duration,
-    /// How many endpoints samples go to; only the collector knows more than one.
+    /// The number of remote write endpoints. Applies only to agents with an Alloy configuration.
     pub endpoints: usize,
-    /// How many rules relabel metrics on the way; only the collector knows any.
+    /// The number of metric relabel rules. Applies only to agents with an Alloy configuration.
     pub relabel_rules: usize,
 }
 
 /// One agent: a program, its configuration and its arguments for a job.
 #[derive(Clone, Debug)]
 pub struct Agent {
-    /// What it is called in the table.
+    /// The name shown in the table.
     pub name: String,
     /// The program.
     pub binary: PathBuf,
@@ -42,7 +42,7 @@ pub struct Agent {
     pub arguments: fn(&Job) -> Vec<String>,
     /// Further arguments.
     pub extra: Vec<String>,
-    /// The page that answers 200 when it is ready.
+    /// The path that returns 200 when the agent is ready.
     pub ready: &'static str,
 }
 
@@ -78,10 +78,10 @@ impl Agent {
         }
     }
 
-    /// Grafana Alloy, which reads the collector's configuration and takes its flags.
+    /// Grafana Alloy, with the same configuration and flags as the collector.
     #[must_use]
     pub fn alloy(binary: &Path) -> Self {
-        // Without the first, it reports its use to its makers.
+        // Alloy sends usage reports unless this flag is set.
         let extra = vec!["--disable-reporting".to_owned()];
         Self { name: "alloy".to_owned(), extra, ..Self::collector(binary) }
     }

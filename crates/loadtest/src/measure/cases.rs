@@ -1,22 +1,22 @@
-//! Loads that differ from the plain one in one respect, and what each may cost next to it: the collector
-//! alone, one case after the other.
+//! Benchmark cases that each differ from the plain load in one respect, with cost bounds relative to it. They
+//! run on the collector only, one at a time.
 
 use super::compare::{CompareOptions, Measured};
 use crate::targets::Churn;
 
 /// One respect in which a load differs from the plain one.
 pub struct Case {
-    /// What it is called on the command line and in the table.
+    /// The name on the command line and in the table.
     pub name: &'static str,
-    /// What is different.
+    /// A description of the difference.
     pub about: &'static str,
-    /// How many times the plain case's CPU per scraped sample it may cost.
+    /// The maximum CPU time per scraped sample, as a multiple of the plain case.
     pub bound: f64,
-    /// Makes the plain load different.
+    /// Applies the case to the plain load.
     change: fn(&mut CompareOptions),
 }
 
-/// The plain case first.
+/// All cases. The plain case is first.
 pub static CASES: &[Case] = &[
     Case { name: "plain", about: "8 groups of targets with the same values", bound: 1.0, change: |_| {} },
     Case {
@@ -57,7 +57,7 @@ pub static CASES: &[Case] = &[
         about: "every target gains and loses one series every scrape",
         bound: 2.0,
         change: |options| {
-            // The share is a hair more than one series, so that rounding leaves one.
+            // The fraction is slightly more than one series, so that it rounds down to one.
             let one = 1.01 / options.targets.series as f64;
             churn(options, one, 1.0);
         },
@@ -81,7 +81,7 @@ impl Case {
         CASES.iter().find(|case| case.name == name)
     }
 
-    /// The plain load, made different.
+    /// Applies the case to the plain load.
     #[must_use]
     pub fn load(&self, plain: CompareOptions) -> CompareOptions {
         let mut options = plain;
@@ -90,11 +90,11 @@ impl Case {
     }
 }
 
-/// What a case cost.
+/// The result of a case.
 pub struct Outcome {
     /// The case.
     pub case: &'static Case,
-    /// The figures, per sample that was received.
+    /// The measurements, per received sample.
     pub measured: Measured,
     /// How many endpoints received each sample.
     pub endpoints: usize,
@@ -108,8 +108,7 @@ impl Outcome {
     }
 }
 
-/// A table with a row per case: its CPU per scraped sample, how many times the first row's that is, and the
-/// bound.
+/// Renders a row per case: CPU time per scraped sample, its ratio to the first row, and the bound.
 #[must_use]
 pub fn cases_table(outcomes: &[Outcome]) -> String {
     let plain = outcomes.first().map_or(f64::NAN, Outcome::cpu_us);

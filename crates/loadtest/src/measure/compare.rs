@@ -15,12 +15,12 @@ use crate::receiver::{Received, Receiver, Sink};
 use crate::stats::ProcessStats;
 use crate::targets::{TargetOptions, Targets, TargetsError};
 
-/// How long an agent may take to answer its readiness page.
+/// The timeout for an agent to become ready.
 pub(super) const READY_WITHIN: Duration = Duration::from_secs(60);
-/// How long an agent may take to end.
+/// The timeout for an agent to exit.
 pub(super) const STOP_WITHIN: Duration = Duration::from_secs(60);
 
-/// The load and the times.
+/// The load and timing of a comparison.
 #[derive(Clone, Debug)]
 pub struct CompareOptions {
     /// The targets.
@@ -47,43 +47,43 @@ impl CompareOptions {
     }
 }
 
-/// Why a comparison broke off.
+/// An error that aborts a comparison.
 #[derive(Debug, thiserror::Error)]
 pub enum CompareError {
     /// The targets could not be started.
     #[error(transparent)]
     Targets(#[from] TargetsError),
-    /// An agent did not run.
+    /// An agent failed to start or stop.
     #[error(transparent)]
     Process(#[from] ProcessError),
-    /// A file, a port or a figure could not be had.
+    /// A file, port or `/proc` operation failed.
     #[error("{what}: {source}")]
     System {
-        /// What was tried.
+        /// The operation.
         what: String,
-        /// The system's answer.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
     /// A comparison needs an agent.
     #[error("there is no agent to measure: give the path of at least one")]
     NoAgent,
-    /// A measurement was lost with its task.
+    /// A measurement task panicked or was cancelled.
     #[error("a measurement broke off: {0}")]
     Task(#[from] tokio::task::JoinError),
 }
 
-/// What one agent did and cost while it was measured.
+/// The work and cost of one agent during the measurement.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Measured {
     /// The agent.
     pub agent: String,
     /// Length of the measurement in seconds.
     pub seconds: f64,
-    /// Scrapes that the targets answered; with agents side by side, an equal share.
+    /// Scrapes served by the targets, divided equally if agents run in parallel.
     pub scrapes: u64,
-    /// Scrapes that there should have been.
+    /// The expected number of scrapes.
     pub expected_scrapes: u64,
-    /// Samples that the sink took.
+    /// Samples accepted by the sink.
     pub samples: u64,
     /// Samples per scrape: the series of a target and the agent's own (`up` …); fewer means loss.
     pub samples_per_scrape: f64,
@@ -95,7 +95,7 @@ pub struct Measured {
     pub rss_bytes: u64,
     /// Resident memory per series of the targets.
     pub rss_bytes_per_series: f64,
-    /// The most resident memory since the start.
+    /// The peak resident memory in bytes.
     pub peak_rss_bytes: u64,
     /// Bytes of request bodies to the sink per sample.
     pub wire_bytes_per_sample: f64,
@@ -103,10 +103,11 @@ pub struct Measured {
     pub samples_per_request: f64,
 }
 
-/// Measures the agents; `progress` is told what happens.
+/// Measures the agents and reports progress to `progress`.
 ///
 /// # Errors
-/// Targets that can't be started, an agent that doesn't start or ends early.
+///
+/// Fails if the targets cannot be started, or an agent fails to start or exits early.
 pub async fn compare(
     agents: &[Agent],
     options: &CompareOptions,
@@ -133,7 +134,7 @@ pub async fn compare(
     measured.into_iter().map(|(_, one)| one).collect()
 }
 
-/// Runs one agent from its start to its end.
+/// Starts, measures and stops one agent.
 async fn measure(
     agent: Agent,
     options: CompareOptions,
@@ -192,7 +193,7 @@ pub(super) async fn start(
     Ok(process)
 }
 
-/// The mean of the resident memory, looked at each second.
+/// Returns the mean resident memory, sampled every second.
 async fn mean_rss(process: &Process, during: Duration) -> Result<u64, CompareError> {
     let end = Instant::now() + during;
     let (mut sum, mut looks) = (0, 0);
@@ -204,7 +205,7 @@ async fn mean_rss(process: &Process, during: Duration) -> Result<u64, CompareErr
     Ok(sum.checked_div(looks).unwrap_or(0))
 }
 
-/// The cost so far; a process that has ended is told with its log.
+/// Reads the resource usage of a process. If it has exited, the error includes the end of its log.
 pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
     ProcessStats::read(process.pid()).map_err(|source| match process.exit_status() {
         Some(status) => ProcessError::Ended {
@@ -223,7 +224,7 @@ struct Figures {
     stats: ProcessStats,
     received: Received,
     served: u64,
-    /// Of all targets.
+    /// The total number of series of all targets.
     series: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What reading log files costs an agent: files as container runtimes write them.
+//! Measures the cost of tailing log files in the container runtime format.
 
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
@@ -20,33 +20,32 @@ use crate::local_cluster::metric_sum;
 use crate::process::{Port, Process};
 use crate::stats::ProcessStats;
 
-/// How long an agent may take for the lines that are there.
+/// The timeout for an agent to read the existing lines.
 const READ_WITHIN: Duration = Duration::from_secs(300);
-/// When nothing has come for so long, nothing more does: agents look for new files each second.
+/// The idle time after which an agent is considered done. Agents discover new files every second.
 const QUIET: Duration = Duration::from_secs(4);
 
-/// Lines to read: those that are there, then others as they come, and then many files in which nothing
-/// happens.
+/// The log load: a backlog of existing lines, then a steady rate, then many idle files.
 #[derive(Debug, Args)]
 pub struct LogLoad {
-    /// Lines that are there.
+    /// The number of existing lines.
     #[arg(long, default_value_t = 5_000_000)]
     pub lines: usize,
-    /// Files that they are in.
+    /// The number of log files.
     #[arg(long, default_value_t = 100)]
     pub files: usize,
-    /// Lines that come in a second.
+    /// Lines written per second.
     #[arg(long, default_value_t = 10_000)]
     pub rate: usize,
-    /// For how many seconds they come.
+    /// The duration of the steady phase, in seconds.
     #[arg(long, default_value_t = 20)]
     pub seconds: usize,
-    /// Files in which nothing happens.
+    /// The number of idle files.
     #[arg(long, default_value_t = 10_000)]
     pub quiet: usize,
 }
 
-/// What that costs.
+/// The measured cost.
 #[derive(Debug, Serialize)]
 pub struct LogFigures {
     agent: &'static str,
@@ -54,7 +53,7 @@ pub struct LogFigures {
     peak_rss_mib: u64,
     cores_at_rate: f64,
     rss_mib_at_rate: u64,
-    /// Without the pages of the program.
+    /// Excludes file-backed pages, such as the executable.
     anonymous_mib_at_rate: u64,
     rss_bytes_per_quiet_file: u64,
 }
@@ -97,16 +96,16 @@ pub struct LogAgent {
     arguments: fn(&LogJob) -> std::io::Result<Vec<String>>,
 }
 
-/// What an agent has to do.
+/// The parameters of a benchmark job.
 #[derive(Debug)]
 struct LogJob {
-    /// Its own folder.
+    /// The agent's own directory.
     folder: PathBuf,
     /// The files to read.
     glob: String,
     /// The port on 127.0.0.1 for its own HTTP server.
     port: u16,
-    /// Where the lines go.
+    /// The base URL of the sink.
     sink: String,
 }
 
@@ -131,8 +130,8 @@ impl LogAgent {
         Self { name: "Alloy", arguments, ..Self::collector(binary) }
     }
 
-    /// VictoriaLogs' vlagent, with the flags that its `-help` lists (1.52). It sends lines as they are: the
-    /// container runtime's format it reads only in files that it finds through Kubernetes.
+    /// VictoriaLogs' vlagent, with the flags from its `-help` (1.52). It sends lines unparsed, because it
+    /// parses the container runtime format only in files discovered through Kubernetes.
     #[must_use]
     pub fn vlagent(binary: &Path) -> Self {
         Self {
@@ -174,7 +173,7 @@ fn alloy_configuration(job: &LogJob) -> String {
     )
 }
 
-/// Takes whatever comes, and knows when the last of it came.
+/// Accepts every request and records the time of the last one.
 #[derive(Default)]
 struct Sink(Mutex<Option<Instant>>);
 
@@ -187,7 +186,7 @@ impl Handler for Sink {
     }
 }
 
-/// An agent at work.
+/// A running agent.
 struct Reader {
     process: Process,
     port: u16,
@@ -211,8 +210,8 @@ impl Reader {
         ProcessStats::read(self.process.pid()).map_err(|error| error.to_string())
     }
 
-    /// Waits until nothing more comes of what there is to read. What it had cost when the last of it came.
-    /// Nobody asks the agent meanwhile: to write metrics of 10,000 files costs more than to read these.
+    /// Waits until the sink is idle, and returns the agent's resource usage at the last request. The agent is
+    /// not polled meanwhile, because rendering metrics for 10,000 files costs more than reading them.
     async fn is_done(&self, sink: &Sink) -> Result<ProcessStats, String> {
         let begun = Instant::now();
         let (mut heard, mut stats) = (begun, self.stats()?);
@@ -228,7 +227,7 @@ impl Reader {
         Ok(stats)
     }
 
-    /// Makes sure that it has sent so many lines altogether.
+    /// Verifies that the agent has sent at least `lines` lines in total.
     async fn has_sent(&self, lines: usize) -> Result<(), String> {
         let client = Client::new(Duration::from_secs(10));
         let metrics = client.get(&format!("http://127.0.0.1:{}/metrics", self.port)).await;
@@ -241,10 +240,11 @@ impl Reader {
     }
 }
 
-/// Has an agent read log files, and send their lines to a server that takes everything.
+/// Measures an agent that tails log files and sends the lines to a sink.
 ///
 /// # Errors
-/// The agent does not run, or does not send all lines.
+///
+/// Fails if the agent does not run or does not send all lines.
 pub async fn read_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogFigures, String> {
     let io = |error: std::io::Error| error.to_string();
     let folder = tempfile::tempdir().map_err(io)?;
@@ -264,7 +264,7 @@ pub async fn read_logs(agent: &LogAgent, options: &LogLoad) -> Result<LogFigures
 
     eprintln!("{}: {} lines a second for {} s", agent.name, options.rate, options.seconds);
     let before = reader.stats()?;
-    // Steady, however long writing takes.
+    // An interval keeps the rate steady regardless of how long writing takes.
     let mut ticks = tokio::time::interval(Duration::from_millis(100));
     ticks.tick().await;
     for _ in 0..options.seconds * 10 {

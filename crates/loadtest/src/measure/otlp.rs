@@ -1,4 +1,4 @@
-//! What an agent needs to take OpenTelemetry's data over HTTP and to send it on, without compression.
+//! Measures the cost of receiving OTLP over HTTP and forwarding it without compression.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,28 +22,28 @@ use crate::http::{Handler, LOOPBACK, Reply, Server, text};
 use crate::process::{Port, Process};
 use crate::stats::ProcessStats;
 
-/// Items in a request: what SDKs send at once.
+/// Items per request: the default batch size of the SDKs.
 const REQUEST: u64 = 512;
-/// What may be under way, so that it is the way that is measured and not the queue.
+/// The maximum number of items in flight, so that the pipeline is measured rather than the queue.
 const UNDER_WAY: u64 = 200_000;
-/// How long an agent may take for what is under way.
+/// The timeout for items in flight to arrive.
 const WITHIN: Duration = Duration::from_secs(60);
 
-/// Spans or log records to pass on.
+/// The load of spans or log records.
 #[derive(Debug, Args)]
 pub struct OtlpLoad {
-    /// How many, as fast as they go.
+    /// The number of items to send at maximum speed.
     #[arg(long, default_value_t = 20_000_000)]
     pub items: u64,
-    /// And then so many a second.
+    /// Items per second in the steady phase that follows.
     #[arg(long, default_value_t = 100_000)]
     pub rate: u64,
-    /// For how many seconds.
+    /// The duration of the steady phase, in seconds.
     #[arg(long, default_value_t = 15)]
     pub seconds: u64,
 }
 
-/// What that costs.
+/// The measured cost.
 #[derive(Debug, Serialize)]
 pub struct OtlpFigures {
     agent: &'static str,
@@ -51,18 +51,18 @@ pub struct OtlpFigures {
     items_per_second_and_core: f64,
     cores_at_rate: f64,
     rss_mib_at_rate: u64,
-    /// Without the pages of the program.
+    /// Excludes file-backed pages, such as the executable.
     anonymous_mib_at_rate: u64,
 }
 
-/// What passes, and what is done to it.
+/// The signal and the processing applied to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OtlpCase {
-    /// Log records, as they are.
+    /// Log records, unmodified.
     Logs,
     /// Log records that get an attribute.
     EditedLogs,
-    /// Spans, as they are.
+    /// Spans, unmodified.
     Spans,
 }
 
@@ -131,12 +131,12 @@ impl OtlpCase {
     }
 }
 
-/// A program that passes OpenTelemetry's data on.
+/// An agent that forwards OTLP data.
 #[derive(Clone, Debug)]
 pub struct OtlpAgent {
     name: &'static str,
     binary: PathBuf,
-    /// Its configuration for a case, the port that it listens on, and the receiver.
+    /// Builds the configuration from the case, the listen port and the sink URL.
     configuration: fn(OtlpCase, u16, &str) -> String,
     arguments: fn(&Path, &str) -> Vec<String>,
 }
@@ -195,7 +195,7 @@ fn yaml(case: OtlpCase, port: u16, sink: &str) -> String {
     )
 }
 
-/// Counts what comes.
+/// Counts the received items.
 #[derive(Default)]
 struct Sink(AtomicU64);
 
@@ -207,7 +207,7 @@ impl Handler for Sink {
     }
 }
 
-/// Request, resource, scope: the second field of the last ones are items.
+/// Counts items by descending through request, resource and scope. Items are field 2 of a scope.
 fn count(content: &[u8], depth: usize) -> u64 {
     let (mut rest, mut found) = (Reader::new(content), 0);
     let wanted = if depth == 0 { 1 } else { 2 };
@@ -260,10 +260,11 @@ impl Way {
     }
 }
 
-/// Has an agent pass items on to a server that counts them.
+/// Measures an agent that forwards items to a counting sink.
 ///
 /// # Errors
-/// The agent does not run, or does not send everything.
+///
+/// Fails if the agent does not run or does not send all items.
 pub async fn pass_otlp(agent: &OtlpAgent, case: OtlpCase, load: &OtlpLoad) -> Result<OtlpFigures, String> {
     let io = |error: std::io::Error| error.to_string();
     let folder = tempfile::tempdir().map_err(io)?;

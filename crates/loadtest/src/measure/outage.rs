@@ -1,5 +1,4 @@
-//! A receiver that is down for a while: what that costs an agent in memory and disk, and how soon it has
-//! caught up.
+//! Measures an agent's memory and disk usage during a receiver outage, and its recovery time.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,15 +11,15 @@ use crate::receiver::{Failure, Lasts, Receiver, Sink};
 use crate::stats::bytes_below;
 use crate::targets::Targets;
 
-/// Samples of the report that each scrape adds (`up` and the like).
+/// The number of samples that an agent adds to each scrape, such as `up`.
 const REPORT_SAMPLES: u64 = 5;
-/// How often it is looked whether the agent has caught up.
+/// The poll interval while waiting for delivery to complete.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// What an outage came to.
+/// The results of an outage.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Withstood {
-    /// How long the receiver answered 503, in seconds.
+    /// How long the receiver returned 503, in seconds.
     pub outage_seconds: f64,
     /// Samples that were scraped meanwhile.
     pub samples: u64,
@@ -30,21 +29,22 @@ pub struct Withstood {
     pub rss_after_bytes: u64,
     /// Bytes of the agent's files at its end.
     pub disk_bytes: u64,
-    /// The same per sample.
+    /// Disk bytes per sample.
     pub disk_bytes_per_sample: f64,
-    /// Seconds from its end until everything that was scraped had come.
+    /// Seconds from the end of the outage until the backlog was delivered.
     pub recovery_seconds: f64,
-    /// Samples that were scraped and had not come when the agent had ended; those of scrapes that its end
-    /// broke off are among them. Markers of series that end come on top of what was scraped, so that churn
-    /// makes it less.
+    /// Samples that were scraped but not delivered when the agent exited, including scrapes aborted by the
+    /// shutdown. Staleness markers count as delivered samples, so churn lowers this number.
     pub missing: i64,
 }
 
-/// Warms an agent up, lets its receiver fail for `outage`, and waits until it has caught up.
-/// `options.measure` does not matter.
+/// Warms up an agent, fails its receiver for `outage` and waits until the agent catches up. `options.measure`
+/// is ignored.
 ///
 /// # Errors
-/// As [`super::compare()`], and an agent that does not catch up within ten times the outage.
+///
+/// Fails like [`super::compare()`], or if the agent does not catch up within a minute plus ten times the
+/// outage.
 pub async fn withstand(
     agent: &Agent,
     options: &CompareOptions,
@@ -74,7 +74,7 @@ pub async fn withstand(
     progress("the receiver is well again");
     receiver.faults().heal();
     let healed = Instant::now();
-    // What one second brings may be under way.
+    // Allow one second of samples to be in flight.
     let under_way = (per_scrape.iter().sum::<u64>() as f64 / options.interval.as_secs_f64()) as u64;
     while receiver.received().samples + under_way < scraped() {
         if healed.elapsed() > READY_WITHIN + 10 * outage {

@@ -1,4 +1,4 @@
-//! Figures of agents as a table for people.
+//! Renders agent measurements as a text table.
 
 use super::compare::Measured;
 
@@ -27,7 +27,7 @@ pub fn table(measured: &[Measured]) -> String {
     for row in &rows {
         for (column, (cell, width)) in row.iter().zip(&widths).enumerate() {
             let pad = " ".repeat(width - cell.chars().count());
-            // Names to the left, figures to the right.
+            // Names are left-aligned and numbers are right-aligned.
             let (before, after) = if column == 0 { ("", pad.as_str()) } else { (pad.as_str(), "") };
             text.extend([before, cell, after, if column + 1 == head.len() { "\n" } else { "  " }]);
         }

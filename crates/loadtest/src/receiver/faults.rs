@@ -1,4 +1,4 @@
-//! Failures on demand: what a receiver answers instead of taking a request, and how late.
+//! Fault injection for a receiver: error responses and delays.
 
 use std::time::{Duration, Instant};
 
@@ -15,16 +15,16 @@ pub enum Lasts {
     Requests(u32),
 }
 
-/// An answer given instead of taking the request.
+/// An injected error response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failure {
     /// The HTTP status, such as 503, 429 or 400.
     pub status: u16,
-    /// What the `Retry-After` header says, in whole seconds; no header without it.
+    /// The value of the `Retry-After` header, in whole seconds. `None` omits the header.
     pub retry_after: Option<Duration>,
 }
 
-/// The failures of one receiver, changed while it runs.
+/// The injected faults of a receiver, which can change at run time.
 #[derive(Debug, Default)]
 pub struct Faults {
     inner: Mutex<Inner>,
@@ -44,7 +44,7 @@ enum Left {
 }
 
 impl Faults {
-    /// Answers requests with `failure` as long as `lasts` says; replaces an earlier failure.
+    /// Responds with `failure` for the period `lasts`. Replaces any earlier failure.
     pub fn fail(&self, failure: Failure, lasts: Lasts) {
         let left = match lasts {
             Lasts::UntilHealed => Left::Forever,
@@ -54,23 +54,22 @@ impl Faults {
         self.inner.lock().failure = Some((failure, left));
     }
 
-    /// Delays every answer; what a request brings is taken before the wait, as by a receiver whose answer
-    /// gets lost.
+    /// Delays every response. The request is processed before the delay, which simulates a lost response.
     pub fn delay(&self, delay: Duration) {
         self.inner.lock().delay = delay;
     }
 
-    /// Ends failure and delay.
+    /// Clears the failure and the delay.
     pub fn heal(&self) {
         *self.inner.lock() = Inner::default();
     }
 
-    /// The delay in force.
+    /// Returns the current delay.
     pub(crate) fn delay_now(&self) -> Duration {
         self.inner.lock().delay
     }
 
-    /// The failure for the next request, if one is in force.
+    /// Returns the failure for the next request, if one is active.
     pub(crate) fn next(&self) -> Option<Failure> {
         let mut inner = self.inner.lock();
         let (failure, left) = inner.failure.as_mut()?;

@@ -1,6 +1,6 @@
-//! Reads a remote write 1.0 request in place: no allocation per series, so that receiving costs little beside
-//! what is measured. Types that own their data are in `proto`; field numbers are those of
-//! prometheus/prometheus `prompb/remote.proto` and `types.proto`.
+//! Decodes a remote write 1.0 request in place, without allocating per series, so that the receiver barely
+//! affects measurements. The owned types are in `proto`. Field numbers follow `prompb/remote.proto` and
+//! `types.proto` in prometheus/prometheus.
 
 use proto::wire::{Reader, Value};
 
@@ -31,7 +31,7 @@ pub struct Series<'a> {
 pub struct Sample {
     /// Unix milliseconds.
     pub ts_ms: i64,
-    /// The value's bits, which tell staleness markers from other NaN.
+    /// The bits of the value, which distinguish staleness markers from other NaNs.
     pub bits: u64,
 }
 
@@ -44,10 +44,11 @@ pub fn series(request: &[u8]) -> impl Iterator<Item = Result<Series<'_>, Malform
     })
 }
 
-/// Counts without looking into labels and samples.
+/// Counts series and samples without decoding them.
 ///
 /// # Errors
-/// Bytes that are no write request.
+///
+/// Fails if the bytes are not a write request.
 pub fn count(request: &[u8]) -> Result<Counts, Malformed> {
     let mut counts = Counts::default();
     for one in series(request) {

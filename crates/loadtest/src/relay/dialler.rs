@@ -1,12 +1,12 @@
-//! Which process opened a connection, as the kernel tells it: `/proc/net/tcp` knows the socket of each pair
-//! of addresses, `/proc/<pid>/fd` whose socket it is (proc(5)). Linux only, IPv4 only, which is what clusters
-//! on loopback use.
+//! Finds the process that opened a connection. `/proc/net/tcp` maps address pairs to sockets, and
+//! `/proc/<pid>/fd` lists the sockets of a process (proc(5)). Supports only Linux and IPv4, which is enough
+//! for loopback clusters.
 
 use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-/// Whether one of these processes has the end `from` of a connection to `to`.
+/// Returns whether one of these processes owns the `from` end of a connection to `to`.
 pub(super) fn is_one_of(pids: &HashSet<u32>, from: SocketAddr, to: SocketAddr) -> bool {
     let Some(inode) = std::fs::read_to_string("/proc/net/tcp").ok().and_then(|table| inode(&table, from, to))
     else {
@@ -22,7 +22,7 @@ fn has(pid: u32, socket: &PathBuf) -> bool {
     descriptors.flatten().any(|one| std::fs::read_link(one.path()).is_ok_and(|link| link == *socket))
 }
 
-/// The socket's number in the kernel's table: the tenth field of the line that begins with both addresses.
+/// Returns the socket's inode: the tenth field of the line with both addresses.
 fn inode(table: &str, from: SocketAddr, to: SocketAddr) -> Option<u64> {
     let (from, to) = (kernel(from)?, kernel(to)?);
     table.lines().find_map(|line| {
@@ -31,8 +31,7 @@ fn inode(table: &str, from: SocketAddr, to: SocketAddr) -> Option<u64> {
     })
 }
 
-/// An address as the kernel writes it: the bytes of the IP address as a number of this machine, in
-/// hexadecimal.
+/// Formats an address as the kernel does: in hexadecimal, with the IP address in native byte order.
 fn kernel(address: SocketAddr) -> Option<String> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     Some(format!("{:08X}:{:04X}", u32::from_ne_bytes(ip.octets()), address.port()))

@@ -1,21 +1,21 @@
-//! What is counted in a stretch of time.
+//! The counts for a period of a run.
 
 use serde::Serialize;
 
 use crate::judge::{TargetScore, Totals};
 
-/// Counts of one stretch.
+/// The counts for a period of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Figures {
     /// Slots in which a target was to be scraped.
     pub slots: u64,
-    /// Samples that these should have brought, by what a scrape of each target brings usually.
+    /// The expected number of samples: slots without a failed scrape times the usual samples per scrape.
     pub expected_samples: u64,
-    /// Samples that they brought.
+    /// The number of samples received.
     pub received_samples: u64,
-    /// Slots that lack samples although the target answered or was not asked.
+    /// Slots with missing samples that a failed scrape does not explain.
     pub gaps: u64,
-    /// Of the gaps: nobody scraped.
+    /// Gaps in which the target was not scraped.
     pub never_scraped: u64,
     /// Of the gaps: scraped, but not received.
     pub lost: u64,
@@ -23,30 +23,30 @@ pub struct Figures {
     pub most_gaps: u64,
     /// The longest time without a sample of one target, in milliseconds: its longest run of gaps.
     pub longest_gap_ms: i64,
-    /// Scrapes of which a part is missing.
+    /// Scrapes from which fewer samples than usual arrived.
     pub partial: u64,
-    /// Slots in which a target did not answer.
+    /// Slots in which the scrape failed (`up` is 0).
     pub unanswered: u64,
-    /// Samples beyond the first in their slots, of the series that are followed slot by slot.
+    /// Samples beyond the first in their slot, in tracked series.
     pub duplicates: u64,
-    /// The same over all series: samples less than half an interval after the one before.
+    /// Samples less than half an interval after the previous one, in all series.
     pub duplicate_samples: u64,
-    /// Samples that a receiver refuses: out of order, or another value for a time that has one.
+    /// Samples that a receiver rejects: out of order, or with a conflicting value for a timestamp.
     pub refused_samples: u64,
     /// Samples that were received before; harmless.
     pub resent_samples: u64,
     /// Series that ended without a staleness marker.
     pub missing_markers: u64,
-    /// Markers of series that went on.
+    /// Staleness markers of series that continued.
     pub false_markers: u64,
-    /// Targets that changed their owner, as seen by asking the nodes once a second.
+    /// Ownership changes of targets, observed by polling the nodes once per second.
     pub moved: u64,
-    /// Longest way of a sample from its scrape to the receiver, in milliseconds.
+    /// The longest delay from a sample's timestamp to its arrival, in milliseconds.
     pub lag_ms: i64,
 }
 
 impl Figures {
-    /// Adds the scores of targets in the stretch.
+    /// Adds the target scores for the period.
     pub(super) fn add_scores(&mut self, scores: &[TargetScore], interval_ms: i64) {
         for score in scores {
             self.slots += score.expected;
@@ -65,7 +65,7 @@ impl Figures {
         }
     }
 
-    /// Adds what was counted between two looks at the judge.
+    /// Adds the difference between two snapshots of the judge's totals.
     pub(super) fn add_totals(&mut self, before: &Totals, after: &Totals) {
         let flaws = |totals: &Totals| totals.disorders + totals.conflicts;
         self.duplicate_samples += after.duplicates.saturating_sub(before.duplicates);
@@ -74,7 +74,8 @@ impl Figures {
         self.false_markers += after.false_stale.saturating_sub(before.false_stale);
     }
 
-    /// Adds another stretch. The longest gap is that of either: one across the border counts on each side.
+    /// Adds another period. The longest gap is the maximum of both, so a gap across the boundary counts as
+    /// two.
     pub(super) fn add(&mut self, other: &Self) {
         let Self {
             slots,

@@ -1,15 +1,15 @@
-//! Whether nodes take more at the end of a long run than once they were warm.
+//! Detects growth in resource usage between the end of the warm-up and the end of a long run.
 
 use serde::Serialize;
 
 use crate::local_cluster::{LocalCluster, Node};
 use crate::stats::{ProcessStats, bytes_below};
 
-/// Beside a quarter of what there was, so much may come on top: a node's share of the targets sways by an
-/// eighth, and requests and rotated files are under way.
+/// The growth allowed in addition to 25%. A node's share of the targets varies by an eighth, and in-flight
+/// requests and rotated files also use resources.
 const SLACK: Footprint = Footprint { rss_bytes: 8 << 20, descriptors: 32, disk_bytes: 8 << 20 };
 
-/// What a node takes.
+/// The resource usage of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Footprint {
     /// Resident memory.
@@ -20,20 +20,20 @@ pub struct Footprint {
     pub disk_bytes: u64,
 }
 
-/// A node at two times.
+/// The resource usage of a node at two points in time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Growth {
     /// Its name.
     pub node: String,
-    /// When it was warm.
+    /// After the warm-up.
     pub before: Footprint,
     /// At the end.
     pub after: Footprint,
-    /// Whether nothing has grown notably.
+    /// Whether the growth is within the allowance.
     pub steady: bool,
 }
 
-/// Of each node of a cluster, unless it did not run.
+/// The resource usage of each node, or `None` for a node that was not running.
 #[derive(Default)]
 pub(crate) struct Footprints(Vec<Option<Footprint>>);
 
@@ -42,7 +42,7 @@ impl Footprints {
         Self(cluster.nodes().iter().map(|node| Footprint::of(node)).collect())
     }
 
-    /// Compares with what nodes take now.
+    /// Compares this baseline with the current usage.
     pub(crate) fn growth(&self, cluster: &LocalCluster) -> Vec<Growth> {
         let growth = |before: Footprint, node: &Node| {
             let after = Footprint::of(node)?;

@@ -1,4 +1,4 @@
-//! Two reports of one scenario in a few lines: what each program lost and what it cost.
+//! Compares the losses and costs of two runs of the same scenario.
 
 use super::table::{columns, seconds};
 use super::{NodeCost, Report};

@@ -1,12 +1,12 @@
-//! The report for people: a row for each step and each node, then what was not as promised. At most 100
-//! columns.
+//! Renders a report as text of at most 100 columns: a row per step and per node, then the violated
+//! guarantees.
 
 use std::time::Duration;
 
 use super::{Growth, NodeCost, Promise, Report, StepReport};
 use crate::judge::TargetScore;
 
-/// Targets that are named where a promise was broken.
+/// The maximum number of targets listed when a guarantee is violated.
 const WORST: usize = 5;
 
 /// The whole report as text, without a newline at its end.
@@ -40,7 +40,7 @@ pub fn table(report: &Report) -> String {
     lines.join("\n")
 }
 
-/// What is worth knowing before the cluster is blamed.
+/// Returns a warning if CPU starvation may explain a violation.
 fn standstill(report: &Report) -> Option<String> {
     let seconds = seconds(report.stood_still_ms as f64);
     let much = 3 * report.stood_still_ms as i64 > report.interval_ms && report.stood_still_ms > 0;
@@ -150,7 +150,7 @@ fn node(node: &NodeCost) -> [String; 9] {
     ]
 }
 
-/// Rows under each other: the first column to the left, all others to the right.
+/// Aligns rows in columns: the first to the left, the others to the right.
 pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..N).map(width).collect();
@@ -207,17 +207,17 @@ fn verdict(report: &Report) -> String {
     }
 }
 
-/// `1.2 s`, out of milliseconds.
+/// Formats milliseconds as `1.2 s`.
 pub(super) fn seconds(ms: f64) -> String {
     format!("{:.1} s", ms / 1000.0)
 }
 
-/// `01:05`
+/// Formats a duration as `01:05`.
 pub(crate) fn clock(duration: Duration) -> String {
     format!("{:02}:{:02}", duration.as_secs() / 60, duration.as_secs() % 60)
 }
 
-/// A rate in few characters.
+/// Formats a rate compactly.
 pub(crate) fn short(rate: f64) -> String {
     match rate {
         r if r >= 999_950.0 => format!("{:.1}M", r / 1e6),

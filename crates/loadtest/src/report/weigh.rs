@@ -1,5 +1,5 @@
-//! Weighs a run: cuts it into stretches at its moments, counts in each, and holds that against what the steps
-//! that are going on may cost.
+//! Evaluates a run: splits it into periods at its checkpoints and compares the counts of each period with the
+//! allowances of the active steps.
 
 use std::collections::HashMap;
 
@@ -11,17 +11,17 @@ use crate::receiver::Received;
 use crate::scenario::{Action, Allow, Limit, Scenario};
 use crate::targets::Targets;
 
-/// Targets that a report names.
+/// The maximum number of targets listed in a report.
 const MAX_WORST: usize = 10;
 
-/// What a report is founded on.
+/// The inputs of a report.
 pub(crate) struct Evidence<'a> {
     pub(crate) scenario: &'a Scenario,
     pub(crate) judge: &'a Judge,
     pub(crate) targets: &'a Targets,
     pub(crate) received: Received,
     pub(crate) begun_ms: i64,
-    /// In order of time; the last is the end.
+    /// The checkpoints in time order. The last one is the end of the run.
     pub(crate) moments: Vec<Moment>,
     pub(crate) done: Vec<Done>,
     pub(crate) events: Vec<Event>,
@@ -31,7 +31,7 @@ pub(crate) struct Evidence<'a> {
 }
 
 impl Report {
-    /// Weighs the evidence.
+    /// Builds the report.
     pub(crate) fn of(evidence: &Evidence<'_>) -> Self {
         let mut steps: Vec<StepReport> = Vec::new();
         let mut active: Vec<usize> = Vec::new();
@@ -80,7 +80,7 @@ impl Report {
 }
 
 impl Evidence<'_> {
-    /// The report of a step without what is counted.
+    /// Creates the report of a step, without its counts.
     fn opened(&self, moment: &Moment) -> StepReport {
         let Mark::Step(number) = moment.mark else {
             let start = || "start".to_owned();
@@ -88,7 +88,7 @@ impl Evidence<'_> {
         };
         let (step, done) = (&self.scenario.steps[number], &self.done[number]);
         let first = |target: &String| self.judge.first_after(target, done.at_ms);
-        // In a cut the old owners go on.
+        // During a partition, the previous owners keep scraping.
         let share = done.share.as_ref().filter(|_| !matches!(step.action, Action::Cut(..)));
         let after: Vec<i64> = share.into_iter().flatten().filter_map(first).collect();
         StepReport {
@@ -103,7 +103,7 @@ impl Evidence<'_> {
         }
     }
 
-    /// Counts in a stretch, and holds it against its promises.
+    /// Counts one period and checks its guarantees.
     fn stretch(&self, step: &mut StepReport, from: &Moment, to: &Moment, active: &[usize]) {
         let scores = self.scores(from.slots_ms, to.slots_ms);
         let mut figures = Figures { moved: to.moves - from.moves, ..Figures::default() };
@@ -115,9 +115,9 @@ impl Evidence<'_> {
         });
         let (limit, share, others) = self.gaps(&scores, active);
         let markers = figures.missing_markers + figures.false_markers;
-        // Half an interval is not much, but a second sample within it is one too many.
+        // A second sample within half an interval is a duplicate in any series.
         let duplicates = figures.duplicates.max(figures.duplicate_samples);
-        // Where no target may have gaps, none is another one.
+        // If no target may have gaps, there is no distinction between affected and other targets.
         let mut found = match limit {
             Limit::AtMost(0) => vec![("gaps", limit, others)],
             limit => vec![
@@ -145,8 +145,8 @@ impl Evidence<'_> {
         step.figures.add(&figures);
     }
 
-    /// How many gaps those targets may have that may have some, the most that one of them has, and the gaps
-    /// of all others; of these a scrape that came in part is one too.
+    /// Returns the gap limit for affected targets, the most gaps of any affected target, and the total gaps
+    /// of all other targets. The last includes partial scrapes.
     fn gaps(&self, scores: &[TargetScore], active: &[usize]) -> (Limit, u64, u64) {
         let none = Limit::AtMost(0);
         let (mut hit, mut of_all): (HashMap<&str, Limit>, Limit) = (HashMap::new(), none);
@@ -154,7 +154,7 @@ impl Evidence<'_> {
             let step = &self.scenario.steps[*number];
             let gaps = self.scenario.allow(step).gaps;
             match &self.done[*number].share {
-                // Both sides of a cut scrape all targets, and get in each other's way.
+                // In a partition, both sides scrape all targets and conflict with each other.
                 Some(share) if !matches!(step.action, Action::Cut(..)) => share.iter().for_each(|target| {
                     let limit = hit.entry(target).or_insert(none);
                     *limit = limit.or(gaps);

@@ -1,4 +1,4 @@
-//! What makes no sense in a scenario, although it can be read: found before anything starts.
+//! Semantic validation of a scenario, performed before anything starts.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,26 +6,26 @@ use std::time::Duration;
 use super::choice::{Choice, Picked};
 use super::{Action, BASIS, ReceiverFault, Scenario, Step, TargetChange};
 
-/// Shortest interval: below, a slot is of the size of what a busy machine is late by.
+/// The minimum scrape interval. Shorter slots are comparable to the scheduling delays of a busy machine.
 const LEAST_INTERVAL: Duration = Duration::from_millis(100);
-/// Most nodes at a time: each is a process.
+/// The maximum number of concurrent nodes. Each is a process.
 const MAX_NODES: usize = 200;
 
-/// Something wrong.
+/// A validation error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
     /// Its line, from 1; 0 where there is none.
     pub line: u64,
-    /// What is wrong, and what would be right.
+    /// The cause and the remedy.
     pub text: String,
 }
 
-/// Why a file is no scenario.
+/// The errors in a scenario file.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ScenarioError {
     /// The file.
     pub file: String,
-    /// What is wrong, in order of the lines.
+    /// The problems, in line order.
     pub problems: Vec<Problem>,
 }
 
@@ -44,7 +44,7 @@ impl fmt::Display for ScenarioError {
     }
 }
 
-/// All that is wrong with a scenario.
+/// Returns all problems of a scenario.
 pub(crate) fn check(scenario: &Scenario) -> Vec<Problem> {
     let mut problems = whole(scenario);
     let mut cluster = Expected::new(scenario);
@@ -84,7 +84,7 @@ fn in_order(step: &Step, before: Duration) -> Option<String> {
         .then(|| format!("at: {:?}: the step before is at {before:?}; put steps in order of time", step.at))
 }
 
-/// What is wrong with a step by itself.
+/// Validates a step independently of the others.
 fn alone(step: &Step, scenario: &Scenario) -> Option<String> {
     let word = step.action.word();
     match &step.action {
@@ -108,12 +108,12 @@ fn alone(step: &Step, scenario: &Scenario) -> Option<String> {
     }
 }
 
-/// When what a step does is over.
+/// Returns the time by which the effects of a step are over.
 fn seen_by(step: &Step, scenario: &Scenario) -> Duration {
     (step.at + step.action.lasts()).max(scenario.over(step)) + scenario.interval()
 }
 
-/// Whether there is time to see what a step does.
+/// Checks that the scenario is long enough to observe the effects of a step.
 fn in_time(step: &Step, scenario: &Scenario) -> Option<String> {
     let least = seen_by(step, scenario);
     let length = scenario.length();
@@ -127,7 +127,8 @@ fn in_time(step: &Step, scenario: &Scenario) -> Option<String> {
     })
 }
 
-/// The same for the default story, whose steps stand at quarters of the time: all of them have to fit.
+/// Checks that the default scenario, whose steps are at quarters of the duration, is long enough for all of
+/// them.
 fn story_in_time(scenario: &Scenario) -> Option<String> {
     let told = || scenario.steps.iter().filter(|step| step.line == 0);
     told().find(|step| scenario.length() < seen_by(step, scenario))?;
@@ -138,7 +139,7 @@ fn story_in_time(scenario: &Scenario) -> Option<String> {
     ))
 }
 
-/// How many nodes and targets there are at a step, as far as that is known before.
+/// The predicted numbers of nodes and targets at a step.
 struct Expected {
     running: usize,
     started: usize,
@@ -152,7 +153,7 @@ impl Expected {
         Self { running: nodes, started: nodes, targets, gone: Vec::new() }
     }
 
-    /// Takes a step into account; what is wrong with it.
+    /// Applies an action to the prediction and returns any problem with it.
     fn take(&mut self, action: &Action) -> Option<String> {
         match action {
             Action::Join(more) => {

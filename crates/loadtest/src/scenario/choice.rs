@@ -1,5 +1,4 @@
-//! Who is meant: a node by its number, by its age, or any, which the seed decides so that a run can be
-//! repeated.
+//! Node selectors: by number, by age or at random. Random selection is seeded, so runs are reproducible.
 
 use std::fmt;
 use std::time::Duration;
@@ -16,27 +15,27 @@ use crate::targets::mix;
 pub enum Choice {
     /// The node of this number: 2 is `node-2`.
     Node(usize),
-    /// The one that joined first, of those that run.
+    /// The running node that joined first.
     Oldest,
-    /// The one that joined last, of those that run.
+    /// The running node that joined last.
     Newest,
-    /// One of those that run.
+    /// A random running node.
     Any,
 }
 
 /// One or several nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Picked {
-    /// Who; chosen anew for each.
+    /// The selector, evaluated again for each node.
     pub node: Choice,
-    /// How many.
+    /// The number of nodes.
     pub count: usize,
-    /// The wait between one and the next.
+    /// The delay between nodes.
     pub apart: Duration,
 }
 
 impl Picked {
-    /// Just one.
+    /// Selects a single node.
     #[must_use]
     pub fn one(node: Choice) -> Self {
         Self { node, count: 1, apart: Duration::ZERO }
@@ -44,8 +43,8 @@ impl Picked {
 }
 
 impl Choice {
-    /// The place of the chosen one in `running`, which are numbers of nodes in the order of their joining;
-    /// `None` if it does not run.
+    /// Returns the index of the selected node in `running`, which lists node numbers in join order. Returns
+    /// `None` if the node is not running.
     pub(crate) fn among(self, running: &[usize], seed: u64, turn: u64) -> Option<usize> {
         let last = running.len().checked_sub(1)?;
         match self {
@@ -68,7 +67,7 @@ impl fmt::Display for Choice {
     }
 }
 
-/// What a choice may be.
+/// The description of a valid selector, for error messages.
 const CHOICE: &str = "a node: its number, oldest, newest or any";
 
 impl<'de> Deserialize<'de> for Choice {

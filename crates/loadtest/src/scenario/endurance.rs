@@ -1,4 +1,4 @@
-//! The plan for endurance: six rounds in which everything happens that a cluster meets in a month.
+//! The endurance scenario: six rounds that cover the events a cluster sees in a month.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use crate::logs::flow::LogLoad;
 const ROUNDS: u32 = 6;
 /// The round with the one SIGKILL.
 const KILL_IN: u32 = 3;
-/// Steps stand at so many parts of a round.
+/// The number of time units per round. Steps are scheduled in these units.
 const PARTS: u32 = 20;
 const TARGETS: usize = 2_000;
 
 impl Scenario {
-    /// Three to five nodes with metrics and logs; `load` goes before the plan's own. The scrape interval is a
-    /// quarter of the time between two steps: 15 s in two hours.
+    /// Returns a scenario of three to five nodes with metrics and logs. `load` overrides its defaults. The
+    /// scrape interval is a quarter of a time unit, up to 15 s, which a two-hour run reaches.
     #[must_use]
     pub fn endurance(length: Duration, load: &Load, log_rate: usize) -> Self {
         let part = length / ROUNDS / PARTS;
@@ -51,10 +51,11 @@ impl Scenario {
     }
 }
 
-/// What happens at which part of a round. Its end is quiet, so that rounds can be compared there.
+/// Returns the steps of a round with their time units. A round ends quietly, so that rounds can be compared
+/// at that point.
 fn round(number: u32, part: Duration, pods: usize) -> Vec<(u32, Action)> {
     let restart = |node| Action::Restart(Some(Choice::Node(node)), Duration::ZERO);
-    // A restart would hide a leak: the first node has only this one.
+    // A restart would hide a leak, so the first node is restarted only in the first round.
     let mut steps = match number {
         0 => vec![(1, Action::Restart(None, part / 4))],
         _ => vec![(1, restart(2)), (2, restart(3))],

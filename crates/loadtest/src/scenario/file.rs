@@ -1,6 +1,6 @@
-//! Scenarios as files: YAML, because people write them by hand next to their Kubernetes manifests, with
-//! comments, and because its reader tells places. Every error names its line, what is wrong and what would be
-//! right.
+//! Parses scenario files. The format is YAML because users write the files by hand next to Kubernetes
+//! manifests, it supports comments, and its parser reports locations. Every error gives the line, cause and
+//! remedy.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,13 +18,14 @@ use crate::load::{self, Load};
 use crate::logs::flow::LogLoad;
 use crate::relay::CutMode;
 
-/// Longest file that is read.
+/// The maximum file size.
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Reads a scenario's file. Paths in it are meant from where it lies.
+/// Reads a scenario file. Paths in it are relative to its directory.
 ///
 /// # Errors
-/// A file that can't be read, or all that is wrong in it.
+///
+/// Fails if the file cannot be read, or with all problems found in it.
 pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
     let file = path.display().to_string();
     let told = |text: String| ScenarioError { file: file.clone(), problems: vec![Problem { line: 0, text }] };
@@ -51,10 +52,11 @@ pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
     Ok(scenario)
 }
 
-/// Reads a scenario's text; `file` is for messages.
+/// Parses a scenario. `file` is used in error messages.
 ///
 /// # Errors
-/// All that is wrong in it.
+///
+/// Returns all problems found.
 pub fn parse(file: &str, text: &str) -> Result<Scenario, ScenarioError> {
     let options = serde_saphyr::options! { with_snippet: false };
     let failed = |problems| ScenarioError { file: file.to_owned(), problems };
@@ -65,7 +67,7 @@ pub fn parse(file: &str, text: &str) -> Result<Scenario, ScenarioError> {
     if problems.is_empty() { Ok(scenario) } else { Err(failed(problems)) }
 }
 
-/// A reader's error in our words.
+/// Converts a parser error to a user-facing problem.
 fn problem(error: &Error) -> Problem {
     let error = error.without_snippet();
     let line = error.location().map_or(0, |location| location.line());
@@ -101,7 +103,7 @@ fn unknown(what: &str, found: &str, expected: &[&str]) -> String {
 struct Whole {
     #[serde(default)]
     name: String,
-    /// Released files say `fleet`.
+    /// The alias keeps scenario files from earlier releases working.
     #[serde(default, alias = "fleet")]
     cluster: Nodes,
     #[serde(default)]

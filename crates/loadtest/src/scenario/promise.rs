@@ -1,5 +1,4 @@
-//! What a step may cost: the promises that a cluster of collectors makes, and what a scenario's file says
-//! instead.
+//! The losses that a step may cause: the cluster's default guarantees, and overrides from the scenario file.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,25 +9,24 @@ use serde::{Deserialize, Deserializer};
 use super::{Action, Scenario, Step};
 use crate::relay::CutMode;
 
-/// In how much time the cluster promises to replace a node whose connections break (SIGKILL).
+/// The guaranteed time to replace a node whose connections break (SIGKILL).
 const CRASH: Duration = Duration::from_secs(5);
-/// In how much time it promises to replace one that falls silent, and to be one cluster again after a network
-/// is healed.
+/// The guaranteed time to replace an unresponsive node, and to converge after a partition heals.
 const SILENCE: Duration = Duration::from_secs(10);
-/// Who is silent for less keeps its targets.
+/// A node that is unresponsive for less than this keeps its targets.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How much there may be of something.
+/// An upper bound on a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// So much.
+    /// At most this many.
     AtMost(u64),
-    /// This is not judged.
+    /// Unlimited.
     Any,
 }
 
 impl Limit {
-    /// Whether there may be so much.
+    /// Returns whether `count` is within the limit.
     #[must_use]
     pub fn permits(self, count: u64) -> bool {
         match self {
@@ -37,7 +35,7 @@ impl Limit {
         }
     }
 
-    /// The wider of two.
+    /// Returns the more permissive of two limits.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         match (self, other) {
@@ -94,15 +92,15 @@ impl Visitor<'_> for LimitVisitor {
     }
 }
 
-/// What a step may cost.
+/// The losses that a step may cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Allow {
-    /// Slots that each target may miss that it hits: those of the nodes that it happens to, where it is a
-    /// fault of theirs, else all.
+    /// The slots that each affected target may miss. A node fault affects that node's targets, and any other
+    /// step affects all targets.
     pub gaps: Limit,
     /// Samples beyond the first in their slots.
     pub duplicates: Limit,
-    /// Samples that a receiver refuses: out of order, or another value for a time that has one.
+    /// Samples that a receiver rejects: out of order, or with a conflicting value for a timestamp.
     pub refused: Limit,
     /// Staleness markers that are missing or false.
     pub markers: Limit,
@@ -110,7 +108,7 @@ pub struct Allow {
     pub moved: Limit,
 }
 
-/// What a file says of that; what it does not say is promised.
+/// Overrides from the scenario file. Unset fields keep the default guarantee.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(deny_unknown_fields, default)]
 pub struct Override {
@@ -127,7 +125,7 @@ pub struct Override {
 }
 
 impl Allow {
-    /// What is promised of every planned change: it costs nothing.
+    /// The guarantee for planned changes: no losses.
     pub const NOTHING: Self = Self {
         gaps: Limit::AtMost(0),
         duplicates: Limit::AtMost(0),
@@ -136,7 +134,7 @@ impl Allow {
         moved: Limit::Any,
     };
 
-    /// The wider of two in each respect.
+    /// Combines two allowances, using the more permissive limit for each field.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self {
@@ -160,8 +158,8 @@ impl Allow {
 }
 
 impl Action {
-    /// In how much time it must be noticed and taken over, by default: 5 s where connections break, 10 s
-    /// where nobody is told.
+    /// Returns the default time allowed for detection and takeover: 5 s if connections break, 10 s for silent
+    /// failures.
     #[must_use]
     pub fn detection(&self) -> Duration {
         match self {
@@ -171,14 +169,14 @@ impl Action {
         }
     }
 
-    /// Whether it is over before the others need to do anything.
+    /// Returns whether the fault ends before other nodes need to react.
     fn is_short(&self) -> bool {
         matches!(self, Self::Pause(_, lasts) | Self::Cut(_, lasts, CutMode::Stall) if *lasts < PATIENCE)
     }
 }
 
 impl Scenario {
-    /// In how much time a step must be noticed.
+    /// Returns the time allowed for detecting a step.
     #[must_use]
     pub fn detection(&self, step: &Step) -> Duration {
         step.detection
@@ -186,29 +184,29 @@ impl Scenario {
             .unwrap_or_else(|| step.action.detection())
     }
 
-    /// What a step may cost, from its beginning until [`Self::over`].
+    /// Returns the allowance of a step, which applies from its start until [`Self::over`].
     #[must_use]
     pub fn allow(&self, step: &Step) -> Allow {
         let slots = |time| slots(time, self.interval());
         let none = Allow::NOTHING;
         let promised = match &step.action {
-            // It misses what fell into its pause, and perhaps the slot in which it wakes up; nobody takes its
-            // targets.
+            // The node misses the slots during the pause and possibly the one in which it resumes. It keeps
+            // its targets.
             Action::Pause(_, lasts) if step.action.is_short() => {
                 Allow { gaps: Limit::AtMost(slots(*lasts) + 1), moved: Limit::AtMost(0), ..none }
             }
             Action::Cut(..) if step.action.is_short() => Allow { moved: Limit::AtMost(0), ..none },
             Action::Kill(_) => Allow { gaps: Limit::AtMost(slots(self.detection(step))), ..none },
-            // What a killed node has on its disk comes after the samples of whoever took over.
+            // Samples on the killed node's disk arrive after those of the new owner.
             Action::Start(_) if self.follows_a_kill(step) => Allow { refused: Limit::Any, ..none },
-            // What the sleeper had not sent comes after the samples of whoever took over.
+            // The paused node's unsent samples arrive after those of the new owner.
             Action::Pause(..) => Allow {
                 gaps: Limit::AtMost(slots(self.detection(step))),
                 refused: Limit::Any,
                 markers: Limit::Any,
                 ..none
             },
-            // Both sides reach all targets: there is no way to have neither gaps nor duplicates.
+            // Both sides can reach all targets, so gaps and duplicates cannot both be avoided.
             Action::Cut(..) => Allow {
                 gaps: Limit::Any,
                 duplicates: Limit::Any,
@@ -225,8 +223,7 @@ impl Scenario {
         self.steps.iter().any(|before| before.at < step.at && matches!(before.action, Action::Kill(_)))
     }
 
-    /// When a step that may cost something must be over, from the beginning of the scenario: from then on
-    /// nothing may be missing.
+    /// Returns the time, from the start of the scenario, at which the allowance of a step expires.
     #[must_use]
     pub fn over(&self, step: &Step) -> Duration {
         let healed = match step.action {

@@ -1,6 +1,6 @@
-//! A scrape's body out of ready parts: a short head that differs from scrape to scrape and a shared rest that
-//! was rendered and compressed once. Serving costs a checksum over the head, not a compression, so that
-//! benchmarks measure agents and not this server.
+//! Assembles a scrape body from a short per-scrape head and a shared remainder that is rendered and
+//! compressed once. A response costs only a checksum of the head, so benchmarks measure the agents rather
+//! than this server.
 
 use std::sync::OnceLock;
 
@@ -10,7 +10,7 @@ use flate2::{Compress, Compression, Crc, FlushCompress};
 /// Fixed gzip header: deflate, no flags, no time, unknown system (RFC 1952 §2.3).
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 
-/// The shared rest of many bodies.
+/// The remainder that many bodies share.
 #[derive(Debug)]
 pub(crate) struct Rest {
     plain: Bytes,
@@ -29,14 +29,14 @@ impl Rest {
         Self { plain: Bytes::from(text), compressed: OnceLock::new() }
     }
 
-    /// The body as it is.
+    /// Returns the uncompressed body.
     pub(crate) fn plain(&self, head: Bytes) -> Vec<Bytes> {
         vec![head, self.plain.clone()]
     }
 
-    /// The body as one gzip member: the head in a stored block (RFC 1951 §3.2.4), the rest's ready deflate
-    /// stream, and the checksum of both, combined without reading the rest again. A head beyond a stored
-    /// block's 65,535 bytes is cut off; heads are about 150.
+    /// Returns the body as one gzip member: the head in a stored block (RFC 1951 §3.2.4), the precompressed
+    /// remainder, and a checksum combined without rereading the remainder. The head, normally about 150
+    /// bytes, is truncated to the stored block limit of 65,535.
     pub(crate) fn gzip(&self, mut head: Bytes) -> Vec<Bytes> {
         let rest = self.compressed.get_or_init(|| compress(&self.plain));
         head.truncate(usize::from(u16::MAX));
@@ -82,7 +82,7 @@ mod tests {
 
     fn gunzip(pieces: &[Bytes]) -> String {
         let mut text = String::new();
-        // `GzDecoder` reads one member only: what it returns shows that there is no second.
+        // `GzDecoder` reads only one member, so complete output proves that there is no second.
         flate2::read::GzDecoder::new(pieces.concat().as_slice())
             .read_to_string(&mut text)
             .expect("valid gzip");

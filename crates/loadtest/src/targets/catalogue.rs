@@ -1,6 +1,6 @@
-//! Which families a synthetic target exposes: the names, dimensions and value habits of a Linux host's
-//! exporter, so that bytes per sample, compression and the share of constant series come out as in the
-//! reference corpus (82 B text and 11 B gzip per sample).
+//! The metric families of a synthetic target. Names, dimensions and value patterns model a Linux host
+//! exporter, so that size, compression ratio and the share of constant series match the reference corpus (82
+//! B of text and 11 B of gzip per sample).
 
 use super::shape::{Dimension, Habit, Kind};
 use Dimension::{Collector, Cpu, CpuMode, Disk, Filesystem, Host, Network, Unit};
@@ -142,14 +142,14 @@ pub(crate) const FAMILIES: &[Template] = &[
     ("node_vmstat_pgpgout", C, Host, Counter(1300), "Kilobytes written to devices."),
 ];
 
-/// Modes of a processor's time.
+/// The CPU modes.
 pub(crate) const CPU_MODES: [&str; 8] =
     ["idle", "iowait", "irq", "nice", "softirq", "steal", "system", "user"];
 
-/// States of a unit; the first is the one that units are in.
+/// The states of a systemd unit. All units are in the first state.
 pub(crate) const UNIT_STATES: [&str; 5] = ["active", "activating", "deactivating", "failed", "inactive"];
 
-/// Parts of an exporter that report on themselves.
+/// The exporter's collectors, each of which has its own status series.
 pub(crate) const COLLECTORS: [&str; 24] = [
     "arp",
     "bcache",

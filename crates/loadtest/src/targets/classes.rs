@@ -1,5 +1,5 @@
-//! Which target has which size: targets of one size share their shape and their texts, which are rendered
-//! once a tick for each group.
+//! Assigns sizes to targets. Targets of the same size share a shape and its texts, which are rendered once
+//! per tick and group.
 
 use std::sync::Arc;
 
@@ -10,11 +10,11 @@ use super::options::{Size, TargetOptions};
 use super::render::{Edition, mix, render};
 use super::shape::Shape;
 
-/// All sizes, and who has which.
+/// The size classes and their assignment to targets.
 #[derive(Debug)]
 pub(crate) struct Classes {
     classes: Vec<Class>,
-    /// The class of each target, and its place among those of the class.
+    /// The class of each target, and its index within the class.
     of_target: Vec<(u8, u32)>,
 }
 
@@ -49,13 +49,13 @@ impl Classes {
         }
     }
 
-    /// Series of a target, `probe_seq` included; 0 for one that there is not.
+    /// Returns the number of series of a target, including `probe_seq`, or 0 for an unknown target.
     pub(crate) fn series(&self, target: usize) -> usize {
         self.of_target.get(target).map_or(0, |(class, _)| self.classes[usize::from(*class)].series)
     }
 
-    /// The text of a target in an edition, which is given the number of the target's group; the first to ask
-    /// in a tick renders it.
+    /// Returns the text of a target. `edition` receives the target's group number. The first call in a tick
+    /// renders the text.
     pub(crate) fn text(&self, target: usize, edition: impl FnOnce(usize) -> Edition) -> Arc<Rest> {
         let (class, place) = self.of_target.get(target).copied().unwrap_or_default();
         let class = &self.classes[usize::from(class)];
@@ -73,8 +73,7 @@ impl Classes {
     }
 }
 
-/// How many targets each size gets: its share rounded down, and one more to those with the largest remainders
-/// until all are dealt.
+/// Distributes the targets among the sizes by the largest remainder method.
 fn apportion(sizes: &[Size], targets: usize) -> Vec<usize> {
     let wanted: Vec<f64> = sizes.iter().map(|s| s.share * targets as f64).collect();
     let mut counts: Vec<usize> = wanted.iter().map(|w| w.floor() as usize).collect();
@@ -87,8 +86,7 @@ fn apportion(sizes: &[Size], targets: usize) -> Vec<usize> {
     counts
 }
 
-/// Deals the sizes to the targets in an order that the seed chooses, so that large ones don't stand side by
-/// side.
+/// Assigns sizes to targets in a seeded random order, so that large targets are not adjacent.
 fn deal(counts: &[usize], seed: u64) -> Vec<(u8, u32)> {
     let targets = counts.iter().sum();
     let mut order: Vec<usize> = (0..targets).collect();

@@ -1,18 +1,17 @@
-//! What a target remembers of its scrapes: how many it answered, who asked, and the newest of them one by
-//! one.
+//! The scrape log of a target: counters, and the time and client of the latest scrapes.
 
 use std::collections::{HashMap, VecDeque};
 
 use parking_lot::Mutex;
 use serde::Serialize;
 
-/// Different clients that are told apart by name; further ones share the last number.
+/// The maximum number of distinct client names. Further clients share the last ID.
 const MAX_CLIENTS: usize = 1024;
 
-/// One scrape that a target answered.
+/// A scrape that a target served.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Scrape {
-    /// The value of `probe_seq` in the answer: 1 for the target's first scrape.
+    /// The value of `probe_seq` in the response, starting at 1.
     pub seq: u64,
     /// When the request arrived, in Unix milliseconds.
     pub at_ms: i64,
@@ -34,7 +33,7 @@ struct Inner {
 }
 
 impl Log {
-    /// Counts one answered scrape, keeps at most `keep` of them, and returns its number.
+    /// Records a served scrape, retains at most `keep` entries and returns the sequence number.
     pub(crate) fn answered(&self, at_ms: i64, client: u16, keep: usize) -> u64 {
         let mut inner = self.inner.lock();
         inner.seq += 1;
@@ -48,14 +47,14 @@ impl Log {
         seq
     }
 
-    /// Counts one scrape that was deliberately failed and returns how many those are.
+    /// Records an injected failure and returns the number of failures.
     pub(crate) fn failed(&self) -> u64 {
         let mut inner = self.inner.lock();
         inner.failed += 1;
         inner.failed
     }
 
-    /// How many scrapes were answered and failed.
+    /// Returns the numbers of served and failed scrapes.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let inner = self.inner.lock();
         (inner.seq, inner.failed)
@@ -71,14 +70,14 @@ impl Log {
     }
 }
 
-/// Names of clients, numbered.
+/// Interned client names.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
     inner: Mutex<(HashMap<String, u16>, Vec<String>)>,
 }
 
 impl Clients {
-    /// The number of a name.
+    /// Returns the ID of a name.
     pub(crate) fn number(&self, name: &str) -> u16 {
         let (numbers, names) = &mut *self.inner.lock();
         if let Some(number) = numbers.get(name) {

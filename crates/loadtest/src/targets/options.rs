@@ -1,64 +1,63 @@
-//! What synthetic targets can be told to be like, and which of that makes no sense.
+//! The options of synthetic targets, and their validation.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// Most targets of one server; each costs about 100 bytes and its log.
+/// The maximum number of targets per server. Each uses about 100 bytes plus its log.
 const MAX_TARGETS: usize = 1_000_000;
-/// Most series of one target.
+/// The maximum number of series per target.
 const MAX_SERIES: usize = 2_000_000;
-/// Most sizes of a mix; each has texts of its own.
+/// The maximum number of sizes in a mix. Each size has its own rendered texts.
 const MAX_SIZES: usize = 64;
 
-/// Series that end and begin anew under another label value, as pods do that are replaced.
+/// Series that periodically get a new label value, as when pods are replaced.
 #[derive(Clone, Copy, Debug)]
 pub struct Churn {
-    /// Which share of the series, 0 to 1.
+    /// The fraction of series that churn, from 0 to 1.
     pub fraction: f64,
     /// How often they change.
     pub every: Duration,
-    /// Which share of the targets has such series, 0 to 1; rounded up to whole groups.
+    /// The fraction of targets with churning series, from 0 to 1, rounded up to whole groups.
     pub targets: f64,
 }
 
 /// A share of the targets and how many series each of them has.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Size {
-    /// Which share of the targets, 0 to 1; the shares of a mix add up to 1.
+    /// The fraction of targets, from 0 to 1. The shares of a mix add up to 1.
     pub share: f64,
     /// Series of each, `probe_seq` included.
     pub series: usize,
 }
 
-/// What the targets are like.
+/// Options for synthetic targets.
 #[derive(Clone, Debug)]
 pub struct TargetOptions {
-    /// How many there are.
+    /// The number of targets.
     pub targets: usize,
-    /// Series of each, `probe_seq` included, where `mix` says nothing.
+    /// The number of series per target, including `probe_seq`. Used if `mix` is empty.
     pub series: usize,
-    /// Shares of the targets that have other sizes; empty for all of one size.
+    /// The distribution of target sizes. If empty, all targets have the same size.
     pub mix: Vec<Size>,
-    /// How often values move; scrapes within one tick see the same values. Best the scrape interval.
+    /// How often values change, ideally the scrape interval. Scrapes within one tick return the same values.
     pub tick: Duration,
-    /// How many different sets of values there are at a time, for each size; rendering costs this many texts
-    /// a tick.
+    /// The number of distinct value sets per size. Each is rendered once per tick.
     pub groups: usize,
     /// Listeners over which the targets are spread.
     pub listeners: usize,
     /// Series that change identity.
     pub churn: Option<Churn>,
-    /// Whether lines change places within their family from tick to tick.
+    /// Whether lines are reordered within their family on each tick.
     pub shuffle: bool,
-    /// Bytes of labels that each series gets besides its own, as pods have them; 0 for none.
+    /// Bytes of additional pod-style labels on each series, or 0 for none.
     pub more_label_bytes: usize,
-    /// Wait before each answer.
+    /// The delay before each response.
     pub latency: Duration,
-    /// Share of scrapes, 0 to 1, that are answered with 503 and not counted in `probe_seq`.
+    /// The fraction of scrapes, from 0 to 1, that fail with 503 and do not increment `probe_seq`.
     pub failure_rate: f64,
     /// Scrapes that each target's log keeps; 0 keeps none.
     pub log_per_target: usize,
-    /// Chooses values and failures.
+    /// The random seed for values and failures.
     pub seed: u64,
 }
 
@@ -90,24 +89,24 @@ pub enum TargetsError {
     Option {
         /// Its name.
         option: &'static str,
-        /// What was given.
+        /// The given value.
         value: String,
-        /// What it may be.
+        /// The allowed range.
         range: &'static str,
     },
-    /// No listener could be opened.
+    /// The listen address could not be bound.
     #[error(
         "synthetic targets: can't listen at {address}: {source}; give an address of this machine with a port that is free"
     )]
     Listen {
-        /// Where.
+        /// The listen address.
         address: SocketAddr,
-        /// The system's answer.
+        /// The underlying I/O error.
         source: std::io::Error,
     },
 }
 
-/// Whether everything is within its range.
+/// Checks that all options are within their ranges.
 pub(crate) fn check(options: &TargetOptions) -> Result<(), TargetsError> {
     let share = |f: f64| (0.0..=1.0).contains(&f);
     let wrong = |option, value: String, range| Err(TargetsError::Option { option, value, range });

@@ -6,18 +6,18 @@ use std::fmt::Write as _;
 use super::catalogue::UNIT_STATES;
 use super::shape::{Family, Habit, Kind, Series, Shape};
 
-/// Which text of a shape is wanted.
+/// Identifies one rendering of a shape.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Edition {
-    /// Chooses the values of a run.
+    /// The random seed for values.
     pub(crate) seed: u64,
     /// Targets of one group show the same values.
     pub(crate) group: u64,
-    /// How often values have moved.
+    /// The number of times that values have changed.
     pub(crate) tick: u64,
     /// The generation of churning series; `None` leaves them without the label.
     pub(crate) generation: Option<u64>,
-    /// Whether series change places within their family.
+    /// Whether series are reordered within their family.
     pub(crate) shuffle: bool,
 }
 
@@ -47,7 +47,7 @@ fn render_family(text: &mut String, family: &Family, first: u64, edition: Editio
     }
 }
 
-/// The places of a family's series: as declared, or shuffled anew each tick (Fisher–Yates).
+/// Returns the order of a family's series: as declared, or shuffled on each tick (Fisher–Yates).
 fn order(len: usize, first: u64, edition: Edition) -> Vec<usize> {
     let mut places: Vec<usize> = (0..len).collect();
     if edition.shuffle {
@@ -74,8 +74,8 @@ fn push_labels(text: &mut String, series: &Series, generation: Option<u64>) {
     text.push('}');
 }
 
-/// The value of a family's `index`-th series in an edition, `first` being the family's place in the shape;
-/// counters never fall from tick to tick.
+/// Returns the value of a family's `index`-th series. `first` is the family's offset in the shape. Counters
+/// never decrease between ticks.
 fn value(habit: Habit, index: u64, first: u64, edition: Edition) -> f64 {
     let Edition { seed, group, tick, .. } = edition;
     let of_series = mix(seed ^ (group << 32), first + index);
@@ -98,7 +98,7 @@ fn value(habit: Habit, index: u64, first: u64, edition: Edition) -> f64 {
     }
 }
 
-/// A well-mixed number out of two (the finaliser of splitmix64).
+/// Hashes two numbers with the finaliser of splitmix64.
 pub(crate) fn mix(a: u64, b: u64) -> u64 {
     let mut z = a.wrapping_add(b.wrapping_mul(0x9e37_79b9_7f4a_7c15)).wrapping_add(0x9e37_79b9_7f4a_7c15);
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -106,8 +106,8 @@ pub(crate) fn mix(a: u64, b: u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Writes a float as Go's exporters do (`strconv` format `g`, shortest): exponents from 10⁶ on and below
-/// 10⁻⁴. Parsers then pay for exponents as they do in the field.
+/// Formats a float as Go exporters do (`strconv` format `g`, shortest), with an exponent from 10⁶ upwards and
+/// below 10⁻⁴. This gives parsers a realistic workload.
 fn push_float(text: &mut String, value: f64) {
     let exponent = if value == 0.0 || !value.is_finite() { 0 } else { value.abs().log10().floor() as i32 };
     if (-4..6).contains(&exponent) {

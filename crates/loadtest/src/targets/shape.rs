@@ -1,5 +1,5 @@
-//! The shape of a synthetic target: which series it exposes and how each one's value moves. Shared by all
-//! targets of a server; the text is made in `render`.
+//! The shape of a synthetic target: its series and how their values change. Targets of the same size share a
+//! shape, and `render` produces the text.
 
 use std::fmt::Write as _;
 
@@ -13,7 +13,7 @@ pub(crate) enum Kind {
     Gauge,
 }
 
-/// Over what a family's series differ.
+/// The label dimension of a family's series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dimension {
     Host,
@@ -26,7 +26,7 @@ pub(crate) enum Dimension {
     Unit,
 }
 
-/// How a value moves from tick to tick.
+/// How a value changes between ticks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Habit {
     /// Always the same.
@@ -56,11 +56,11 @@ pub(crate) enum Habit {
 pub(crate) struct Series {
     pub(crate) labels: String,
     pub(crate) habit: Habit,
-    /// Whether it gets a new identity each churn period.
+    /// Whether the series gets a new identity in each churn period.
     pub(crate) churns: bool,
 }
 
-/// Series of a pod where a shape has labels of pods; cAdvisor writes a few more.
+/// The number of series per pod in a shape with pod labels. cAdvisor exposes slightly more.
 const SERIES_PER_POD: usize = 25;
 
 /// A family with its series.
@@ -78,8 +78,8 @@ pub(crate) struct Shape {
     pub(crate) families: Vec<Family>,
 }
 
-/// How many processors, disks, networks, file systems and units a shape has: grown in turn until the series
-/// suffice.
+/// The numbers of CPUs, disks, networks, file systems and units, increased in turn until there are enough
+/// series.
 #[derive(Clone, Copy, Debug, Default)]
 struct Sizes {
     cpus: usize,
@@ -145,8 +145,8 @@ impl Shape {
         Self { families }
     }
 
-    /// The same with labels of about `bytes` more on each series, as the kubelet writes them: each pod has
-    /// the same ones on all of its series, which stand in many families.
+    /// Adds about `bytes` of kubelet-style labels to each series. All series of a pod have the same labels
+    /// and span many families.
     pub(crate) fn with_more_labels(mut self, bytes: usize) -> Self {
         const FRAME: usize = "namespace=\"\",pod=\"\",uid=\"\",".len();
         if bytes == 0 {
@@ -163,7 +163,7 @@ impl Shape {
         let pods = self.series().div_ceil(SERIES_PER_POD);
         for (number, series) in self.families.iter_mut().flat_map(|family| &mut family.series).enumerate() {
             let pod = number % pods;
-            // The name of a deployment, and the end that tells its pods apart.
+            // A pod name is a deployment name plus a distinguishing suffix.
             let namespace = "n".repeat(value / 4);
             let name = "p".repeat(value / 4 - value / 8);
             let uid = random(pod, value / 2 + value / 8);
@@ -209,7 +209,7 @@ fn labels(dimension: Dimension, index: usize) -> String {
             write!(text, "cpu=\"{cpu}\",mode=\"{mode}\"")
         }
         Dimension::Disk => write!(text, "device=\"nvme{index}n1\""),
-        // Names as container hosts have them: they bring the text to the length of the reference corpus.
+        // Device names as on container hosts, which make the text as long as in the reference corpus.
         Dimension::Network => write!(text, "device=\"veth{:08x}\"", mix(index as u64, 1) >> 32),
         Dimension::Filesystem => {
             let volume = mix(index as u64, 2) >> 32;

@@ -1,5 +1,5 @@
-//! Whole scenarios over stand-ins for the collector that share slots exactly once, and over such that have a
-//! flaw: the report must tell them apart. Each takes some seconds, since it plays in real time.
+//! Runs whole scenarios on mock collectors, both correct and faulty, and checks that the report distinguishes
+//! them. Each test runs in real time and takes several seconds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use loadtest::process::Process;
 use loadtest::report::{Promise, Report, StepReport, table};
 use loadtest::scenario::{Scenario, parse};
 
-/// Where a run that is a process of its own has its files; without it, [`run_process`] does nothing.
+/// The variable with the directory of a run in a subprocess. If it is unset, [`run_process`] does nothing.
 const RUN_DIR: &str = "RUN_DIR";
 
-/// Not a test when it is run among the others: a run in a process that can be signalled.
+/// The entry point of a run in a subprocess that can be signalled. It does nothing in a normal test run.
 #[tokio::test]
 async fn run_process() {
     let Some(dir) = std::env::var_os(RUN_DIR) else { return };
@@ -28,7 +28,7 @@ fn options(dir: &Path) -> EngineOptions {
     EngineOptions { plain: true, ..EngineOptions::new(binary(dir)) }
 }
 
-/// The default story over six small targets.
+/// Returns the default scenario with six small targets.
 fn story(length: Duration) -> Scenario {
     let interval = Duration::from_millis(300);
     let load = Load { targets: Some(6), series: Some(5), interval: Some(interval), ..Load::default() };
@@ -63,7 +63,7 @@ async fn an_interrupted_run_ends_its_processes_and_reports_as_far_as_it_went() {
     command.args(["--exact", "engine::run_process", "--nocapture"]).env(RUN_DIR, dir.path());
     let running = Process::spawn("run", command, &dir.path().join("log")).unwrap();
     let log = || std::fs::read_to_string(running.log()).unwrap();
-    // The second time that figures are printed.
+    // Wait for the second status line.
     while log().matches("  targets ").count() < 2 {
         assert!(running.exit_status().is_none(), "{}", log());
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -110,10 +110,10 @@ async fn a_cluster_that_scrapes_exactly_once_keeps_its_promises_through_join_lea
         report.nodes.iter().map(|n| n.name.as_str()).collect::<Vec<_>>(),
         ["node-1", "node-2", "node-3", "node-4"]
     );
-    // By chance, one of them may have taken no slot.
+    // A single node may, by chance, have scraped no slot.
     let samples: u64 = report.nodes.iter().map(|n| n.samples).sum();
     assert!(report.nodes.iter().all(|n| n.rss_bytes > 0) && samples > 6 * 80, "{:?}", report.nodes);
-    // A step begins when it is time, though the one before it may take longer.
+    // A step starts on schedule even if the previous one has not finished.
     let events: Vec<&str> = report.events.iter().map(|e| e.text.as_str()).collect();
     let place = |start| {
         events
@@ -131,7 +131,7 @@ async fn a_cluster_that_scrapes_exactly_once_keeps_its_promises_through_join_lea
 
 #[tokio::test]
 async fn a_leave_that_loses_a_slot_breaks_its_promise() {
-    // A leaver that is slow to hear of it loses a slot of the next step.
+    // A node that is slow to handle the signal loses a slot of the next step.
     const LATER: [&str; 2] = ["leave", "kill"];
     let report = report(story(Duration::from_secs(8)), "scrape, lose on leave").await;
     let broken = broken(&report);
@@ -167,9 +167,9 @@ async fn targets_and_receiver_change_as_the_file_says() {
     );
     assert!(steps[1].1 >= Some(1000) && steps[3].1.is_some(), "{steps:?}");
     assert_eq!(report.targets, 3);
-    // The stand-in reads its targets once, and writes no markers: that is found.
+    // The mock reads its targets once and writes no staleness markers, which the judge detects.
     assert!(broken(&report).iter().all(|(_, p)| p.of == "markers"), "{}", table(&report));
-    // By the times at which the steps came about: a target has as many slots as fit, or one more.
+    // Based on the actual step times, a target has as many slots as fit, or one more.
     let end_ms = (report.seconds * 1000.0) as i64;
     for (at, targets, until) in [(1, 4, report.steps[2].at_ms), (3, 3, end_ms)] {
         let slots = report.steps[at].figures.slots;
@@ -185,7 +185,7 @@ async fn targets_and_receiver_change_as_the_file_says() {
 async fn a_step_that_can_t_be_done_ends_the_run_and_is_told_in_the_report() {
     let scenario = "targets: {count: 4, series: 6, interval: 400ms}\nfleet: {nodes: 2}\nsteps:\n\
                     - {at: 1s, join: 1}\n- {at: 2s, configure: {append: never}}\n- {at: 9s, kill: any}\n";
-    // The stand-in has no page to reload at, so that this step fails.
+    // The mock has no reload endpoint, so this step fails.
     let report = report(parse("x.yaml", scenario).unwrap(), "scrape, no reload").await;
     let error = report.error.as_deref().unwrap_or_default();
     assert!(

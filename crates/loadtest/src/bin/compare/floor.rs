@@ -1,6 +1,6 @@
-//! The least that any agent has to do, as a program to be measured beside them: ask each target, inflate its
-//! answer, find the ends of its lines, and send a request of the right size. It reads no value, encodes
-//! nothing after the first answers, has one thread and waits in plain system calls.
+//! A baseline program that does the minimum work of any agent: it scrapes each target, decompresses the
+//! response, finds the line ends and sends a request of realistic size. It parses no values and encodes
+//! nothing after the first responses, and uses one thread with blocking I/O.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -11,14 +11,14 @@ use loadtest::measure::Agent;
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 
-/// The first argument of this program when it is to be the floor.
+/// The first argument that makes this program run as the baseline.
 pub const ARGUMENT: &str = "as-floor";
-/// An interval is cut into so many steps, as the collector's is.
+/// The number of steps per interval, the same as in the collector.
 const STEPS: usize = 100;
-/// Samples of a request: the default of `max_samples_per_send`.
+/// Samples per request: the default of `max_samples_per_send`.
 const REQUEST: usize = 2000;
 
-/// This program as one more agent.
+/// Returns this program as an agent to measure.
 pub fn agent() -> io::Result<Agent> {
     Ok(Agent {
         name: "floor".to_owned(),
@@ -34,7 +34,7 @@ pub fn agent() -> io::Result<Agent> {
     })
 }
 
-/// Runs until it is ended. `arguments` are those of [`agent`].
+/// Runs until the process is stopped. `arguments` are built by [`agent`].
 pub fn run(arguments: &[String]) -> io::Result<()> {
     let [port, list, write, interval] = arguments else { return Err(io::Error::other("four arguments")) };
     let step = Duration::from_millis(interval.parse().map_err(io::Error::other)?) / STEPS as u32;
@@ -83,7 +83,7 @@ fn say_ready(port: &str) -> io::Result<()> {
     asking.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
 }
 
-/// A connection to each target of the list.
+/// Opens a connection to each listed target.
 fn targets(list: &str) -> io::Result<Vec<Connection>> {
     let (mut connection, mut body) = (Connection::open(list)?, Vec::new());
     connection.send("GET", "accept: application/json", &[])?;
@@ -96,7 +96,7 @@ fn targets(list: &str) -> io::Result<Vec<Connection>> {
     serde_json::from_slice::<Vec<serde_json::Value>>(&body)?.iter().map(open).collect()
 }
 
-/// The series of a synthetic target, whose values have no comma and no space.
+/// Parses the series of a synthetic target, whose label values contain no commas or spaces.
 fn series_of(text: &[u8], instance: &str) -> Vec<TimeSeries> {
     let series = |line: &str| {
         let (series, value) = line.rsplit_once(' ')?;
@@ -111,14 +111,14 @@ fn series_of(text: &[u8], instance: &str) -> Vec<TimeSeries> {
     String::from_utf8_lossy(text).lines().filter(|line| !line.starts_with('#')).filter_map(series).collect()
 }
 
-/// The one request that is sent again and again; empty until there are enough series.
+/// Builds the compressed request that is sent repeatedly. It is empty until there are enough series.
 fn packed(series: &[TimeSeries]) -> io::Result<Vec<u8>> {
     let Some(series) = series.get(..REQUEST) else { return Ok(Vec::new()) };
     let request = WriteRequest { timeseries: series.to_vec(), ..WriteRequest::default() };
     Ok(snap::raw::Encoder::new().compress_vec(&request.encode_to_vec())?)
 }
 
-/// HTTP/1.1 with a server whose answers say their length.
+/// An HTTP/1.1 connection to a server that always sends `Content-Length`.
 struct Connection {
     uri: Uri,
     stream: BufReader<TcpStream>,

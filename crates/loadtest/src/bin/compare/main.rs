@@ -1,7 +1,6 @@
-//! Compares agents on one load: `cargo run --release -p loadtest --bin compare -- --collector PATH --vmagent
-//! PATH --prometheus PATH
-//! --alloy PATH`.
-//! Prints a table and the same figures as JSON; what happens meanwhile goes to standard error.
+//! Compares agents under the same load: `cargo run --release -p loadtest --bin compare -- --collector PATH
+//! --vmagent PATH --prometheus PATH --alloy PATH`. Prints the results as a table and as JSON, with progress
+//! on standard error.
 
 mod floor;
 
@@ -15,7 +14,7 @@ use loadtest::load::{Basis, Load};
 use loadtest::measure::{Agent, CompareError, CompareOptions, compare, table};
 use loadtest::process::until_interrupted;
 
-/// What is measured where the options say nothing.
+/// The default load.
 const BASIS: Basis = Basis { targets: 500, series: 1000, interval: Duration::from_secs(10) };
 
 /// Runs collector, vmagent, Prometheus agent and Alloy against the same synthetic targets and sink; each
@@ -25,7 +24,7 @@ struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: Option<PathBuf>,
-    /// One more argument for the collector; may be repeated.
+    /// An additional argument for the collector; may be repeated.
     #[arg(long, allow_hyphen_values = true)]
     collector_arg: Vec<String>,
     /// The binary of vmagent (Debian: package victoria-metrics).
@@ -37,7 +36,8 @@ struct Options {
     /// The binary of Grafana Alloy.
     #[arg(long)]
     alloy: Option<PathBuf>,
-    /// Measure the least that any agent has to do too: fetch, inflate, find the lines, send as many bytes.
+    /// Also measure a baseline that only fetches, decompresses, splits lines and sends the same number of
+    /// bytes.
     #[arg(long)]
     floor: bool,
     #[command(flatten)]

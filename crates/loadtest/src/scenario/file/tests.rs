@@ -1,4 +1,4 @@
-//! Scenarios as people write them, rightly and wrongly.
+//! Tests of valid and invalid scenario files.
 
 use super::*;
 use crate::scenario::Limit;
@@ -103,7 +103,7 @@ fn a_file_may_say_next_to_nothing() {
     assert_eq!(one.length(), S(10 + 15 + 8), "long enough to see it");
 }
 
-/// The message for a file; one line for each problem.
+/// Returns the error message for a file, with one line per problem.
 fn refused(text: &str) -> String {
     parse("x.yaml", text).unwrap_err().to_string()
 }
@@ -203,7 +203,7 @@ fn a_file_that_is_not_there_is_named_and_paths_are_meant_from_the_file() {
     let text = "cluster: {config: my.alloy}\nsteps:\n- {at: 5s, configure: {template: other.alloy}}\n";
     std::fs::write(&path, text).unwrap();
     let scenario = read(&path).unwrap();
-    // As Windows' editors save "Unicode".
+    // UTF-16 with a byte order mark, which Windows editors call "Unicode".
     std::fs::write(
         &path,
         format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>(),
