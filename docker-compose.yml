@@ -1,9 +1,10 @@
-# A cluster of three that shares the scraping of three node_exporters and writes into a Prometheus.
+# A three-node cluster that scrapes three node_exporters and writes to Prometheus.
 #
 #   docker compose up --build
 #
-# Then: http://localhost:9090 (Prometheus), http://localhost:12345/api/v1/targets?scope=cluster (who scrapes what).
-# `docker compose stop collector-2` hands its targets over; `docker compose kill collector-3` shows a crash.
+# Prometheus is at http://localhost:9090, and http://localhost:12345/api/v1/targets?scope=cluster lists the
+# owner of each target. `docker compose stop collector-2` hands over its targets, and `docker compose kill
+# collector-3` simulates a crash.
 x-collector: &collector
   build: .
   image: collector
@@ -14,7 +15,7 @@ x-collector: &collector
   tmpfs:
     - /var/lib/collector:uid=473,gid=473
   cap_drop: [ALL]
-  # A leave hands over, flushes and exits within 25 s.
+  # A leaving node hands over its targets, flushes and exits within 25 s.
   stop_grace_period: 30s
   depends_on: [prometheus]
 
