@@ -1,4 +1,4 @@
-//! The judge on scripted streams of samples: each kind of flaw, alone.
+//! Tests the judge with scripted sample streams, one kind of defect at a time.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 
 const I: i64 = 10_000;
-/// Any time with an odd phase; slot n of a script is at `T + n * I`.
+/// An arbitrary time that is not aligned to the interval. Slot n of a script is at `T + n * I`.
 const T: i64 = 1_760_000_003_210;
 
-/// Plays a cluster: sends samples of `up`, `probe_seq` and one more series per target.
+/// Simulates a cluster that sends `up`, `probe_seq` and one more series per target.
 struct Script {
     judge: Arc<Judge>,
     served: HashMap<String, u64>,
@@ -48,14 +48,14 @@ impl Script {
             .map(|_| ())
     }
 
-    /// The target answers; the samples don't arrive.
+    /// Serves a scrape without delivering its samples.
     fn serve(&mut self, target: &str) -> f64 {
         let seq = self.served.entry(target.to_owned()).or_default();
         *seq += 1;
         *seq as f64
     }
 
-    /// A scrape at a time, as it should be.
+    /// Delivers a complete scrape with this timestamp.
     fn scrape_at(&mut self, target: &str, ts: i64) {
         let seq = self.serve(target);
         let all = vec![

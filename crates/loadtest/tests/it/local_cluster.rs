@@ -1,5 +1,4 @@
-//! A cluster of processes, with this test's own program as a stand-in for the collector: what matters here is
-//! starting, asking and ending.
+//! Tests starting, querying and stopping a local cluster, with the test binary as a mock collector.
 
 use std::path::Path;
 use std::time::Duration;

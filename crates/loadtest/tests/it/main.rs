@@ -1,6 +1,6 @@
-//! The load test's parts against stand-ins.
+//! Integration tests of the load test, using mocks.
 
-#![allow(clippy::unwrap_used, clippy::expect_used)] // a test that can't go on has failed
+#![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is a test failure
 
 mod engine;
 mod judge;

@@ -45,7 +45,7 @@ async fn post(
     (parts.status, parts.headers, String::from_utf8(body.to_vec()).unwrap())
 }
 
-/// Keeps every request.
+/// Records every request.
 #[derive(Default)]
 struct Keep(Mutex<Vec<(Vec<u8>, i64)>>);
 
@@ -79,7 +79,7 @@ async fn a_sink_counts_requests_samples_and_bytes() {
 async fn what_is_accepted_gets_the_very_bytes_that_were_sent() {
     let keep = Arc::new(Keep::default());
     let receiver = Receiver::start(keep.clone()).await.unwrap();
-    // The second is shorter: nothing of the first may be left in the buffer.
+    // The second request is shorter, which detects leftovers from the first in the buffer.
     let bodies = [request(50, 2).encode_to_vec(), request(1, 1).encode_to_vec()];
     for body in &bodies {
         assert_eq!(post(&receiver, pack(body), &HEADERS).await.0, StatusCode::NO_CONTENT);

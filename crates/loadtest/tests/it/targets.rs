@@ -30,7 +30,7 @@ async fn scrape(
 }
 
 fn small() -> TargetOptions {
-    // One tick for the whole test: scrapes that follow each other see the same values.
+    // One tick spans the whole test, so consecutive scrapes return the same values.
     TargetOptions { targets: 3, series: 50, tick: Duration::from_secs(3600), ..TargetOptions::default() }
 }
 

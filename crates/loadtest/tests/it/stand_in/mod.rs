@@ -1,7 +1,8 @@
-//! A stand-in for the collector: the test program itself, started again by a script with the collector's
-//! flags. It serves the pages that a cluster reads and, where it is told to, scrapes for real: its nodes
-//! share the slots by creating files, which is exactly once by nature. So cluster and demo can be tested
-//! without the collector, and with flaws that a collector should not have.
+//! A mock collector: the test binary, re-executed by a script with the collector's flags. It serves the
+//! endpoints that a cluster queries and can scrape real targets. Nodes claim slots by creating files, so each
+//! slot is claimed exactly once.
+//!
+//! The mock allows testing the cluster and the demo without the collector, and injecting defects.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -21,12 +22,12 @@ use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
-/// The command line of a stand-in, one argument a line; without it, [`process`] does nothing.
+/// The variable with the mock's arguments, one per line. If it is unset, [`process`] does nothing.
 const ARGUMENTS: &str = "STAND_IN_ARGUMENTS";
-/// What the stand-in does: see [`process`].
+/// The variable that selects the mock's behaviour. See [`process`].
 pub const BEHAVIOUR: &str = "STAND_IN_BEHAVIOUR";
 
-/// A script in `dir` that runs this program's test `process` with the arguments it was given.
+/// Writes a script to `dir` that runs the test `process` with the script's arguments.
 pub fn binary(dir: &Path) -> PathBuf {
     let path = dir.join("collector");
     let this = std::env::current_exe().unwrap();
@@ -36,15 +37,15 @@ pub fn binary(dir: &Path) -> PathBuf {
     );
     let written = dir.join("collector.sh");
     std::fs::write(&written, script).unwrap();
-    // By another process: a program can't be started while somebody has it open to write, as a child of
-    // another test may here.
+    // Copy the script in another process. A file cannot be executed while it is open for writing, and a child
+    // of another test could inherit the descriptor.
     let installed =
         std::process::Command::new("install").args(["-m", "755"]).args([&written, &path]).status().unwrap();
     assert!(installed.success());
     path
 }
 
-/// The body of the stand-in's process; not a test when it is run among the others.
+/// The entry point of the mock process. It does nothing in a normal test run.
 #[test]
 fn process() {
     let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
@@ -90,20 +91,20 @@ struct Node {
     loses_on_leave: bool,
     doubles_on_join: bool,
     refuses_reload: bool,
-    /// When it last scraped a target.
+    /// The time of the last scrape of each target.
     owned: Mutex<HashMap<String, i64>>,
     sent: AtomicUsize,
     leaving: AtomicBool,
-    /// Whether [`RESERVED_TARGET`] is this node's.
+    /// Whether this node owns [`RESERVED_TARGET`].
     reserves: bool,
 }
 
-/// Who takes which slot is chance, but for this one node, which takes all slots of this one target while it
-/// lives: a node that is killed must have held something, or nobody can take over from it.
+/// Slots go to arbitrary nodes, except that this node claims all slots of one target while it runs. A killed
+/// node must own a target for a takeover to be observable.
 const RESERVING_NODE: &str = "node-1";
 const RESERVED_TARGET: &str = "target-00000";
 
-/// What the configuration says.
+/// The parsed configuration.
 struct Config {
     claims: PathBuf,
     sd_url: String,
@@ -117,7 +118,7 @@ impl Config {
         let quoted = |line: &str| line.split('"').nth(1).unwrap().to_owned();
         let mut urls = text.lines().filter(|l| l.contains("\"http://")).map(quoted);
         let interval = text.lines().find(|l| l.contains("scrape_interval")).map(quoted).unwrap();
-        // Next to the folders of the nodes, for all of them.
+        // All nodes share this directory, which is next to their own.
         let claims = path.parent().unwrap().parent().unwrap().join("claims");
         std::fs::create_dir_all(&claims).unwrap();
         Self {
@@ -128,8 +129,8 @@ impl Config {
         }
     }
 
-    /// The lock that [`RESERVING_NODE`] has on [`RESERVED_TARGET`]: the kernel frees it when the process
-    /// dies.
+    /// Opens the file that [`RESERVING_NODE`] locks for [`RESERVED_TARGET`]. The kernel releases the lock
+    /// when the process dies.
     fn reservation(&self) -> std::fs::File {
         std::fs::File::create(self.claims.join("reserved")).unwrap()
     }
@@ -142,11 +143,11 @@ impl Config {
         self.claims.join(format!("{instance}-{slot}"))
     }
 
-    /// Takes a slot, if this process is the first to do so. The claim is locked while the process lives and
-    /// has not let go of it.
+    /// Claims a slot unless another process already has. The claim stays locked until it is dropped or the
+    /// process exits.
     fn claim(&self, instance: &str, slot: i64) -> Option<std::fs::File> {
         let claim = self.claim_of(instance, slot);
-        // Locked before anybody can see it.
+        // Lock the file before it becomes visible.
         let own = self.claims.join(format!("{instance}-{slot}-{}", std::process::id()));
         let file = std::fs::File::create(&own).unwrap();
         file.lock().unwrap();
@@ -155,8 +156,7 @@ impl Config {
         taken.then_some(file)
     }
 
-    /// Waits until whoever took a slot, if anybody did, has delivered it or died, so that samples stay in
-    /// order.
+    /// Waits until the slot's owner, if any, has delivered it or died, so that samples stay in order.
     async fn settled(&self, instance: &str, slot: i64) {
         let Ok(claim) = std::fs::File::open(self.claim_of(instance, slot)) else { return };
         while claim.try_lock_shared().is_err() {
@@ -175,8 +175,8 @@ async fn get(http: &Http, url: &str) -> Bytes {
 impl Node {
     async fn live(self: Arc<Self>, config: &Path) {
         let mut term = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()).unwrap();
-        // Told in a line, like the collector: the backtrace of a panic would push the cause out of the log's
-        // end, by which a cluster sees that somebody else took the port in the meantime.
+        // Print one line, as the collector does. A backtrace would push the cause out of the log tail, which
+        // the cluster reads to detect a port conflict.
         let listener = TcpListener::bind(&self.address).await.unwrap_or_else(|error| {
             eprintln!("can't listen at {}: {error}", self.address);
             std::process::exit(1);
@@ -189,7 +189,7 @@ impl Node {
         let config = Arc::new(Config::read(config));
         let _reservation = self.reserves.then(|| {
             let file = config.reservation();
-            file.lock().unwrap(); // whoever looks whether it is reserved has it for a moment
+            file.lock().unwrap(); // checking the reservation holds the lock briefly
             file
         });
         let http: Http = Client::builder(TokioExecutor::new()).build_http();
@@ -217,7 +217,7 @@ impl Node {
         let mut double = self.doubles_on_join;
         loop {
             let at = slot * config.interval_ms;
-            // To scrape twice, it must have a slot; none but its owner's is sure.
+            // A duplicate scrape requires a claim, so claim the slot early.
             let mut early = if double { config.claim(&instance, slot) } else { None };
             while now_ms() < at {
                 tokio::time::sleep(Duration::from_millis((at - now_ms()).max(1) as u64)).await;
