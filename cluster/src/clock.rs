@@ -1,8 +1,6 @@
 //! A node's two clocks: a monotonic clock for timeouts and a steady wall clock for slots. All components of a
 //! node share them, so a slot starts at the same time for a scrape loop and for the ownership machine.
 
-mod monitor;
-
 use std::{
     sync::{
         Arc,
@@ -13,8 +11,6 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-
-pub use monitor::ClockMonitor;
 
 use crate::{
     ownership::Now,

@@ -153,6 +153,7 @@
 mod auth;
 mod claims;
 mod clock;
+mod clock_monitor;
 mod config;
 mod discovery;
 mod gossip;
@@ -168,7 +169,8 @@ pub use auth::{Key, KeyError, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
 pub use claims::{
     ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeySetter, Lease, StartEvent, StopEvent, Stopping,
 };
-pub use clock::{Clock, ClockMonitor};
+pub use clock::Clock;
+pub use clock_monitor::ClockMonitor;
 pub use config::{
     Config, ConfigError, DEFAULT_FORGET_AFTER, DEFAULT_GOSSIP_INTERVAL, DEFAULT_MAX_JOIN_PEERS,
     DEFAULT_REJOIN_INTERVAL,

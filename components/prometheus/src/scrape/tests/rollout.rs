@@ -25,7 +25,7 @@ struct Node {
 }
 
 /// Nodes whose components write to one receiver.
-struct Fleet {
+struct Nodes {
     network: Network,
     address: String,
     collected: Collected,
@@ -34,17 +34,17 @@ struct Fleet {
     started: u8,
 }
 
-impl Fleet {
+impl Nodes {
     async fn start(size: usize, blocks: &[Block]) -> Self {
         let collected = Collected::default();
         let (address, to) = (target("m 1\n").await, receiver(collected.clone()));
-        let mut fleet =
+        let mut nodes =
             Self { network: Network::new(), address, collected, to, nodes: Vec::new(), started: 0 };
         for _ in 0..size {
-            fleet.add_node(blocks).await;
+            nodes.add_node(blocks).await;
         }
-        fleet.scrapes(2).await;
-        fleet
+        nodes.scrapes(2).await;
+        nodes
     }
 
     async fn add_node(&mut self, blocks: &[Block]) {
@@ -158,13 +158,13 @@ fn run(label: &str, arguments: Arguments, services: &Services) -> mpsc::Unbounde
 
 /// Reloads the nodes one by one.
 async fn roll_out(size: usize, before: &[Block], after: &[Block], copies: usize) {
-    let mut fleet = Fleet::start(size, before).await;
-    let claims = fleet.claims(TARGETS * copies).await;
+    let mut nodes = Nodes::start(size, before).await;
+    let claims = nodes.claims(TARGETS * copies).await;
     for node in (0..size).rev() {
-        fleet.load(node, after);
-        fleet.scrapes(6).await;
-        fleet.assert_one_writer();
-        assert_eq!(fleet.claims(TARGETS * copies).await, claims);
+        nodes.load(node, after);
+        nodes.scrapes(6).await;
+        nodes.assert_one_writer();
+        assert_eq!(nodes.claims(TARGETS * copies).await, claims);
     }
 }
 
@@ -194,36 +194,36 @@ async fn targets_that_move_between_components_continue_their_series() {
 
 #[tokio::test]
 async fn nodes_that_start_with_the_new_configuration_continue_the_series() {
-    let mut fleet = Fleet::start(2, BEFORE).await;
-    let claims = fleet.claims(TARGETS).await;
+    let mut nodes = Nodes::start(2, BEFORE).await;
+    let claims = nodes.claims(TARGETS).await;
     for _ in 0..3 {
-        fleet.add_node(&[("b", 0..TARGETS, "params = {detail = [\"full\"]}")]).await;
-        fleet.scrapes(4).await;
-        let oldest = fleet.nodes.remove(0);
+        nodes.add_node(&[("b", 0..TARGETS, "params = {detail = [\"full\"]}")]).await;
+        nodes.scrapes(4).await;
+        let oldest = nodes.nodes.remove(0);
         oldest.cluster.leave(Duration::from_secs(30)).await;
-        fleet.scrapes(2).await;
-        fleet.assert_one_writer();
-        assert_eq!(fleet.claims(TARGETS).await, claims);
+        nodes.scrapes(2).await;
+        nodes.assert_one_writer();
+        assert_eq!(nodes.claims(TARGETS).await, claims);
     }
 }
 
 #[tokio::test]
 async fn an_additional_component_with_the_same_targets_gets_its_own_claims() {
-    let mut fleet = Fleet::start(2, BEFORE).await;
-    let claims = fleet.claims(TARGETS).await;
+    let mut nodes = Nodes::start(2, BEFORE).await;
+    let claims = nodes.claims(TARGETS).await;
     for node in 0..2 {
-        fleet.load(node, &[("a", 0..TARGETS, ""), ("b", 0..TARGETS, "")]);
-        assert!(fleet.claims(2 * TARGETS).await.is_superset(&claims));
+        nodes.load(node, &[("a", 0..TARGETS, ""), ("b", 0..TARGETS, "")]);
+        assert!(nodes.claims(2 * TARGETS).await.is_superset(&claims));
     }
 }
 
 #[tokio::test]
 async fn the_series_of_a_renamed_component_end_when_it_is_removed() {
-    let mut fleet = Fleet::start(1, BEFORE).await;
-    fleet.load(0, &[("b", 0..TARGETS, "")]);
-    fleet.scrapes(2).await;
-    fleet.load(0, &[]);
-    until(|| fleet.up().1 == TARGETS).await;
+    let mut nodes = Nodes::start(1, BEFORE).await;
+    nodes.load(0, &[("b", 0..TARGETS, "")]);
+    nodes.scrapes(2).await;
+    nodes.load(0, &[]);
+    until(|| nodes.up().1 == TARGETS).await;
 }
 
 #[tokio::test]

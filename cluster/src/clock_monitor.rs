@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use prometheus::{Gauge, IntCounter, IntCounterVec, Opts, Registry};
 
-use super::Clock;
+use crate::clock::Clock;
 use crate::slots::REPORTED_OFFSET_MS;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
