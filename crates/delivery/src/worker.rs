@@ -203,6 +203,17 @@ async fn maintain<R: Protocol>(context: Arc<Context<R>>) {
 
 /// Ends the pauses that have exceeded their time limit.
 fn expire_pauses<P: Payload>(endpoint: &Endpoint<P>) {
+    let overtaken = endpoint.with(Queue::take_overtaken);
+    if overtaken > 0 {
+        endpoint.counters.pauses_expired.inc_by(overtaken as u64);
+        warn!(
+            parent: &endpoint.span,
+            remote_name = &*endpoint.name,
+            url = &*endpoint.url,
+            sources = overtaken,
+            "held data filled the memory and was sent before older data, which the receiver may reject"
+        );
+    }
     let mut expired = 0;
     endpoint.change(|queue| {
         let (count, wake) = queue.age_pauses(sizing::INTERVAL);

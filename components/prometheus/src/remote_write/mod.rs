@@ -174,9 +174,10 @@ impl Sending for Running {
     async fn exit(self) -> Drained {
         match self.place.and_then(Place::leave) {
             Some(leaving) => {
-                let shipped = leaving.hand_over(self.delivery).await;
-                if let Some(ordering) = self.ordering.filter(|_| shipped.left > 0) {
-                    ordering.announce_backlog().await;
+                let transfer = leaving.hand_over(self.delivery);
+                match &self.ordering {
+                    Some(ordering) => ordering.announce_remainder(transfer).await,
+                    None => _ = transfer.await,
                 }
                 Drained::default()
             }

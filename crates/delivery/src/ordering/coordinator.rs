@@ -125,7 +125,8 @@ impl Coordinator {
             && round.activity == Activity::Idle
             && !is_unknown
             && !decision.has_changed
-            && reports().all(is_idle);
+            // A busy peer may be waiting for data that this node cannot read until it frees memory.
+            && (reports().all(is_idle) || round.waits_for_own_log && !is_outage);
         self.stalled_for = if is_stalled { self.stalled_for + elapsed } else { Duration::ZERO };
         if is_stalled && self.stalled_for >= self.timeout {
             decision.limits.iter_mut().for_each(|(_, limit)| *limit = i64::MAX);
@@ -167,17 +168,29 @@ mod tests {
         coordinator: Coordinator,
         now: Instant,
         is_full: bool,
+        waits_for_own_log: bool,
     }
 
     impl Node {
         fn new() -> Self {
-            Self { coordinator: Coordinator::new(TIMEOUT), now: Instant::now(), is_full: false }
+            Self {
+                coordinator: Coordinator::new(TIMEOUT),
+                now: Instant::now(),
+                is_full: false,
+                waits_for_own_log: false,
+            }
         }
 
         /// Runs a round each second, and returns the last decision.
         fn run(&mut self, rounds: u32, activity: Activity, peers: &[(&str, PeerState)]) -> Decision {
             let peers = peers.iter().map(|(name, state)| ((*name).to_owned(), state.clone())).collect();
-            let round = Round { sources: vec![7], activity, is_full: self.is_full, epoch: 0 };
+            let round = Round {
+                sources: vec![7],
+                activity,
+                is_full: self.is_full,
+                waits_for_own_log: self.waits_for_own_log,
+                epoch: 0,
+            };
             let decide = |_| {
                 self.now += Duration::from_secs(1);
                 self.coordinator.decide(&round, &peers, self.now)
@@ -245,6 +258,14 @@ mod tests {
         assert_eq!(node.run(1, Delivering, &missing(29)).limits, []);
         assert_eq!(node.run(1, Failing, &missing(600)).limits, []);
         assert_eq!(node.run(1, Delivering, &missing(601)).limits, [(7, i64::MAX)]);
+    }
+
+    #[test]
+    fn a_node_that_cannot_read_its_oldest_data_stops_waiting_for_a_busy_peer() {
+        let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
+        assert_eq!(node.run(100, Idle, &[("a", has(10, Failing))]).limits, [(7, 10)]);
+        assert_eq!(node.run(29, Idle, &[("a", has(10, Delivering))]).limits, [(7, 10)]);
+        assert_eq!(node.run(1, Idle, &[("a", has(10, Delivering))]).limits, [(7, i64::MAX)]);
     }
 
     #[test]

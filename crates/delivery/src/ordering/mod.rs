@@ -63,6 +63,8 @@ pub struct Round {
     pub activity: Activity,
     /// Whether held data takes so much memory that the queue has stopped reading its log.
     pub is_full: bool,
+    /// Whether the unread part of the log may have older data than what is held.
+    pub waits_for_own_log: bool,
     epoch: u64,
 }
 
@@ -76,7 +78,8 @@ impl<P: Payload> Endpoint<P> {
     pub fn begin_round(&self) -> Round {
         let ((epoch, sources), is_full) =
             self.with(|queue| (queue.awaiting_peers(MAX_ROUND_SOURCES), queue.is_full_of_holds()));
-        Round { sources, activity: self.activity(), is_full, epoch }
+        let waits_for_own_log = is_full && self.with(|queue| queue.waits_for_own_log());
+        Round { sources, activity: self.activity(), is_full, waits_for_own_log, epoch }
     }
 
     /// Releases what the decision allows.

@@ -166,7 +166,8 @@ impl Simulation {
         let Some(process) = &mut self.nodes[node].process else { return };
         let Some(mut open) = process.round.take() else {
             let (epoch, sources) = process.queue.awaiting_peers(usize::MAX);
-            let round = Round { sources, activity: Activity::Idle, is_full: false, epoch };
+            let round =
+                Round { sources, activity: Activity::Idle, is_full: false, waits_for_own_log: false, epoch };
             process.round = Some(OpenRound { round, remaining, peers });
             return;
         };

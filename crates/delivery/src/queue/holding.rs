@@ -169,6 +169,18 @@ impl<P: Payload> Queue<P> {
         self.holds.bytes() > self.limits.total / 2
     }
 
+    /// Returns whether the unread part of the log may have older data than the held payloads of a source.
+    pub fn waits_for_own_log(&self) -> bool {
+        self.holds.iter().any(|(source, hold)| {
+            hold.range().zip(self.on_disk(source)).is_some_and(|(held, unread)| unread.0 < held.0)
+        })
+    }
+
+    /// Returns how many sources were released ahead of their unread data since the last call.
+    pub fn take_overtaken(&mut self) -> usize {
+        std::mem::take(&mut self.overtaken)
+    }
+
     /// Returns whether the latest request failed or is slow.
     pub const fn is_failing(&self) -> bool {
         self.failing
@@ -241,6 +253,7 @@ impl<P: Payload> Queue<P> {
         if self.is_full_of_holds() && self.holds.iter().all(|(_, hold)| hold.allowed() == i64::MAX) {
             for source in sources {
                 let items = self.holds.take(source, i64::MAX);
+                self.overtaken += usize::from(!items.is_empty());
                 released |= self.push_released(items);
             }
         }

@@ -142,6 +142,8 @@ pub(crate) struct Queue<P: Payload> {
     index: DiskIndex,
     /// False while the records of an earlier process are missing from the index.
     is_indexed: bool,
+    /// See [`Queue::take_overtaken`].
+    overtaken: usize,
     front_bytes: usize,
     back_bytes: usize,
     pending: P::Tally,
@@ -194,6 +196,7 @@ impl<P: Payload> Queue<P> {
             epoch: 0,
             index: DiskIndex::default(),
             is_indexed: true,
+            overtaken: 0,
             front_bytes: 0,
             back_bytes: 0,
             pending: P::Tally::default(),

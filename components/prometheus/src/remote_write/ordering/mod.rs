@@ -17,7 +17,7 @@ use cluster::Cluster;
 use futures_util::future::join_all;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
-use remote_write::{BacklogReport, Delivery, Drained, EndpointQueue, MAX_ROUND_SOURCES};
+use remote_write::{BacklogReport, Delivery, Drained, EndpointQueue, MAX_ROUND_SOURCES, Shipped};
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
@@ -32,6 +32,8 @@ use rounds::Rounds;
 const REPORTS_AFTER_STOP: Duration = Duration::from_secs(30);
 /// How long a node that leaves waits for its peers to note that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
+/// A backlog transfer that takes longer may be cut short by the shutdown deadline.
+const SLOW_TRANSFER: Duration = Duration::from_secs(9);
 
 /// How long newer samples wait for the older ones of an unavailable node: `--cluster.backlog-wait`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -171,8 +173,18 @@ impl Registration {
         delivery.shutdown_for_others(Duration::ZERO).await.drained()
     }
 
+    /// Runs the backlog transfer of a node that leaves, and announces a remainder that is certain or likely.
+    pub(super) async fn announce_remainder(&self, transfer: impl Future<Output = Shipped>) {
+        let mut transfer = std::pin::pin!(transfer);
+        match timeout(SLOW_TRANSFER, &mut transfer).await {
+            Ok(Shipped { left: 0, .. }) => {}
+            Ok(_) => self.announce_backlog().await,
+            Err(_) => _ = tokio::join!(transfer, self.announce_backlog()),
+        }
+    }
+
     /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
-    pub(super) async fn announce_backlog(&self) {
+    async fn announce_backlog(&self) {
         let Peers { cluster, kind } = &self.peers;
         let members = cluster.peers();
         let Some(node) = members.iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()) else {

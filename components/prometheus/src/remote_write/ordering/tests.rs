@@ -202,7 +202,7 @@ async fn a_node_that_leaves_with_a_backlog_on_its_disk_is_awaited() {
     a.until_failing().await;
     a.cluster.drain(Duration::from_secs(10)).await;
     until(|| b.cluster.peers().iter().any(|peer| peer.state == cluster::State::Terminating)).await;
-    a.registration.announce_backlog().await;
+    a.registration.announce_remainder(async { Shipped { samples: 0, left: 1 } }).await;
     a.cluster.farewell().await;
     a.crash().await;
     until(|| b.cluster.peers().len() == 1).await;

@@ -279,5 +279,5 @@ fn held_payloads_that_fill_the_memory_do_not_wait_for_their_own_log() {
     queue.settle(true, now);
     assert_eq!((queue.room(), lane(&mut queue, 0)), (0, vec![]));
     queue.permit(queue.epoch, [(7, i64::MAX)]);
-    assert_eq!(lane(&mut queue, 0), [10, 11, 12]);
+    assert_eq!((lane(&mut queue, 0), queue.take_overtaken()), (vec![10, 11, 12], 1));
 }
