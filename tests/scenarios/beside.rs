@@ -1,6 +1,8 @@
-//! Exporters beside those whose place they take: the same names, types, labels and values of the same server
-//! at the same time. What is left out by name is about the exporter itself, or other in Debian's version of
-//! it than in Alloy's. Tests of what Debian lacks are ignored unless asked for: `beside/parts/bring` takes
+//! Compares exporters with the reference exporters that they replace. Both must report the same names, types,
+//! labels and values for the same server. Excluded metrics describe the exporter itself, or differ between
+//! the versions in Debian and Alloy.
+//!
+//! Tests that need programs missing from Debian are ignored by default, because `beside/parts/bring` takes
 //! minutes.
 
 mod containers;
@@ -21,10 +23,10 @@ use tokio::process::Command;
 use crate::support::{PATIENCE, collector, debian_file, free_port, get, until};
 
 const ITSELF: [&str; 3] = ["go_", "process_", "promhttp_"];
-/// Every password has this in it.
+/// A substring of every password.
 const SECRET: &str = "sesame";
 
-/// Values by name and labels, which are in order. The type of a family is there as `name TYPE gauge`.
+/// Values by name and sorted labels. The type of a family is stored as `name TYPE gauge`.
 type Series = BTreeMap<String, f64>;
 
 fn series(page: &str) -> Series {
@@ -34,11 +36,11 @@ fn series(page: &str) -> Series {
         }
         let end = line.rfind("} ").map(|at| at + 1).or_else(|| line.find(' '));
         let (name, rest) = line.split_at(end.filter(|_| !line.starts_with('#'))?);
-        let value = rest.split_whitespace().next()?; // a time may follow
+        let value = rest.split_whitespace().next()?; // a timestamp may follow
         let (name, labels) = name.split_once('{').unwrap_or((name, "}"));
         let labels =
             labels.trim_end_matches(['}', ',']).split("\",").map(|label| label.trim_end_matches('"'));
-        // Empty labels are none. Later versions of postgres_exporter have `server` on some series only.
+        // Empty labels count as absent. Later versions of postgres_exporter set `server` only on some series.
         let labels = labels.filter(|label| label.contains("=\"") && !label.starts_with("server=\"127."));
         let labels: BTreeSet<String> = labels.map(|label| label.replacen('"', "", 1)).collect();
         let labels = labels.into_iter().collect::<Vec<_>>().join(",");
@@ -54,9 +56,9 @@ async fn scrape(url: &str) -> Series {
     series(&page)
 }
 
-/// What ours lacks, or has with another value though theirs stayed the same meanwhile. The machine
-/// is busy with other tests, so that only what differs each time counts. Series with one of `except` in name
-/// or labels don't count, and at least `least` do.
+/// Returns the series that our exporter lacks, or reports with a different value while the reference value
+/// was stable. Other tests load the machine, so only persistent differences count. Series that match `except`
+/// by name or label are skipped, and at least `least` must be compared.
 async fn differences(theirs: &str, ours: &str, least: usize, except: &[&str]) -> String {
     let counts = |name: &str| {
         !ITSELF.iter().any(|start| name.starts_with(start))
@@ -85,19 +87,19 @@ async fn differences(theirs: &str, ours: &str, least: usize, except: &[&str]) ->
     format!("{theirs} and {ours} differ in\n{}", lines.collect::<String>())
 }
 
-/// Fails for [`differences`].
+/// Asserts that there are no [`differences`].
 async fn assert_same(theirs: &str, ours: &str, least: usize, except: &[&str]) {
     let found = differences(theirs, ours, least, except).await;
     assert!(found.is_empty(), "{found}");
 }
 
-/// The same, and ours has nothing more.
+/// Asserts that there are no differences in either direction.
 async fn assert_equal(theirs: &str, ours: &str, least: usize, except: &[&str]) {
     let found = differences(theirs, ours, least, except).await + &differences(ours, theirs, 0, except).await;
     assert!(found.is_empty(), "{found}");
 }
 
-/// The folder of a server or an exporter that Debian lacks, which is brought the first time.
+/// Returns the directory of a server or exporter that Debian lacks, installing it on first use.
 async fn part(name: &str) -> String {
     let bring = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios/beside/parts/bring");
     let parts = concat!(env!("CARGO_TARGET_TMPDIR"), "/parts");
@@ -107,7 +109,7 @@ async fn part(name: &str) -> String {
     format!("{parts}/{name}")
 }
 
-/// Sends a server something that it has to accept, and gives its answer.
+/// Sends a request that must succeed, and returns the response body.
 async fn send(method: &str, url: &str, headers: &[(&str, &str)], body: impl ToString) -> String {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let request = http::Request::builder().method(method).uri(url);
@@ -119,7 +121,7 @@ async fn send(method: &str, url: &str, headers: &[(&str, &str)], body: impl ToSt
     text
 }
 
-/// The folder of a test, and the programs that run in it.
+/// The directory and processes of a test.
 struct Bench {
     processes: Vec<Process>,
     folder: tempfile::TempDir,
@@ -136,7 +138,7 @@ impl Bench {
         self.folder.path().join(name).display().to_string()
     }
 
-    /// Writes a file, and gives its path.
+    /// Writes a file and returns its path.
     fn write(&self, name: &str, text: &str) -> String {
         let path = PathBuf::from(self.path(name));
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -144,13 +146,13 @@ impl Bench {
         self.path(name)
     }
 
-    /// One of Debian's programs; `line` is its path and arguments, with spaces between them.
+    /// Builds the command for a Debian program. `line` is its path and arguments, separated by spaces.
     fn command(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         self.with_libraries(Command::new(debian_file(words.next().unwrap())), words)
     }
 
-    /// Any other program, in the same way.
+    /// Builds the command for any other program.
     fn program(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         let mut command = Command::new(words.next().unwrap());
@@ -158,7 +160,8 @@ impl Bench {
         command
     }
 
-    /// One of Debian's that refuses to run as root: it takes itself for nobody, and may read what we may.
+    /// Builds the command for a Debian program that refuses to run as root. It runs as `nobody`, with our
+    /// read access.
     fn command_of_nobody(&self, line: &str) -> Command {
         if !rustix::process::geteuid().is_root() {
             return self.command(line);
@@ -188,7 +191,8 @@ impl Bench {
         self.processes.iter().find(|process| process.name() == name).unwrap()
     }
 
-    /// Starts Debian's exporter of that kind, and gives the address of its page. `PORT` stands for its own.
+    /// Starts Debian's exporter of this kind and returns its metrics URL. `PORT` is a placeholder for its
+    /// port.
     async fn reference(&mut self, kind: &str, arguments: &str, variable: Option<(&str, &str)>) -> String {
         let port = free_port();
         let listen = if arguments.contains("PORT") { "" } else { "--web.listen-address=127.0.0.1:PORT" };
@@ -200,7 +204,7 @@ impl Bench {
         url
     }
 
-    /// The same for one that is a [`part`]. `PORT` must be among the arguments.
+    /// Starts an exporter that is a [`part`]. The arguments must contain `PORT`.
     async fn brought(&mut self, name: &str, arguments: &str, variables: &[(&str, &str)]) -> String {
         let port = free_port();
         let arguments = arguments.replace("PORT", &port.to_string());
@@ -225,12 +229,12 @@ impl Bench {
         format!("http://127.0.0.1:{}{path}", self.port)
     }
 
-    /// The page of one of our exporters, such as `redis.a`.
+    /// Returns the metrics URL of one of our exporters, such as `redis.a`.
     fn ours(&self, exporter: &str) -> String {
         self.url(&format!("/api/v0/component/prometheus.exporter.{exporter}/metrics"))
     }
 
-    /// Waits until an exporter says that its server is there.
+    /// Waits until an exporter reports that its server is up.
     async fn until_up(&self, server: &str, exporter: &str, up: &str) {
         until(&format!("{server} answers"), PATIENCE, async || {
             let process = self.process(server);
@@ -240,7 +244,7 @@ impl Bench {
         .await;
     }
 
-    /// What an exporter shows to somebody who waits for two seconds.
+    /// Scrapes an exporter with a timeout of two seconds.
     async fn hasty_scrape(&self, exporter: &str) -> Series {
         let client =
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
@@ -251,7 +255,7 @@ impl Bench {
         series(&String::from_utf8_lossy(&net::read_body(answer, 64 << 20).await.unwrap()))
     }
 
-    /// What the UI says of an exporter.
+    /// Returns the health of an exporter from the web API.
     async fn health(&self, exporter: &str) -> String {
         let (_, about) =
             get(&self.url(&format!("/api/v0/web/components/prometheus.exporter.{exporter}"))).await;
@@ -259,7 +263,8 @@ impl Bench {
         serde_json::from_str::<serde_json::Value>(&about).unwrap()["health"]["message"].to_string()
     }
 
-    /// The server hangs, comes back and ends: the exporter answers each time, and says how it is.
+    /// Suspends, resumes and stops the server, and asserts that the exporter responds with the correct state
+    /// each time.
     async fn assert_follows(&self, server: &str, exporter: &str, up: &str) {
         let process = self.process(server);
         process.signal(Signal::Pause);

@@ -10,8 +10,7 @@ use crate::support::browser::Browser;
 use crate::support::node::node_of_folder;
 use crate::support::{PATIENCE, get, until};
 
-/// A target that is up and one that is down, a way through a rule, and labels that nobody would write who has
-/// to look at them.
+/// One target that is up and one that is down, a relabel rule, and labels that are awkward to display.
 const CONFIG: &str = r#"
 prometheus.exporter.self "own" { }
 prometheus.scrape "own" {
@@ -134,7 +133,7 @@ async fn a_page_tells_by_itself_what_changes_and_that_nobody_answers() {
             "document.querySelector('h1').innerText === '2 of 3 targets are down'",
         )
         .await;
-    // To a page that is the same as a connection which has died while the browser slept.
+    // To the page, a suspended server looks like a connection that died while the browser slept.
     let is_lost = "document.querySelector('main > .note[role=alert]') !== null";
     process.signal(Signal::Pause);
     browser.until("it is noticed that nothing comes", is_lost).await;

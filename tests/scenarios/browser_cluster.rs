@@ -1,5 +1,5 @@
-//! The UI of a cluster of three that has metrics, logs, traces and a module. `cargo xtask pictures` makes the
-//! pictures of the documentation of it.
+//! The UI of a three-node cluster with metrics, logs, traces and a module. `cargo xtask pictures` takes the
+//! documentation screenshots from it.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -56,7 +56,7 @@ otelcol.exporter.otlphttp "traces" {
 }
 "#;
 
-/// Writes log lines and sends spans, for ever.
+/// Writes log lines and sends spans indefinitely.
 async fn application(log: std::path::PathBuf, otlp: String) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let span = json!({ "name": "GET /cart", "traceId": "1".repeat(32), "spanId": "2".repeat(16) });
@@ -72,7 +72,7 @@ async fn application(log: std::path::PathBuf, otlp: String) {
     }
 }
 
-/// Three nodes, and the URL of the first, which the application talks to.
+/// Starts three nodes. Also returns the URL of the first, to which the application sends.
 fn cluster(folder: &Path, targets: &Targets, backend: &Server) -> (Vec<Process>, String) {
     std::fs::write(folder.join("config.alloy"), CONFIG).unwrap();
     let (mut nodes, mut first) = (Vec::new(), None::<String>);
@@ -115,7 +115,7 @@ async fn any_node_shows_the_whole_cluster_and_says_who_is_missing() {
     targets.set_down(7, true);
     browser.until("the targets of all nodes count", &says("1 of 24 targets is down")).await;
     if let Some(folder) = std::env::var_os("DOCS_PICTURES") {
-        pause(150).await; // what flows is counted every 30 s
+        pause(150).await; // throughput is sampled every 30 s
         browser.look(1200, "light").await;
         for (page, name) in [("/", "ui-overview.png"), ("/clustering?add=1", "ui-clustering.png")] {
             browser.open(&format!("{url}{page}")).await;

@@ -1,4 +1,4 @@
-//! `/-/support`: one file with everything that helps and no secret.
+//! The support bundle at `/-/support` contains all diagnostics and no secrets.
 
 use std::io::Read as _;
 
@@ -9,7 +9,7 @@ use crate::support::{PATIENCE, get, until};
 
 const SECRET: &str = "marked-secret-77f2";
 
-/// The secret stands where components take one, goes through two modules, and comes back out.
+/// The secret appears in component arguments, passes through two modules and is exported again.
 fn config() -> String {
     let inner = "declare \"inner\" {\n\targument \"login\" { }\n\n\tprometheus.remote_write \"out\" {\n\t\tendpoint {\n\t\t\turl = \
                  \"http://127.0.0.1:1/\"\n\n\t\t\tbasic_auth {\n\t\t\t\tusername = \"me\"\n\t\t\t\tpassword = argument.login.value\n\t\t\t}\n\t\t}\n\t}\n\n\t\

@@ -1,9 +1,8 @@
-//! A chain of real processes: a collector scrapes synthetic targets and pushes into another one, which pushes
-//! into a judge. What goes in comes out once, also while the second is killed, and while strangers push
-//! rubbish into it.
+//! A chain of real processes: one collector scrapes synthetic targets and pushes to a second, which pushes to
+//! a judge. Each sample must arrive once, even while the second is killed or receives invalid requests.
 //!
-//! Whether scrapes come on time is not looked at here: on a busy machine some come late. What the first
-//! collector's scrapes brought is counted, and compared with what the judge got.
+//! Scrape timing is not checked, because a busy machine delays some scrapes. The tests compare the number of
+//! scraped samples with the number that the judge received.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,17 +20,17 @@ use tokio::process::Command;
 
 const TARGETS: usize = 6;
 const SERIES: usize = 300;
-/// Samples of a round of scrapes, with the five that a scrape adds.
+/// Samples per round of scrapes, including the five that each scrape adds.
 const ROUND: u64 = TARGETS as u64 * (SERIES as u64 + 5);
 const PUSH: &str = "/api/v1/metrics/write";
-/// How long anything may take on a machine that is busy with other things.
+/// A timeout that is generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Requests of 500 samples cut the targets of 300 series in other places every time.
+/// Requests of 500 samples split the 300 series of a target at a different point each time.
 const QUEUE: &str =
     "queue_config {\nbatch_send_deadline = \"300ms\"\nmax_samples_per_send = 500\nmax_backoff = \"200ms\"\n}";
 
-/// How the first one writes.
+/// The wire formats of the first collector.
 const V1: &str = "";
 const V2_ZSTD: &str = "protobuf_message = \"io.prometheus.write.v2.Request\"\ncompression = \"zstd\"";
 
@@ -44,14 +43,14 @@ struct Chain {
     first: Process,
     first_api: String,
     second: Option<Process>,
-    /// Where the second takes pushes, and where it answers.
+    /// The push address and the API address of the second collector.
     push: String,
     second_api: String,
 }
 
 impl Chain {
-    /// Starts everything and waits until all targets have been received. `http` goes into the block of the
-    /// second's server.
+    /// Starts the chain and waits for samples from all targets. `http` is inserted into the server block of
+    /// the second collector.
     async fn start(strict: bool, wire: &str, http: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let targets =
@@ -95,12 +94,12 @@ impl Chain {
         chain
     }
 
-    /// How many samples the first one's scrapes have brought.
+    /// Returns the number of samples that the first collector has scraped.
     async fn scraped(&self) -> u64 {
         metric(&self.first_api, "prometheus_forwarded_samples_total", "prometheus.scrape.probe").await as u64
     }
 
-    /// The sum of the second's series of this name that have this label.
+    /// Sums the second collector's series with this name and label.
     async fn second_metric(&self, name: &str, label: &str) -> f64 {
         metric(&self.second_api, name, label).await
     }
@@ -111,8 +110,8 @@ impl Chain {
         until("more is scraped", PATIENCE, || async { self.scraped().await >= enough }).await;
     }
 
-    /// Lets the targets go, so that all series end, and waits until nothing is under way any more. How many
-    /// samples were scraped, and what the judge has seen.
+    /// Removes the targets, so that all series end, and waits until nothing is in flight. Returns the number
+    /// of scraped samples and the judge's totals.
     async fn end(&self) -> (u64, Totals) {
         self.targets.announce(0);
         let deadline = tokio::time::Instant::now() + PATIENCE;
@@ -193,16 +192,16 @@ async fn a_killed_receiver_costs_only_what_it_had_acknowledged_and_not_written()
     let shown = || format!("{totals:?}\n{}", chain.logs());
     let lost = scraped.saturating_sub(totals.samples);
     println!("{scraped} samples, {lost} lost, {} sent again", totals.resends);
-    // What is acknowledged is on disk half a second later. What came while it was dead was six rounds, and
-    // the first one held them.
+    // Acknowledged samples reach the disk within half a second. The first collector buffered the six rounds
+    // that were scraped while the second was down.
     assert!(lost <= 3 * ROUND, "{lost} lost: {}", shown());
     assert_eq!((totals.conflicts, totals.bad_labels, totals.foreign), (0, 0, 0), "{}", shown());
 }
 
-/// What the second answers to raw bytes; empty if it only hangs up.
+/// Sends raw bytes and returns the response, which is empty if the server only closes the connection.
 async fn raw(address: &str, request: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let _ = stream.write_all(request).await; // it may hang up in the middle
+    let _ = stream.write_all(request).await; // the server may close the connection early
     let mut answer = Vec::new();
     let _ = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
     String::from_utf8_lossy(&answer).into_owned()
@@ -217,7 +216,7 @@ fn post(body: &[u8]) -> Vec<u8> {
     [head.as_bytes(), body].concat()
 }
 
-/// A snappy block of `len` bytes, all the same as the first, in copies of 64.
+/// Builds a Snappy block that expands to `len` repetitions of `first`, in 64-byte copies.
 fn bomb(first: u8, len: usize) -> Vec<u8> {
     let mut block = Vec::new();
     let mut rest = len;
@@ -276,7 +275,7 @@ async fn strangers_who_push_rubbish_are_answered_and_cost_the_others_nothing() {
     assert!(grown <= 2 * 32, "memory grew by {grown} MiB: {}", shown());
 }
 
-/// Largest blocks that are taken at all, several at a time and again and again.
+/// Repeatedly sends the largest accepted blocks, several at a time.
 async fn push_bombs(chain: &Chain) {
     let full = Arc::new(post(&bomb(0x0a, (32 << 20) - 63)));
     for _ in 0..4 {
@@ -292,7 +291,8 @@ async fn push_bombs(chain: &Chain) {
     }
 }
 
-/// More connections than there are places, none of which says a whole request; how many of them are told so.
+/// Opens more connections than the limit, each with an incomplete request. Returns how many get an error
+/// response.
 async fn crowd(chain: &Chain) -> usize {
     let mut all = Vec::new();
     for _ in 0..60 {

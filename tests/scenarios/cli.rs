@@ -1,4 +1,4 @@
-//! The command line as a stranger meets it: broken files, wrong flags, reloads, signals, secrets.
+//! The command line from a new user's perspective: invalid files, wrong flags, reloads, signals and secrets.
 
 use std::path::Path;
 use std::process::Output;
@@ -45,7 +45,7 @@ impl Running {
         Self { process, address, config: path }
     }
 
-    /// As a browser gets it.
+    /// Requests a page as HTML.
     async fn page(&self, path: &str) -> (u16, String) {
         get_as(&format!("http://{}{path}", self.address), "text/html").await
     }
@@ -56,10 +56,10 @@ impl Running {
 
     fn signal(&self, signal: Signal) {
         let pid = Pid::from_raw(self.process.pid().try_into().unwrap()).unwrap();
-        let _ = kill_process(pid, signal); // it may have ended
+        let _ = kill_process(pid, signal); // it may have exited
     }
 
-    /// Asks it to end, again and again as somebody who has no time.
+    /// Sends SIGTERM repeatedly until the process exits.
     async fn ended_in_a_hurry(&self) {
         until("it ends", PATIENCE, || async {
             self.signal(Signal::TERM);
@@ -110,7 +110,7 @@ async fn wrong_values_are_told_all_at_once_too_before_anything_starts() {
                   discovery.file \"f\" {\n\tfiles = [\"/tmp/*.toml\"]\n}\nlogging {\n\tlevel = \"loud\"\n}\n";
     std::fs::write(&file, source).unwrap();
     let file = file.to_str().unwrap();
-    // A peer that would see this node dial.
+    // A peer that would detect a connection from this node.
     let peer = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = peer.local_addr().unwrap().to_string();
     for arguments in [
@@ -240,7 +240,7 @@ async fn fmt_formats_tests_and_writes() {
     assert_eq!(run(&["fmt", "-t", name]).await.status.code(), Some(0));
     assert_eq!(run(&["fmt", "-w", "-"]).await.status.code(), Some(1));
 
-    // Several, a folder, and one that is broken.
+    // Several files, a directory and an invalid file.
     std::fs::write(folder.path().join("b.alloy"), "logging{}").unwrap();
     std::fs::write(folder.path().join("c.alloy"), "logging{").unwrap();
     std::fs::write(folder.path().join("notes.txt"), "logging{").unwrap();
@@ -455,7 +455,7 @@ async fn data_is_shown_to_those_who_may_see_it() {
     let (status, text) = running.get(path).await;
     assert!(status == 403 && text.contains("enabled = true"), "{status} {text}");
     assert!(running.page(path).await.1.contains("enabled = true"));
-    // Who has been watching sees nothing more.
+    // Existing streams are closed.
     let last_chunk = Some("0".to_owned());
     let ended = async { while lines.next_line().await.unwrap() != last_chunk {} };
     tokio::time::timeout(PATIENCE, ended).await.unwrap();
@@ -508,7 +508,7 @@ async fn planted_secrets_appear_nowhere() {
 #[tokio::test(flavor = "multi_thread")]
 async fn who_asks_twice_for_the_end_does_not_wait_for_a_receiver_that_hangs() {
     let folder = tempfile::tempdir().unwrap();
-    // Takes connections and says nothing.
+    // This receiver accepts connections but never responds.
     let receiver = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let running = Running::start(folder.path(), &self_scrape(receiver.local_addr().unwrap(), "")).await;
     let _request =
@@ -568,7 +568,7 @@ async fn the_block_tracing_sends_traces_of_the_collectors_own_work_until_its_end
 async fn nothing_that_was_logged_is_lost_if_the_first_load_fails() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("c.alloy");
-    // Right by itself; that the file is missing shows when the component is built.
+    // The configuration is valid. The missing file is detected when the component is built.
     std::fs::write(&file, "logging {\n\tformat = \"json\"\n}\nlocal.file \"gone\" {\n\tfilename = \"/nowhere/to/be/found\"\n}\n").unwrap();
     let storage = format!("--storage.path={}", folder.path().join("data").display());
     let output =
@@ -594,7 +594,7 @@ async fn the_level_of_the_log_is_set_for_a_while_without_another_configuration()
     assert_eq!(ask(&[]).await, "warn\n");
     let set = ask(&["debug", "--for", "1h"]).await;
     assert!(set.starts_with("debug for ") && set.ends_with(", then warn\n"), "{set}");
-    // At `warn` a reload that works is not told.
+    // At level `warn`, a successful reload is not logged.
     assert_eq!(running.get("/-/reload").await.0, 200);
     assert!(running.log().contains("configuration reloaded"), "{}", running.log());
     assert_eq!(hash(running.get("/metrics").await.1), before);

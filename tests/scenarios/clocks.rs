@@ -1,5 +1,4 @@
-//! Clusters of real processes whose wall clocks differ: targets move between them, and no series goes back in
-//! time.
+//! Clusters whose nodes have skewed wall clocks. Targets move between nodes, and no series goes back in time.
 
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -10,7 +9,7 @@ use loadtest::engine::{EngineOptions, run};
 use loadtest::report::{Report, table};
 use loadtest::scenario::parse;
 
-/// Starts the collector with a wall clock that is off by what belongs to the node of this number, from 1 on.
+/// Writes a wrapper that starts the collector with the clock offset for its node number, counted from 1.
 fn with_clocks(folder: &Path, offsets: &[&str]) -> PathBuf {
     let library =
         debian_file(&format!("usr/lib/{}-linux-gnu/faketime/libfaketime.so.1", std::env::consts::ARCH));
@@ -45,11 +44,11 @@ async fn with_clocks_a_second_apart_no_series_goes_back_in_time_and_nothing_is_l
         let report = play(&["+0.5s", "-0.5s", "+0s", "-0.4s"], steps).await;
         let total = &report.total;
         assert!(total.moved > 5 && report.error.is_none(), "{}", table(&report));
-        // Out of order or twice for one time: the judge refuses it, as Prometheus does.
+        // Like Prometheus, the judge rejects out-of-order samples and conflicting timestamps.
         assert_eq!((total.refused_samples, total.lost, total.partial), (0, 0, 0), "{}", table(&report));
         assert_eq!((total.missing_markers, total.false_markers), (0, 0), "{}", table(&report));
-        // Who takes a target over with a clock that is ahead scrapes late, by up to the difference. More than
-        // half an interval of one second looks as if a slot had been missed and the next one doubled.
+        // A new owner whose clock is ahead scrapes late, by up to the skew. A skew of more than half the
+        // one-second interval appears as a gap followed by a duplicate.
         assert!(total.gaps.max(total.duplicates) <= total.moved, "{}", table(&report));
     })
     .await;

@@ -1,5 +1,4 @@
-//! A cluster of real processes and who does not belong to it: other names, other keys, nodes that stand
-//! still.
+//! Membership of a real cluster: mismatched cluster names, mismatched keys and suspended nodes.
 
 use std::time::Duration;
 
@@ -109,7 +108,8 @@ async fn any_node_answers_for_the_cluster_and_says_when_a_node_is_missing() {
     );
     cluster.node(2).unwrap().resume();
     until("all nodes answer again", PATIENCE, || async { ask().await["warnings"].is_null() }).await;
-    // Paused anew: a node that stands still for long has left the cluster and is not missed.
+    // Suspend the node again. After a long pause it is removed from the cluster and no longer reported as
+    // missing.
     cluster.node(2).unwrap().pause();
     let told = String::from_utf8(told("nodes", "table").await.stderr).unwrap();
     assert!(told.starts_with("Warning: partial answer"), "{told}");

@@ -1,6 +1,5 @@
-//! docker-compose.yml without an engine: the file's own commands and configurations, started as processes.
-//! Host names become addresses on loopback and paths in containers become files here; nothing else is
-//! changed.
+//! Runs the commands and configurations of docker-compose.yml as plain processes. Host names are mapped to
+//! loopback addresses and container paths to local files; nothing else changes.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,7 +27,7 @@ fn services() -> Vec<Service> {
         value.as_array().into_iter().flatten().map(|item| item.as_str().unwrap().to_owned()).collect()
     };
     let service = |(name, service): (&String, &Value)| {
-        // Merge keys: what a service does not say comes from what it merges.
+        // Resolve YAML merge keys: a missing field comes from the merged mapping.
         let field =
             |field: &str| if service[field].is_null() { &service["<<"][field] } else { &service[field] };
         let volumes = strings(field("volumes")).into_iter().map(|volume| {

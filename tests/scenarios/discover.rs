@@ -1,4 +1,4 @@
-//! `--cluster.discover-peers` with real processes and the stand-in for the API server of Kubernetes.
+//! `--cluster.discover-peers` with real processes and a mock Kubernetes API server.
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::support::until;
 const PATIENCE: Duration = Duration::from_secs(30);
 const SELECTOR: &str = "app in (collector, hunter2)";
 
-/// An API server with a pod for a port, which nobody may list yet.
+/// Starts an API server with one pod for a port. Listing pods is initially forbidden.
 async fn api(port: &str) -> ApiServer {
     let server = ApiServer::start().await;
     server.apply(json!({
@@ -67,7 +67,7 @@ async fn a_node_waits_until_the_api_server_lets_it_list_pods_and_then_joins_them
                 .all(|part| text.contains(part))
     })
     .await;
-    // Longer than a node waits that knows that nobody is there.
+    // Wait longer than a node would after a successful discovery with no peers.
     crate::support::pause(6).await;
     assert_eq!(ready(&other).await.0, 503);
     assert!(counter(&other, "collector_cluster_join_failures_total|step=\"discovery\"").await >= 1.0);

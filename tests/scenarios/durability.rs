@@ -1,5 +1,5 @@
-//! What was scraped is delivered, whatever happens to the receiver, the collector and its disk: real
-//! processes, and a comparison of what the targets served with what the receiver got.
+//! Scraped samples are delivered despite failures of the receiver, the collector or its disk. The tests run
+//! real processes and compare what the targets served with what the receiver got.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,20 +13,21 @@ use loadtest::local_cluster::metric_sum;
 use loadtest::receiver::{Failure, Lasts};
 
 const DOWN: Failure = Failure { status: 503, retry_after: None };
-/// Slots that a second may cost each target: those within it, and the one under way.
+/// The slots that the loss of one second may cost: for each target, those within the second and the one in
+/// progress.
 const A_SECOND: u64 = TARGETS as u64 * (1000 / INTERVAL.as_millis() as u64 + 1);
 
-/// Nothing that was scraped is missing, and all of it came in order.
+/// Asserts that all scraped samples arrived, in order.
 fn whole(report: &Report) {
     whole_but_for(0, report);
 }
 
-/// The same, with so many ends of the collector within the time that is judged: a target may have answered
-/// without being heard.
+/// Like `whole`, but allows for `ends` exits of the collector, each of which may abort a scrape that a target
+/// has already served.
 fn whole_but_for(ends: u64, report: &Report) {
     in_order(report);
     assert!(report.lost <= ends * TARGETS as u64 && report.partial == 0, "{report:#?}");
-    // A slow machine scrapes late, and so misses a slot now and then; whoever stops scraping misses most.
+    // A slow machine misses an occasional slot, whereas a collector that stops scraping misses most.
     assert!(report.filled > 20, "{report:#?}");
 }
 
@@ -34,7 +35,7 @@ fn in_order(report: &Report) {
     assert_eq!((report.totals.disorders, report.totals.conflicts), (0, 0), "{report:#?}");
 }
 
-/// A pipeline at work, whose receiver has been down for so many seconds.
+/// Starts a pipeline and keeps its receiver down for `seconds`.
 async fn in_an_outage(seconds: u64) -> Pipe {
     let pipe = Pipe::start("").await;
     pipe.flows().await;
@@ -124,14 +125,14 @@ async fn a_damaged_record_is_skipped_and_counted_and_the_rest_is_delivered() {
         assert!(skipped >= 1.0, "{metrics}");
         let report = pipe.end().await;
         in_order(&report);
-        // One scrape of one target, and what the kill may cost.
+        // One scrape of one target, plus the allowance for the kill.
         assert!((1..=1 + A_SECOND).contains(&report.lost), "{report:#?}");
         assert!(report.filled > report.lost, "{report:#?}");
     })
     .await;
 }
 
-/// Turns a byte in the middle of the largest segment.
+/// Corrupts a byte in the middle of the largest segment.
 fn damage(segments: &[PathBuf]) {
     let largest =
         segments.iter().max_by_key(|path| path.metadata().unwrap().len()).expect("an outage fills a segment");
@@ -234,7 +235,7 @@ async fn retry_after_is_respected_and_a_rejected_request_is_split() {
     .await;
 }
 
-/// The counterpart: what the tests above look for would be seen.
+/// A negative control, which shows that the tests above would detect a loss.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_is_taken_away_is_noticed() {
     calmly(async || {

@@ -1,4 +1,4 @@
-//! The examples of the reference pages, run as somebody would who copies them.
+//! Runs the examples of the reference pages as a user would.
 
 use crate::support::{PATIENCE, collector, free_port, get, until};
 use loadtest::process::Process;
@@ -8,7 +8,7 @@ use tokio::process::Command;
 fn examples() -> Vec<PathBuf> {
     let families = Path::new(env!("CARGO_MANIFEST_DIR")).join("components");
     let folders = std::fs::read_dir(families).unwrap().map(|family| family.unwrap().path().join("examples"));
-    // Some crates have a part of a family whose examples are with the others.
+    // Some crates implement part of a family and keep their examples with the rest of it.
     let files = folders.filter(|folder| folder.exists()).flat_map(|folder| {
         std::fs::read_dir(&folder).unwrap_or_else(|e| panic!("{}: {e}", folder.display()))
     });
@@ -29,7 +29,7 @@ async fn each_example_is_written_canonically_and_runs() {
             let canonical =
                 Command::new(collector()).args(["fmt", "--test"]).arg(&example).status().await.unwrap();
             assert!(canonical.success(), "collector fmt -w {name}");
-            // Several listen on the same ports; each gets one of its own.
+            // Several examples use the same ports, so assign each a free one.
             let text = std::fs::read_to_string(&example).unwrap();
             let own = |line: &str| match line.split_once("listen_port") {
                 Some((indent, _)) => format!("{indent}listen_port = {}\n", free_port()),
@@ -50,7 +50,7 @@ async fn each_example_is_written_canonically_and_runs() {
                     std::fs::read_to_string(process.log()).unwrap()
                 );
                 let (status, text) = get(&format!("http://{address}/-/ready")).await;
-                // There is no Kubernetes here.
+                // No Kubernetes cluster is available.
                 status == 200 || text.contains("remote.kubernetes.") && text.contains("does not run yet")
             })
             .await;
@@ -66,7 +66,7 @@ async fn the_reference_is_what_the_program_says() {
     let folder = tempfile::tempdir().unwrap();
     let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference");
     let fresh = folder.path().join("reference");
-    // Components are built with their default ports, which another test's collector may have just then.
+    // Use a network namespace, because components bind their default ports, which another test may be using.
     let mut command = Command::new("unshare");
     let alone = ["--map-root-user", "--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"];
     command.args(alone).arg(collector()).args(["tools", "reference"]).arg(&fresh);

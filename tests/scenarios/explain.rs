@@ -1,5 +1,5 @@
-//! A cluster of real processes that says where a target comes from, who scrapes it and why, and what would
-//! become of it among other nodes.
+//! A real cluster explains where a target comes from, which node scrapes it and why, and how scaling would
+//! move it.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ fn config(sd_url: &str) -> String {
     )
 }
 
-/// The command line's answer as JSON; what it says on standard error if it fails.
+/// Runs a `cluster` subcommand. Returns its JSON output, or its standard error if it fails.
 async fn ask(cluster: &LocalCluster, question: &[&str]) -> Result<Value, String> {
     let mut command = Command::new(collector());
     command
@@ -37,7 +37,7 @@ async fn ask(cluster: &LocalCluster, question: &[&str]) -> Result<Value, String>
     }
 }
 
-/// Who scrapes each target, by URL; empty while some have nobody or have not been scraped.
+/// Returns the owner of each target by URL. The map is empty while any target is unowned or not yet scraped.
 async fn owners(cluster: &LocalCluster) -> BTreeMap<String, String> {
     let targets = ask(cluster, &["targets"]).await.unwrap();
     let owner = |target: &Value| {
@@ -48,7 +48,7 @@ async fn owners(cluster: &LocalCluster) -> BTreeMap<String, String> {
     if owners.len() == TARGETS { owners } else { BTreeMap::new() }
 }
 
-/// The same once nothing has moved for some scrapes.
+/// Returns the owners once they have been stable for several scrapes.
 async fn settled(cluster: &LocalCluster) -> BTreeMap<String, String> {
     let mut before = owners(cluster).await;
     for _ in 0..PATIENCE.as_secs() / 3 {
@@ -140,7 +140,7 @@ async fn a_target_that_one_job_drops_and_another_scrapes_is_told_of_both() {
 
 async fn explains_each_target(cluster: &LocalCluster) {
     let (url, owner) = settled(cluster).await.into_iter().next().unwrap();
-    // A node that is slow to answer is left out.
+    // A node that responds slowly is omitted.
     let all_views = async || {
         let answer = ask(cluster, &["explain", &url]).await.ok()?;
         (answer["targets"][0]["views"].as_array()?.len() == 3).then_some(answer)
@@ -192,7 +192,7 @@ async fn searches(cluster: &LocalCluster) {
     assert!(last["count"] == TARGETS && last["elements"].as_array().unwrap().len() == 1, "{last}");
 }
 
-/// What `simulate --add` says is what a node that joins then brings about.
+/// Asserts that `simulate --add` predicts the effect of a real join.
 async fn foretells_a_newcomer(cluster: &LocalCluster) {
     let before = settled(cluster).await;
     let told = ask(cluster, &["simulate", "--add", "1"]).await.unwrap();

@@ -1,4 +1,4 @@
-//! The blocks `http` and `logging` of a running program: who may ask, and where its log goes.
+//! The `http` and `logging` blocks of a running collector: access control and log destinations.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::logs::{source, start};
 use crate::support::papers::Authority;
 use crate::support::{PATIENCE, free_port, until};
 
-/// GET with these arguments of an HTTP client; 0 if there is no answer.
+/// Sends a GET request with these HTTP client arguments. The status is 0 if there is no response.
 async fn ask(url: &str, client: &str) -> (u16, String) {
     let config = syntax::decode_str(client, &syntax::Scope::new()).unwrap();
     let client = net::Client::new(&config, net::ClientOptions::default()).unwrap();
@@ -54,14 +54,13 @@ async fn who_asks_needs_tls_and_a_login_and_own_components_do_not() {
     })
     .await;
 
-    // A new certificate of another authority serves from the next connection on.
+    // A new certificate from another CA is used from the next connection onwards.
     let other = Authority::new();
     other.write(&papers, "localhost", &[&other]);
     until("the new certificate is shown", PATIENCE, async || ask(&url("/-/ready"), &login).await.0 == 200)
         .await;
 
-    // The old password stays if the new one is a variable that is not set, and the reload says that it
-    // failed.
+    // If the new password refers to an unset variable, the reload fails and the old password stays in effect.
     let unset = config(&papers).replace("\"let-me-in\"", "sys.env(\"COLLECTOR_TEST_NOT_SET\")");
     std::fs::write(folder.path().join("guarded.alloy"), unset).unwrap();
     let (status, told) = ask(&url("/-/reload"), &login).await;

@@ -1,5 +1,5 @@
-//! Targets and receivers that misbehave cost bounded memory, name themselves in health and metrics, and delay
-//! nobody else.
+//! Misbehaving targets and receivers use bounded memory, are identified in health and metrics, and do not
+//! delay other targets or receivers.
 
 use crate::support::calm::calmly;
 use crate::support::hostile::{Hostile, Kind};
@@ -8,9 +8,8 @@ use crate::support::{PATIENCE, pause, until};
 use loadtest::judge::Report;
 use loadtest::stats::ProcessStats;
 
-/// The limit of a body in these tests. Misbehaviour may take twice that for each target that goes up to it
-/// (two at a time here: the bomb, which is a gigabyte, and the endless one), and what the allocator keeps in
-/// its threads.
+/// The body size limit. Memory may grow by twice this for each target that reaches it (the one-gigabyte bomb
+/// and the endless body), plus the allocator's per-thread caches.
 const BODY_LIMIT: u64 = 4 << 20;
 const AT_IT: u64 = 2;
 const NOISE: u64 = 32 << 20;
@@ -19,7 +18,7 @@ fn rss(pipe: &Pipe) -> u64 {
     ProcessStats::read(pipe.pid()).unwrap().peak_rss_bytes
 }
 
-/// Whoever is held up by others misses most of its slots; a slow machine costs a few.
+/// A blocked target misses most of its slots, whereas a slow machine causes only a few gaps.
 fn went_on(report: &Report) {
     assert!(report.filled > 20, "{report:#?}");
     assert!(report.gaps + report.unanswered <= report.expected / 4, "{report:#?}");

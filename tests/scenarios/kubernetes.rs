@@ -1,4 +1,4 @@
-//! The program against the stand-in for an API server, with no more rights than it says that it needs.
+//! Runs the collector against a mock API server, with only the permissions that `collector rbac` prints.
 
 use loadtest::process::Process;
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use tokio::process::Command;
 use crate::support::node::node_of_folder;
 use crate::support::{PATIENCE, collector, free_port, get, until};
 
-/// Of each kind of place one; the receiver's name is in a secret.
+/// One component for each kind of API access. The receiver's name comes from a secret.
 fn configuration(api: &str) -> String {
     let client = format!("api_server = \"{api}\"\nbearer_token = \"t\"\n");
     format!(
@@ -20,7 +20,7 @@ fn configuration(api: &str) -> String {
     )
 }
 
-/// What `collector rbac` prints, as somebody would apply it.
+/// Applies the output of `collector rbac`.
 async fn allow(server: &ApiServer, file: &std::path::Path) {
     let mut command = Command::new(collector());
     command.args(["rbac", "--namespace=shop", "--service-account=me"]).arg(file);
@@ -75,7 +75,7 @@ async fn the_rights_that_are_printed_are_enough_and_what_is_not_there_yet_is_wai
     }
 }
 
-/// Targets by their owners, as a node tells them of the whole cluster.
+/// Returns the targets and their owners from a node's cluster-wide view.
 async fn owners(api: &str) -> Vec<(String, String)> {
     let (_, targets) = get(&format!("http://{api}/api/v1/targets?scope=cluster")).await;
     let targets: Value = serde_json::from_str(&targets).unwrap();

@@ -10,7 +10,7 @@ use tokio::process::Command;
 
 use crate::support::{PATIENCE, collector, free_port, get};
 
-/// The example for an API server that is not the pod's. Nothing is scraped: first scrapes are spread over an
+/// Adapts an example to an external API server. Nothing is scraped, because first scrapes are spread over an
 /// hour.
 fn adapted(text: &str, api: &str) -> String {
     let line = |line: &str| {

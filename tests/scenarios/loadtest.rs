@@ -1,5 +1,5 @@
-//! `collector loadtest` as people run it: scenarios over real processes, its exit codes, its parts alone, and
-//! the files that are shipped.
+//! `collector loadtest` from a user's perspective: scenarios on real processes, exit codes, standalone parts
+//! and the shipped scenario files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -32,7 +32,7 @@ async fn log_lines_go_along_and_a_killed_node_reads_on_where_it_was() {
     calmly(async || {
         let head = "logs: {rate: 200, files: 9, rotate: 1m}\nsteady_after: 20s\nfor: 26s\nsteps:\n";
         let steps = "- {at: 2s, kill: 3}\n- {at: 9s, start_again: 3}\n- {at: 14s, targets: {replace: 4}}\n";
-        // What samples cost is the subject of other tests.
+        // Other tests cover sample losses.
         let (_, report) = play(&format!("{SMALL}{head}{steps}")).await;
         assert!(
             report["logs"]["passed"] == true && report["logs"]["received"].as_u64() > Some(4_000),

@@ -1,5 +1,5 @@
-//! Log lines that are pushed reach their receiver once, though it is away and the collector restarts: real
-//! processes, of which the second is the receiver.
+//! Pushed log lines arrive exactly once despite a receiver outage and a collector restart. A second collector
+//! process acts as the receiver.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use crate::support::{PATIENCE, collector, free_port, get, until};
 
-/// A collector with this configuration, and where its log is.
+/// Starts a collector with this configuration.
 pub fn start(folder: &Path, name: &str, configuration: &str) -> (Process, String) {
     let file = folder.join(format!("{name}.alloy"));
     std::fs::write(&file, configuration).unwrap();
@@ -20,7 +20,7 @@ pub fn start(folder: &Path, name: &str, configuration: &str) -> (Process, String
     (Process::spawn(name, command, &folder.join(format!("{name}.log"))).unwrap(), api)
 }
 
-/// A listener on a port, which hands lines to `to`.
+/// Returns a `loki.source.api` block that listens on `port` and forwards to `to`.
 pub fn source(port: u16, to: &str) -> String {
     format!(
         "loki.source.api \"in\" {{\nforward_to = [{to}]\nuse_incoming_timestamp = true\n\
@@ -28,7 +28,7 @@ pub fn source(port: u16, to: &str) -> String {
     )
 }
 
-/// Pushes the lines `from` to `to`; whether they were taken.
+/// Pushes the lines `from..to` and returns whether they were accepted.
 async fn push(port: u16, from: usize, to: usize) -> bool {
     let values: Vec<String> = (from..to).map(|n| format!("[\"{n}\", \"line {n}.\"]")).collect();
     let body = format!(r#"{{"streams": [{{"stream": {{"app": "a"}}, "values": [{}]}}]}}"#, values.join(","));

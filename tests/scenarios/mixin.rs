@@ -1,6 +1,6 @@
-//! `deploy/mixin` can't rot: its alerts pass their tests in Debian's promtool, every metric that an alert, a
-//! rule or a panel reads is one that a running cluster shows, every alert has its section in the runbook, and
-//! Alloy's dashboards find their metrics here.
+//! Keeps `deploy/mixin` up to date. Its alerts pass their promtool tests, a running cluster exposes every
+//! metric that an alert, rule or panel uses, every alert has a runbook section, and the metrics for Alloy's
+//! dashboards exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use tokio::process::Command;
 
 const LOGS: &str = "only nodes with loki.write have queues of lines; their page of the reference lists it";
 
-/// What the mixin reads and a cluster at work does not show, each with the reason.
+/// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
 const ONCE_IT_HAPPENS: [(&str, &str); 7] = [
     ("alloy_component_evaluation_slow_seconds", "an evaluation has to take longer than a minute"),
     (
@@ -35,8 +35,8 @@ const ONCE_IT_HAPPENS: [(&str, &str); 7] = [
     ("collector_queue_disk_max_bytes", LOGS),
 ];
 
-/// What the dashboards of clustering and resources and the alerts of Alloy's mixin read, and the metrics of
-/// its cluster beside those.
+/// Metrics used by the clustering and resource dashboards and the alerts of Alloy's mixin, plus Alloy's other
+/// cluster metrics.
 const ALLOYS: [&str; 40] = [
     "alloy_build_info",
     "alloy_config_hash",
@@ -121,7 +121,7 @@ fn dashboards() -> Vec<(String, Value)> {
     files.map(read).collect()
 }
 
-/// What is read, and where.
+/// Returns the metrics that the mixin uses, each with its location.
 fn read_metrics() -> BTreeMap<String, String> {
     let mut read = BTreeMap::new();
     let mut note = |expression: &str, place: &str| {
@@ -152,7 +152,7 @@ fn read_metrics() -> BTreeMap<String, String> {
     read
 }
 
-/// A cluster at work shows these names, all nodes together.
+/// Returns the metric names that the nodes of a running cluster expose.
 async fn shown_metrics() -> BTreeSet<String> {
     let interval = Duration::from_secs(1);
     let targets =

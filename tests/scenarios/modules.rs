@@ -1,4 +1,4 @@
-//! Definitions and configurations that come from servers: the program goes on without them.
+//! Remote modules and configurations: the collector keeps running when their servers are unavailable.
 
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};

@@ -16,7 +16,7 @@ const TARGETS: usize = 24;
 const INTERVAL: Duration = Duration::from_secs(1);
 const DOWN: Failure = Failure { status: 503, retry_after: None };
 
-/// A cluster between targets and a judge that refuses what Prometheus refuses.
+/// A cluster with targets and a judge that rejects the same samples as Prometheus.
 struct Stage {
     targets: Targets,
     judge: Arc<Judge>,
@@ -58,7 +58,7 @@ impl Stage {
         metric_sum(&metrics(&self.cluster.node(node).unwrap()).await, metric).unwrap_or_default()
     }
 
-    /// SIGTERM, and its storage is gone after that. Returns what it left to others.
+    /// Stops a node with SIGTERM and removes its storage. Its backlog must go to the nodes `others`.
     async fn stop_for_good(&self, node: usize, others: &[usize]) {
         let before = self.taken(others).await;
         let stopped = self.cluster.stop(node).await.unwrap();
@@ -67,7 +67,7 @@ impl Stage {
         assert!(self.taken(others).await > before, "{}", self.cluster.node(node).unwrap().log_tail());
     }
 
-    /// Samples that these nodes took over from leavers.
+    /// Returns the number of backlog samples that these nodes received from leaving nodes.
     async fn taken(&self, nodes: &[usize]) -> f64 {
         let mut all = 0.0;
         for node in nodes {
@@ -76,7 +76,7 @@ impl Stage {
         all
     }
 
-    /// The receiver works again; returns when nothing is held back or late any more.
+    /// Restores the receiver and waits until no samples are held back or delayed.
     async fn heal(&self, nodes: &[usize]) {
         self.receiver.faults().heal();
         until("nothing is held back any more", Duration::from_secs(30), || async {
@@ -95,13 +95,13 @@ impl Stage {
     }
 
     fn report(&self) -> Report {
-        // The last slots may be on their way.
+        // The last slots may still be in flight.
         let window = Window { from_ms: self.began_ms, to_ms: now_ms() - 3_000 };
         self.judge.report(window, |instance| Some(self.targets.served(self.targets.by_instance(instance)?)))
     }
 }
 
-/// Nothing that was scraped is missing or refused. On a busy machine a slot may be missed now and then.
+/// Asserts that no scraped sample is lost or rejected. A busy machine may miss an occasional slot.
 fn whole(report: &Report) {
     let totals = &report.totals;
     assert_eq!((report.lost, report.partial, report.duplicates), (0, 0, 0), "{report:#?}");
@@ -146,8 +146,8 @@ async fn a_node_that_leaves_while_the_receiver_is_down_leaves_its_samples_to_tho
     .await;
 }
 
-/// The second has samples of the first, and of what the third scraped meanwhile: all of it goes to the one
-/// that stays, in order.
+/// The second node holds the backlog of the first and samples that the third scraped. All of it must reach
+/// the remaining node, in order.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_grows_and_shrinks_while_the_receiver_is_down_loses_nothing() {
     calmly(async || {

@@ -1,6 +1,6 @@
-//! OpenTelemetry's SDK for Python sends traces, metrics and logs through the collector: to receivers in every
-//! form and compression, while they go away and the collector is killed (`sdk.py`); and in containers, as a
-//! stack of Docker Compose has it (`stack/`).
+//! The OpenTelemetry Python SDK sends traces, metrics and logs through the collector. `sdk.py` covers every
+//! format and compression, receiver outages and a killed collector. `stack/` runs a Docker Compose stack in
+//! containers.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::support::{collector, debian_file, free_port};
 
-/// What the scripts need, in the versions that they were written with.
+/// The scripts' dependencies, pinned to the versions that they were written for.
 const PACKAGES: [&str; 5] = [
     "opentelemetry-sdk==1.46.1",
     "opentelemetry-exporter-otlp==1.46.1",
@@ -21,10 +21,10 @@ const PACKAGES: [&str; 5] = [
     "python-snappy==0.7.3",
 ];
 const VICTORIA_LOGS: &str = "github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs@v1.52.2";
-/// A script takes 90 seconds by itself, and shares two cores here.
+/// A script takes 90 seconds on its own, and shares two cores with other tests.
 const PATIENCE: Duration = Duration::from_secs(600);
 
-/// Python with the SDK, installed once; none if there is no Python on the machine.
+/// Returns a Python with the SDK, installed on first use, or `None` if the machine has no Python.
 async fn python() -> Option<PathBuf> {
     static PYTHON: OnceCell<Option<PathBuf>> = OnceCell::const_new();
     PYTHON.get_or_init(install_python).await.clone()
@@ -50,14 +50,14 @@ async fn install_python() -> Option<PathBuf> {
     Some(python)
 }
 
-/// VictoriaLogs, built once; none if there is no Go on the machine.
+/// Returns VictoriaLogs, built on first use, or `None` if the machine has no Go.
 async fn victoria_logs() -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let program = folder.join("victoria-logs");
     if program.exists() {
         return Some(program);
     }
-    // A minute of CPU, which other scenarios need more.
+    // The build takes a minute of CPU, so give other scenarios priority.
     let mut go = Command::new("nice");
     let built =
         go.args(["-n", "19", "go", "install", VICTORIA_LOGS]).env("GOBIN", folder).output().await.unwrap();
@@ -73,7 +73,7 @@ fn script(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios").join(name)
 }
 
-/// Runs a script; if it fails, shows what it has said and the end of a log.
+/// Runs a script. On failure, prints its output and the end of `log`.
 async fn succeed(mut script: Command, log: &Path) {
     let script = script.env("PYTHONDONTWRITEBYTECODE", "1").stdin(Stdio::null()).kill_on_drop(true).output();
     let done = timeout(PATIENCE, script).await.expect("the script has no end").unwrap();

@@ -1,5 +1,5 @@
-//! A cluster of real processes, each in a network namespace of its own, whose links are really cut. The
-//! namespaces are made without privileges; where the kernel does not allow that, the test fails and says so.
+//! Network partitions between real processes, each in its own network namespace. The namespaces are
+//! unprivileged; if the kernel forbids that, the test fails with an explanation.
 
 use std::fmt::Write as _;
 use std::ops::RangeInclusive;
@@ -16,8 +16,8 @@ use tokio::process::{Child, Command};
 const NODES: usize = 6;
 const TARGETS: u64 = 24;
 
-/// A switch and a namespace per node, in a namespace of their own. They vanish with the process that holds
-/// them.
+/// A bridge and one namespace per node, inside an outer namespace. They are removed when the owning process
+/// exits.
 struct Island {
     process: Child,
 }
@@ -59,7 +59,7 @@ impl Island {
         self.process.id().unwrap()
     }
 
-    /// A command within the island, which follows.
+    /// Returns a command prefix that runs a program in the outer namespace.
     fn enter(&self) -> Command {
         let mut command = Command::new("nsenter");
         command
@@ -75,7 +75,7 @@ impl Island {
         command
     }
 
-    /// The same in a node's namespace.
+    /// Returns a command prefix that runs a program in a node's namespace.
     fn at(&self, node: usize) -> Command {
         let mut command = self.enter();
         command.args(["ip", "netns", "exec", &format!("n{node}")]);
@@ -110,7 +110,7 @@ impl Island {
         Process::spawn(&format!("node-{node}"), command, &folder.join(format!("node-{node}.log"))).unwrap()
     }
 
-    /// How many targets a node has by its own word.
+    /// Returns the number of targets that a node reports.
     async fn targets(&self, node: usize) -> Option<u64> {
         let mut command = self.at(node);
         command
@@ -131,7 +131,7 @@ impl Island {
     }
 }
 
-/// A cluster that has come to rest.
+/// Starts a cluster and waits until it has converged.
 async fn cluster(policy: &str, folder: &Path) -> (Island, Vec<Process>) {
     let targets: Vec<_> =
         (1..=TARGETS).map(|port| format!("{{\"__address__\" = \"127.0.0.1:{port}\"}}")).collect();

@@ -1,5 +1,5 @@
-//! The logs of containers and events by the API of Kubernetes, shared by the nodes of a cluster: each line
-//! reaches the receiver once, while nodes come and go. Real processes; the API server is the stand-in.
+//! Cluster nodes share the collection of container logs and events from the Kubernetes API. Each line arrives
+//! once while nodes join and leave. The tests use real processes and a mock API server.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -29,11 +29,11 @@ fn configuration(api: &str, received: u16) -> String {
     )
 }
 
-/// Pods that write a line each, again and again.
+/// Pods that each write lines repeatedly.
 struct Pods {
     server: ApiServer,
     lines: usize,
-    /// Whether the same events come again and again, as for a container that can't start.
+    /// Whether the same events recur, as for a container that cannot start.
     repeats: bool,
 }
 
@@ -81,7 +81,7 @@ fn arrived(log: &Path) -> BTreeMap<String, usize> {
     lines
 }
 
-/// Waits until all lines are there; returns how many came more than once.
+/// Waits until all lines have arrived, and returns the number of duplicates.
 async fn doubled(receiver: &Process, lines: usize) -> usize {
     let until = Instant::now() + PATIENCE / 4;
     loop {
@@ -107,7 +107,7 @@ async fn nodes_share_the_logs_and_no_line_is_lost_or_doubled_when_they_come_and_
     let node = |name: &str, peer: Option<&str>| node_of_folder(folder.path(), name, peer, &[], &[]);
     let (first, address) = node("first", None);
     first.ready(&format!("http://{address}/-/ready"), PATIENCE).await.unwrap();
-    // An event that comes again takes the place of what was there before somebody looked.
+    // A recurring event overwrites any earlier occurrence that has not been read yet.
     pods.write(Duration::from_millis(20)).await;
     let event = format!("{PODS}-0");
     until("events are followed", PATIENCE, || async { arrived(receiver.log()).contains_key(&event) }).await;
@@ -123,7 +123,7 @@ async fn nodes_share_the_logs_and_no_line_is_lost_or_doubled_when_they_come_and_
     second.stop(PATIENCE).await.unwrap();
     pods.write(Duration::from_secs(3)).await;
     assert_eq!(doubled(&receiver, pods.lines).await, 0, "nobody died");
-    // Of an event that comes again while its node is dead, only the last time can be known.
+    // If an event recurs while its node is down, only the last occurrence can be recovered.
     pods.repeats = false;
     pods.write(Duration::from_secs(2)).await;
     third.signal(Signal::Kill);

@@ -1,7 +1,6 @@
-//! What is promised of a cluster whatever happens to it, over real processes at an interval of one second:
-//! the judge of `collector loadtest` counts what each step cost, and refuses samples that are out of order as
-//! Mimir and Prometheus do. What a step may cost is said in docs/loadtest.md; each scenario here is short for
-//! one in `deploy/loadtest`.
+//! Verifies the cluster's guarantees on real processes at a one-second interval. The judge of `collector
+//! loadtest` counts the losses of each step and, like Mimir and Prometheus, rejects out-of-order samples.
+//! docs/loadtest.md lists the allowances. Each scenario is a short version of one in `deploy/loadtest`.
 
 use std::path::Path;
 
@@ -16,13 +15,13 @@ fn head(nodes: u32) -> String {
     )
 }
 
-/// Plays steps on a cluster of so many nodes; all promises must be kept.
+/// Runs steps on a cluster of `nodes` nodes and asserts that all guarantees hold.
 async fn keeps_its_promises(nodes: u32, steps: &str) -> Value {
     let folder = tempfile::tempdir().unwrap();
     keeps_its_promises_in(folder.path(), nodes, steps).await
 }
 
-/// The same, with the nodes' logs in `folder`.
+/// Like `keeps_its_promises`, but keeps the nodes' logs in `folder`.
 async fn keeps_its_promises_in(folder: &Path, nodes: u32, steps: &str) -> Value {
     let (code, report) = play_in(folder, &format!("{}{steps}", head(nodes))).await;
     assert_eq!((code, &report["passed"]), (Some(0), &Value::Bool(true)), "{report:#}");
@@ -79,8 +78,8 @@ async fn a_node_that_stands_still_is_not_missed_for_four_seconds_and_taken_over_
         let folder = tempfile::tempdir().unwrap();
         let steps = "- {at: 3s, pause: {node: any, for: 4s}}\n- {at: 16s, pause: {node: any, for: 20s}}\n";
         let report = keeps_its_promises_in(folder.path(), 4, steps).await;
-        // Not by the targets that moved: some do soon after a start, when the first table of placement takes
-        // effect.
+        // Check the log rather than moved targets, because some targets move when the first placement table
+        // takes effect.
         let missed = logged(folder.path(), "a node was lost");
         assert_eq!(missed.len(), 3, "each of the others misses it once, in the long pause: {missed:#?}");
         let [.., long] = &report["steps"].as_array().unwrap()[..] else { panic!("{report:#}") };
@@ -111,8 +110,8 @@ async fn a_short_cut_moves_nothing_and_after_a_long_one_each_target_has_one_owne
     .await;
 }
 
-/// The judge does not know that the block is gone, so that it misses what comes after: as much as the time
-/// since the last node had it.
+/// The judge still expects the targets after the block is removed, so it counts gaps from the time that the
+/// last node dropped it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_block_that_is_removed_node_by_node_is_scraped_until_the_last_and_ends_once() {
     calmly(async || {
@@ -120,7 +119,7 @@ async fn a_block_that_is_removed_node_by_node_is_scraped_until_the_last_and_ends
         let without = "discovery.http \"probe\" {\n\turl = \"{{SD_URL}}\"\n}\n\nprometheus.remote_write \"probe\" {\n\tendpoint {\n\t\t\
                        url = \"{{WRITE_URL}}\"\n\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"500ms\"\n\t\t}\n\t}\n}\n";
         std::fs::write(folder.path().join("without.alloy"), without).unwrap();
-        // The last of three nodes has it until 13 s.
+        // The last of the three nodes keeps the block until 13 s.
         let steps = "- {at: 3s, configure: {template: without.alloy, apart: 5s}}\nfor: 26s\n";
         let (_, report) = play_in(folder.path(), &format!("{}{steps}", head(3))).await;
         let figure = |name: &str| report["total"][name].as_u64().unwrap();

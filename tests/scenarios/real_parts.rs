@@ -1,5 +1,5 @@
-//! A cluster of real processes scrapes Debian's node_exporter into Debian's Prometheus while it changes: a
-//! polite end costs nothing, a join costs nothing, a crash costs the slots that fit into its detection.
+//! A real cluster scrapes Debian's node_exporter into Debian's Prometheus while its membership changes. A
+//! graceful leave or a join loses nothing, and a crash loses only the slots within the detection time.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,7 +9,7 @@ use loadtest::local_cluster::{ClusterOptions, LocalCluster, metric_sum};
 
 const TARGETS: usize = 6;
 const INTERVAL_MS: i64 = 1000;
-/// A crash is noticed by lost connections; the promise is 5 s from the crash to the new owner's first scrape.
+/// A crash is detected through lost connections. The new owner must scrape within 5 s of the crash.
 const DETECTION_MS: i64 = 5000;
 
 fn config(targets: &[String], write_url: &str) -> String {
@@ -72,7 +72,7 @@ async fn a_changing_cluster_scrapes_every_target_once_per_interval() {
         cluster.node(2).unwrap().kill();
         pause(8).await;
         let end = now_ms();
-        // What was scraped last is sent within the deadline of a request.
+        // The last samples are sent within the batch deadline.
         pause(2).await;
 
         for selector in ["up", "node_load1"] {

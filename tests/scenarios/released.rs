@@ -37,9 +37,9 @@ const PATHS: [&str; 16] = [
     "/api/v1/value/discovery.relabel.own/exports/output",
     "/-/log-level",
 ];
-/// Objects whose keys are the user's.
+/// Objects with user-defined keys.
 const MAPS: [&str; 4] = ["labels", "discoveredLabels", "droppedTargetCounts", "external_labels"];
-/// Command lines that end by themselves.
+/// Command lines that exit on their own.
 const ENDS: [&str; 20] = [
     "validate good.alloy",
     "validate broken.alloy",
@@ -77,7 +77,7 @@ const HIDDEN_FLAGS: [&str; 11] = [
     "--windows.priority=normal",
 ];
 
-/// Everything that a binary has.
+/// Collects all public names of a binary.
 async fn surface(binary: &Path) -> BTreeSet<String> {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("good.alloy"), "prometheus.exporter.self \"own\" { }\n").unwrap();
@@ -141,7 +141,7 @@ fn flags(help: &str) -> impl Iterator<Item = &str> {
     names.filter(|name| !["-h", "--help"].contains(name))
 }
 
-/// What a node shows that scrapes itself and sends on.
+/// Collects the names exposed by a node that scrapes itself and forwards the samples.
 async fn at_work(binary: &Path, folder: &Path, found: &mut BTreeSet<String>) {
     let receiver = Receiver::start(Arc::new(Sink)).await.unwrap();
     let config = format!(
@@ -225,7 +225,7 @@ async fn what_released_versions_had_is_still_there() {
     }
 }
 
-/// Queues that released versions left, and how many samples each has. This one has records of all kinds.
+/// Queue files written by released versions, with their sample counts. This one has every kind of record.
 const QUEUES: [(&str, u64); 1] = [("096c73c-queue.v1", 812)];
 
 #[tokio::test(flavor = "multi_thread")]

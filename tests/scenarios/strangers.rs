@@ -1,5 +1,5 @@
-//! Ten thousand connections and peers that went astray, against real processes: memory stays bounded, health
-//! checks and peers are answered, the log names each offender once.
+//! Runs real processes against 10,000 connections and misbehaving peers. Memory stays bounded, health checks
+//! and peers get responses, and each offender is logged once.
 
 #[path = "../../cluster/tests/it/stranger/mod.rs"]
 #[allow(dead_code, reason = "the cluster's own tests use the rest")]
@@ -21,13 +21,13 @@ const CONFIG: &str = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\
                       enabled = true\n\t}\n}\n";
 const CLUSTER: &str = "loadtest";
 const CONNECTIONS: usize = 10_000;
-/// What all those connections may cost: 4,096 are kept, each with its task and the buffers of its protocol.
+/// The memory allowance for the connections. The server keeps 4,096, each with a task and protocol buffers.
 const CONNECTIONS_MAY_COST: u64 = 128 << 20;
-/// What an absurd node may cost: the bounds of what is remembered of it (nodes, gossip, 131,072 keys), and
-/// what is under way.
+/// The memory allowance for a misbehaving node: the bounded state kept for it (nodes, gossip, 131,072 keys)
+/// plus data in flight.
 const ABSURDITY_MAY_COST: u64 = 128 << 20;
 
-/// One test at a time: each takes what the machine has, and what it proves is not that two of them fit.
+/// Serialises the tests, because each one saturates the machine.
 static TURN: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 async fn cluster(nodes: usize) -> LocalCluster {
@@ -48,20 +48,20 @@ async fn metric(node: &Node, name: &str) -> f64 {
     metric_sum(&metrics(node).await, name).unwrap_or_default()
 }
 
-/// Lines of the log that say this.
+/// Returns the log lines that contain `what`.
 fn lines(node: &Node, what: &str) -> Vec<String> {
     let log = std::fs::read_to_string(node.process().unwrap().log()).unwrap();
     log.lines().filter(|line| line.contains(what)).map(str::to_owned).collect()
 }
 
-/// A connection of one of several kinds that all want nothing and stay.
+/// Opens one of several kinds of idle connection.
 async fn burden(to: SocketAddr, number: usize) -> Option<TcpStream> {
     let mut socket = TcpStream::connect(to).await.ok()?;
     let said: &[u8] = match number % 5 {
         0 => b"",
         1 => b"GET /metrics HTTP/1.1\r\nHost: x\r\n",
-        // Asked, and never read. Few ask for much: what it costs to write ten thousand answers is another
-        // question.
+        // These responses are never read. Few requests are for large ones, because the cost of rendering is
+        // not under test.
         2 if number % 50 == 2 => b"GET /metrics HTTP/1.1\r\nHost: x\r\n\r\n",
         2 => b"GET /-/healthy HTTP/1.1\r\nHost: x\r\n\r\n",
         3 => b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0",
@@ -75,7 +75,7 @@ async fn burden(to: SocketAddr, number: usize) -> Option<TcpStream> {
 async fn ten_thousand_connections_keep_nobody_out_and_cost_bounded_memory() {
     calmly(async || {
         let _turn = TURN.lock().await;
-        // Both ends of each are in this process and the collector: this one holds ten thousand.
+        // This process holds one end of every connection, so raise the descriptor limit.
         let mut limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
         limit.current = limit.maximum;
         rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
@@ -98,7 +98,7 @@ async fn ten_thousand_connections_keep_nobody_out_and_cost_bounded_memory() {
             }
         }
         assert!(held.len() > CONNECTIONS * 9 / 10, "{} connections were made", held.len());
-        // Any node answers for all, so this goes over the streams between them.
+        // A cluster-wide query uses the streams between the nodes.
         until("a peer is answered", Duration::from_secs(20), || async {
             let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
             status == 200 && !targets.contains("partial answer")

@@ -1,5 +1,5 @@
-//! Clusters of real processes over TLS: who gets in, what both sides say when somebody does not, new
-//! certificates without a restart, and strangers who open connections and say nothing.
+//! Real clusters over TLS: authentication, error reporting on both sides, certificate rotation without a
+//! restart, and idle connections from unknown clients.
 
 use std::path::{Path, PathBuf};
 
@@ -66,7 +66,7 @@ async fn a_node_with_a_certificate_of_another_authority_is_refused_and_both_say_
     let ours = Authority::new();
     let theirs = Authority::new();
     let folder = tempfile::tempdir().unwrap();
-    // It trusts our authority, and its own, which signed its certificate.
+    // The other node trusts our CA and its own, which signed its certificate.
     let stranger = papers(folder.path(), "theirs", &theirs, &[&ours, &theirs]);
     refused(papers(folder.path(), "ours", &ours, &[&ours]), stranger, "tls").await;
 }
@@ -156,20 +156,20 @@ async fn thousands_of_half_open_connections_keep_nobody_out() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (_first, address) = started(folder, "first", None, &papers(folder, "1", &ca, &[&ca])).await;
-    // One end of each is in this process.
+    // This process holds one end of every connection, so raise the descriptor limit.
     let mut limit = rustix::process::getrlimit(rustix::process::Resource::Nofile);
     limit.current = limit.maximum;
     rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
     let mut strangers = Vec::new();
     let hello = [0x16, 0x03, 0x01, 0x02, 0x00];
-    // On a slow machine those that came first time out before they are crowded out.
+    // On a slow machine, the first connections time out before they are evicted.
     while strangers.len() < 5_000
         || counter(&address, "collector_server_connections_crowded_out_total|").await < 900.0
     {
         assert!(strangers.len() < 15_000, "nobody gives way");
         for _ in 0..500 {
             let mut stranger = TcpStream::connect(&address).await.unwrap();
-            // The beginning of a handshake. Those that came first may be gone by the time it is sent.
+            // Send the start of a handshake. The earliest connections may already be closed.
             let _ = stranger.write_all(&hello).await;
             strangers.push(stranger);
         }

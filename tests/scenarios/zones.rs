@@ -1,4 +1,4 @@
-//! Targets whose labels name a zone, and nodes that are told theirs.
+//! Zone-aware placement of targets with a zone label on nodes with a configured zone.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ async fn each_target_comes_to_the_node_of_its_zone() {
     let (north, address) = start(ZONES[0], None);
     north.ready(&format!("http://{address}/-/ready"), Duration::from_secs(60)).await.unwrap();
     let _south = start(ZONES[1], Some(&address));
-    // Targets that were not measured for one table move with the next, half a minute later.
+    // Targets that were not measured in time for one placement table move with the next, 30 seconds later.
     until("all are in their zones", Duration::from_secs(150), || async {
         let (_, text) = get(&format!("http://{address}/api/v1/targets?scope=cluster")).await;
         let answer: Value = serde_json::from_str(&text).unwrap_or_default();

@@ -22,11 +22,12 @@ const KINDS: [&str; 11] = [
     "process",
 ];
 
-/// Where ours departs on purpose, as the component's module says.
+/// Intentional differences, which the component's module documents.
 const DEPARTURES: [&str; 12] = [
-    // cAdvisor has no version of Docker any more.
+    // cAdvisor no longer reports the Docker version.
     "cadvisor_version_info{",
-    // It has the whole disk's figures for each container, 0 for what is on no disk, and a millionth of times.
+    // cAdvisor reports whole-disk values for each container, 0 if there is no disk, and times that are too
+    // small by a factor of a million.
     "container_fs_io_current{",
     "container_fs_io_time_",
     "container_fs_read_seconds_total{",
@@ -36,7 +37,7 @@ const DEPARTURES: [&str; 12] = [
     "container_fs_write_seconds_total{",
     "container_fs_writes_merged_total{",
     "container_fs_writes_total{",
-    // It has 0 for what it does not know.
+    // cAdvisor reports 0 for unknown values.
     "container_fs_inodes_free{container_",
     "container_pressure_",
 ];
@@ -64,7 +65,7 @@ async fn cadvisor() {
     command.env("GROUP", format!("collector-test-{port}"));
     let (theirs, ours) = (format!("http://127.0.0.1:{port}/metrics"), bench.ours("cadvisor.a"));
     let ready = bench.start("engine", command).ready(&theirs, PATIENCE).await;
-    // It ends in order also when they differ.
+    // Compare in a task, so that a failed assertion still allows a graceful shutdown.
     let same = tokio::spawn(async move {
         ready.unwrap();
         for page in [&theirs, &ours] {

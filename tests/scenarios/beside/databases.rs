@@ -1,4 +1,4 @@
-//! MariaDB, PostgreSQL and Redis: for a user who may ask everything, one who may not, and a wrong password.
+//! MariaDB, PostgreSQL and Redis, each with a privileged user, a restricted user and a wrong password.
 
 use std::process::Stdio;
 
@@ -10,14 +10,14 @@ use tokio::process::Command;
 use super::{Bench, assert_same, scrape};
 use crate::support::{PATIENCE, debian_file, free_port, get, until};
 
-/// Runs a command to its end, with a text as its input.
+/// Runs a command to completion with `input` on standard input.
 async fn prepare(bench: &Bench, mut command: Command, input: &str) {
     let input = std::fs::File::open(bench.write("input", input)).unwrap();
     let output = command.stdin(input).stdout(Stdio::null()).output().await.unwrap();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
-/// Those that are off unless asked for, and have something to show of a single MariaDB.
+/// Collectors that are disabled by default and produce metrics on a standalone MariaDB.
 const MYSQL_COLLECTORS: &str = "auto_increment.columns binlog_size engine_innodb_status info_schema.clientstats \
     info_schema.innodb_metrics info_schema.processlist info_schema.schemastats info_schema.tables \
     info_schema.tablestats info_schema.userstats mysql.user perf_schema.eventsstatements \
@@ -34,7 +34,7 @@ async fn mariadb(bench: &mut Bench, port: u16) {
         bench.path(""),
         shared.display()
     );
-    // What mariadb-install-db does.
+    // Equivalent to mariadb-install-db.
     let tables = ["system_tables", "performance_tables", "system_tables_data"]
         .map(|name| std::fs::read_to_string(shared.join(format!("mysql_{name}.sql"))).unwrap());
     let tables = format!("use mysql;\nset @auth_root_socket=NULL;\n{}", tables.concat());
@@ -71,7 +71,7 @@ async fn mysql() {
     bench.until_up("server", "mysql.all", "mysql_up{}").await;
     let flags: String = names.iter().map(|name| format!(" --collect.{name}")).collect();
     for ((label, login), least) in logins.into_iter().zip([2500, 1000, 1]) {
-        // Debian's version takes a question mark in a password for the start of parameters.
+        // Debian's version parses a question mark in a password as the start of the parameters.
         let source = source(login) + "?timeout=60s";
         let theirs = bench.reference("mysqld", &flags, Some(("DATA_SOURCE_NAME", &source))).await;
         assert_same(&theirs, &bench.ours(&format!("mysql.{label}")), least, &["mysql_exporter_"]).await;
@@ -115,12 +115,13 @@ async fn postgres() {
     let except = [
         "pg_exporter_",
         "pg_scrape_collector_",
-        // About the connection that asks.
+        // These describe the exporter's own connection.
         "pg_settings_extra_float_digits",
         "datname=postgres,state=active",
         "datname=postgres,state=idle",
         "pg_stat_database_numbackends{datid=5,",
-        // Other in Alloy's version: it has fewer columns, and no rows of what is shared or never was reset.
+        // Alloy's version has fewer columns, and omits rows for shared objects and statistics that were never
+        // reset.
         "pg_stat_database_active_time",
         "pg_stat_database_idle_in_transaction_time",
         "pg_stat_database_session",
@@ -130,7 +131,7 @@ async fn postgres() {
     for (label, login) in &logins[..2] {
         let theirs = bench.reference("postgres", "", Some(("DATA_SOURCE_NAME", &source(login)))).await;
         assert_same(&theirs, &bench.ours(&format!("postgres.{label}")), 350, &except).await;
-        // It keeps its connections, for which the server would wait at the end.
+        // The exporter keeps its connections open, which would delay the server's shutdown.
         bench.processes.last().unwrap().signal(Signal::Kill);
     }
     let some = scrape(&bench.ours("postgres.some")).await;
@@ -142,7 +143,7 @@ async fn postgres() {
     bench.assert_follows("server", "postgres.all", "pg_up{}").await;
 }
 
-/// A session that has locked the table `orders`. PostgreSQL's protocol: a start, and a simple query.
+/// Opens a session that locks the table `orders`, using a PostgreSQL startup message and a simple query.
 async fn locking(port: u16) -> TcpStream {
     let message = |text: &[u8]| [&(text.len() as u32 + 4).to_be_bytes(), text].concat();
     let query = b"create table orders (id int); commit; begin; lock orders\0";
@@ -214,7 +215,7 @@ async fn redis() {
     for ((label, user, password), least) in logins.into_iter().zip([100, 80, 1]) {
         let flags = format!("--redis.addr=127.0.0.1:{port} --redis.user={user} --redis.password={password}");
         let theirs = bench.reference("redis", &flags, None).await;
-        // The memory has the buffers of whoever asks in it.
+        // Memory usage includes the buffers of the querying client.
         let except = [
             "redis_exporter_",
             "redis_instance_info",

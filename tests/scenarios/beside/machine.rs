@@ -1,4 +1,4 @@
-//! This machine, one that is made up, its processes, and systemd.
+//! Host metrics of this machine and of a synthetic one, process metrics and systemd.
 
 use std::path::Path;
 
@@ -33,14 +33,14 @@ async fn this_machine() {
         "node_network_receive_nohandler",
         "node_textfile",
         "node_procs_running",
-        // Each program changes them by running.
+        // Running either exporter changes these values.
         "node_memory_AnonHugePages",
     ];
     assert_same(&theirs, &bench.ours("unix.a"), 300, &except).await;
 }
 
-/// Each line of the file is a path and what is in it, with `\n` for the ends of lines and `{a,b}` for several
-/// files. `#` stands for a number that no other place has.
+/// Each line of the fixture is a path and its content. `\n` is a line break, `{a,b}` expands to several
+/// files, and `#` expands to a unique number.
 #[tokio::test]
 async fn a_machine_with_what_this_one_lacks() {
     let mut bench = Bench::new();
@@ -90,7 +90,7 @@ async fn a_machine_with_what_this_one_lacks() {
     assert_same(&theirs, &bench.ours("unix.a"), 350, &except).await;
 }
 
-/// What seldom changes is not read at each scrape, and still the first one after a change has it.
+/// Rarely changing data is cached between scrapes, but the first scrape after a change must reflect it.
 #[tokio::test]
 async fn changes_of_devices_and_mounts_show_at_once() {
     let bench = Bench::new();
@@ -128,7 +128,8 @@ async fn processes() {
     bench.collector(&config, None).await;
     let file = bench.write("process.yml", &format!("process_names: [{{comm: [{name}]}}]"));
     let theirs = bench.reference("process", &format!("-config.path {file}"), None).await;
-    // Both count all that a process does which is younger than they are, and know ages by the second.
+    // Both exporters count all activity of a process that started after them, and know start times only to
+    // the second.
     scrape(&bench.ours("process.a")).await;
     pause(2).await;
     std::os::unix::fs::symlink(debian("prometheus-blackbox-exporter"), bench.path(&name)).unwrap();
@@ -142,8 +143,8 @@ async fn processes() {
     assert_same(&theirs, &bench.ours("process.a"), 30, &["namedprocess_scrape_"]).await;
 }
 
-/// A manager of a user's units, which takes a machine of namespaces for one that systemd has started. Its
-/// control groups are below one of its own, which is removed at the end.
+/// Runs a systemd user manager in namespaces that resemble a machine booted by systemd. Its cgroups are
+/// nested in a dedicated cgroup, which is removed at the end.
 const SYSTEMD: &str = r#"mkdir groups && mount -t cgroup2 none groups && mkdir "groups/$GROUP" || exit
 sh -c 'echo $$ > "groups/$GROUP/cgroup.procs"; exec unshare --cgroup --mount --net --pid --fork --kill-child --mount-proc sh inside.sh' &
 trap 'kill -KILL $!' TERM; wait; wait
@@ -206,7 +207,7 @@ async fn systemd() {
     let theirs = bench.reference("node", flags, bus).await;
     let shown = scrape(&bench.ours("unix.a")).await;
     let ours = bench.ours("unix.a");
-    // It ends in order also when they differ.
+    // Compare in a task, so that a failed assertion still allows a graceful shutdown.
     let same =
         tokio::spawn(async move { assert_same(&theirs, &ours, 50, &["duration_seconds"]).await }).await;
     bench.process("systemd").stop(PATIENCE).await.unwrap();

@@ -1,4 +1,4 @@
-//! Profiles of a real Go program, through every component that takes them.
+//! Sends profiles of a real Go program through every component that accepts profiles.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use testkit::server::{Server, answer};
 use super::Bench;
 use crate::support::{PATIENCE, free_port, until};
 
-/// What is read of Pyroscope's `push.proto`.
+/// The required subset of Pyroscope's `push.proto`.
 #[derive(Message)]
 struct Push {
     #[prost(message, repeated, tag = "1")]
@@ -31,7 +31,7 @@ struct Sample {
     packed: Vec<u8>,
 }
 
-/// And of pprof's `profile.proto`.
+/// The required subset of pprof's `profile.proto`.
 #[derive(Message)]
 struct Profile {
     #[prost(string, repeated, tag = "6")]

@@ -43,7 +43,7 @@ async fn squid() {
         bench.path(""),
         debian_file("usr/share/squid-langpack/templates").display()
     );
-    // Its name is that of its shared memory.
+    // The service name also names Squid's shared memory, so it must be unique.
     let server = format!("usr/sbin/squid -N -d1 -n test{port} -f {}", bench.write("squid.conf", &config));
     bench.start("server", bench.command_of_nobody(&server));
     bench
@@ -53,19 +53,19 @@ async fn squid() {
     bench.until_up("server", "squid.a", up).await;
     let flags = format!("-listen 127.0.0.1:PORT -squid-hostname 127.0.0.1 -squid-port {port}");
     let theirs = bench.reference("squid", &flags, None).await;
-    // Debian's version takes percentiles for counters.
+    // Debian's version exposes percentiles as counters.
     assert_same(&theirs, &bench.ours("squid.a"), 100, &["0 TYPE counter", "5 TYPE counter"]).await;
     bench.assert_follows("server", "squid.a", up).await;
 }
 
-/// The modules that the collector brings, as Debian's snmp_exporter reads them.
+/// Converts the collector's built-in modules to the format of Debian's snmp_exporter.
 fn snmp_modules(names: &[&str]) -> String {
     let packed = include_bytes!("../../../components/exporters/src/snmp/modules.json.gz");
     let mut text = String::new();
     flate2::read::GzDecoder::new(&packed[..]).read_to_string(&mut text).unwrap();
     let all: Value = serde_json::from_str(&text).unwrap();
     let text: String = names.iter().map(|name| format!("{name}: {}\n", all["modules"][name])).collect();
-    // It wants the numbers of enumerations without quotes.
+    // snmp_exporter requires unquoted enumeration keys.
     (0..1000).fold(text, |text, number| text.replace(&format!("\"{number}\":"), &format!("{number}: ")))
 }
 
@@ -89,7 +89,7 @@ async fn snmp() {
     for (module, least) in modules {
         assert_same(&asked(&theirs, module), &asked(&ours, module), least, &["snmp_scrape_"]).await;
     }
-    // Of a device that is gone, the scrape itself fails.
+    // If the device is unreachable, the scrape itself fails.
     bench.process("server").stop(PATIENCE).await.unwrap();
     let urls = [&theirs, &ours].map(|page| asked(page, "system"));
     let (theirs, ours) = tokio::join!(get(&urls[0]), get(&urls[1]));
@@ -116,7 +116,7 @@ async fn blackbox() {
     }
 }
 
-/// Debian has no exporter for it: the figures are those of what the test has done.
+/// Debian has no reference exporter, so the expected values follow from the test's own requests.
 #[tokio::test]
 async fn memcached() {
     let (mut bench, port) = (Bench::new(), free_port());
@@ -144,7 +144,7 @@ async fn memcached() {
     bench.assert_follows("server", "memcached.a", "memcached_up{}").await;
 }
 
-/// Likewise.
+/// Debian has no reference exporter, so the expected values follow from the test's own requests.
 #[tokio::test]
 async fn dnsmasq() {
     let (mut bench, port) = (Bench::new(), free_port());

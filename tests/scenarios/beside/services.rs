@@ -28,7 +28,7 @@ const MAPPINGS: &str = r#"mappings:
 - {match: "own.*", name: own, honor_labels: true, labels: {zone: mapped}}
 - {match: "debug.*", action: drop, name: dropped}
 "#;
-/// Of each kind and dialect, mapped and not, and some that are wrong.
+/// Lines of each type and dialect, mapped and unmapped, including invalid ones.
 const LINES: &str = "web.shop.200.requests:3|c web.shop.200.requests:1|c|@0.1 web.shop.time:200|ms \
     web.shop.time:5|ms|@0.5 web.blog.time:0.7|h queue.mail.in:2|c db.select:30|ms db.select:10|ms db.select:20|d \
     size.cache:2|g size.other:1|c own.a:1|c|#zone:sent own.b:1|c debug.x:1|c plain.name-x:4|g plain.name-x:+2|g \
@@ -65,7 +65,7 @@ async fn statsd() {
         std::net::UdpSocket::bind("127.0.0.1:0").unwrap().send_to(lines.as_bytes(), address).unwrap();
         until("lines over UDP are counted", PATIENCE, async || has(2.0).await).await;
     }
-    // Ours has no queue.
+    // Our exporter has no event queue.
     assert_equal(&theirs, &ours, 50, &["event_queue_flushed_total{"]).await;
 }
 
@@ -118,7 +118,8 @@ async fn consul() {
     assert_equal(&theirs, &bench.ours("consul.a"), 1, &[]).await;
 }
 
-/// As <https://docs.github.com/en/rest> has repositories, releases, pull requests, pages and limits.
+/// Mocks repositories, releases, pull requests, pagination and rate limits per
+/// <https://docs.github.com/en/rest>.
 fn github_answers(request: &http::Request<Bytes>) -> http::Response<Bytes> {
     let repository = |owner: &str, name: &str, number: u32| {
         let license = if number > 1 { json!({ "key": "mit" }) } else { Value::Null };
@@ -177,8 +178,8 @@ async fn github() {
     assert_equal(&theirs, &bench.ours("github.a"), 29, &[]).await;
 }
 
-/// Two queues, of which one is looked for, with metrics of them and of a namespace of one's own.
-/// Unlike CloudWatch, moto minds the order of dimensions.
+/// Creates two queues, of which one is discovered, with metrics for them and for a custom namespace. Unlike
+/// CloudWatch, moto is sensitive to the order of dimensions.
 const AWS_ACCOUNT: &str = r#"
 import boto3, datetime
 boto3.client("iam").create_account_alias(AccountAlias="shop")
@@ -236,7 +237,7 @@ const AWS_JOBS: &str = r#"prometheus.exporter.cloudwatch "a" {
         }
     }
 }"#;
-/// The same, as Alloy hands it to the reference.
+/// The same jobs in the form that Alloy passes to the reference exporter.
 const YACE_JOBS: &str = r"apiVersion: v1alpha1
 sts-region: eu-west-1
 discovery:
@@ -269,7 +270,7 @@ async fn cloudwatch() {
     let url = format!("http://127.0.0.1:{port}");
     let server = bench.program(&format!("{moto}/bin/moto_server -H 127.0.0.1 -p {port}"));
     bench.start("server", server).ready(&format!("{url}/moto-api/"), PATIENCE).await.unwrap();
-    // Nobody but moto is asked, whatever account the machine has.
+    // Send all requests to moto, regardless of the machine's AWS account.
     let variables = [
         ("AWS_ENDPOINT_URL", &*url),
         ("AWS_ACCESS_KEY_ID", "tests"),

@@ -35,7 +35,7 @@ async fn kafka() {
         format!("--web.listen-address=127.0.0.1:PORT --kafka.server=127.0.0.1:{port} --kafka.version=2.0.0");
     let theirs = bench.brought("kafka_exporter", &flags, &[]).await;
     assert_equal(&theirs, &ours, 50, &[]).await;
-    // Once partitions have grown, both guess how late groups are, each by its own clock.
+    // Once partitions have grown, each exporter estimates consumer group lag with its own clock.
     bench.write("more", "");
     until("the client has sent more", PATIENCE, async || {
         bench.process("client").log_tail().contains("grown")
@@ -85,7 +85,7 @@ async fn elasticsearch() {
     let more = all.split(' ').map(|name| format!("{name} = true\n")).collect();
     bench.collector(&(block("usual", String::new()) + &block("all", more)), None).await;
     let more: String = all.split(' ').map(|name| format!(" --es.{name}")).collect();
-    // Alloy leaves the first three out, and each has its own clock.
+    // Alloy omits the first three, and the last depends on each exporter's clock.
     let except =
         ["elasticsearch_scrape_", "elasticsearch_version", "node_shards_", "last_retrieval_success_ts{"];
     for (label, more, least) in [("usual", "", 200), ("all", &more, 500)] {
@@ -96,7 +96,7 @@ async fn elasticsearch() {
     bench.assert_follows("server", "elasticsearch.usual", "elasticsearch_cluster_health_up{}").await;
 }
 
-/// Makes a replica set of the server in the first argument, with something in it.
+/// Initialises a replica set with test data on the server in the first argument.
 const MONGODB_CONTENT: &str = r#"
 import pymongo, sys, time
 server = pymongo.MongoClient(sys.argv[1], directConnection=True, serverSelectionTimeoutMS=60000)
@@ -129,7 +129,7 @@ async fn mongodb() {
          --collector.profile-time-ts=0"
     );
     let theirs = bench.brought("mongodb_exporter", &flags, &[]).await;
-    // Backups of Percona are not looked at.
+    // Percona backup metrics are not compared.
     assert_equal(&theirs, &bench.ours("mongodb.a"), 3000, &["collector_scrape_time_ms{", "mongodb_pbm_"])
         .await;
     bench.process("server").stop(PATIENCE).await.unwrap();

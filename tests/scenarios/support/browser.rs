@@ -1,4 +1,4 @@
-//! Debian's Chromium, driven by what it reads from a pipe and writes to another: no driver and no port
+//! Controls Debian's Chromium over a pair of pipes, without a driver or a port
 //! (<https://chromedevtools.github.io/devtools-protocol/>).
 
 use std::collections::VecDeque;
@@ -14,31 +14,31 @@ use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::PATIENCE;
 
-/// A telephone, a laptop at 200 %, the narrowest window with tables, a laptop, the narrowest with two
-/// columns, and a large screen.
+/// Window widths: a phone, a laptop at 200% zoom, the narrowest layout with tables, a laptop, the narrowest
+/// layout with two columns, and a large screen.
 const WIDTHS: [u32; 6] = [360, 720, 800, 1440, 1920, 2560];
-/// What sticks out of the window or of its column; null if nothing does.
+/// A script that finds an element overflowing the window or its column, or null.
 const TOO_WIDE: &str = "(document.documentElement.scrollWidth > innerWidth ? document.body : \
     [...document.querySelectorAll('.split > div')].find(half => half.scrollWidth > half.clientWidth + 1))?.innerText ?? null";
 
-/// A window of a browser that nobody sees. Ends with the value.
+/// A headless browser window, closed on drop.
 pub struct Browser {
     process: Child,
     to: ChildStdin,
     from: BufReader<ChildStdout>,
     session: Value,
     number: u64,
-    /// What the page has complained of: errors, and what its policy forbids.
+    /// Errors and content security policy violations reported by the page.
     pub complaints: VecDeque<String>,
     /// Its profile and everything else that it writes.
     _folder: tempfile::TempDir,
 }
 
 impl Browser {
-    /// Starts one; `None` if there is no Chromium on the machine.
+    /// Starts a browser, or returns `None` if Chromium is not installed.
     pub async fn start() -> Option<Self> {
         let folder = tempfile::tempdir().unwrap();
-        // Where the browser wants its pipes.
+        // Chromium expects its pipes on descriptors 3 and 4.
         let script = "exec chromium \"$@\" 3<&0 4>&1 </dev/null";
         let mut command = Command::new("sh");
         command.args(["-c", script, "sh", "--headless", "--remote-debugging-pipe", "--no-sandbox"]);
@@ -70,7 +70,7 @@ impl Browser {
         Some(browser)
     }
 
-    /// Asks the browser for something.
+    /// Calls a DevTools protocol method.
     pub async fn ask(&mut self, method: &str, parameters: Value) -> Value {
         self.try_ask(method, parameters).await.unwrap_or_else(|| panic!("the browser has ended at {method}"))
     }
@@ -91,7 +91,7 @@ impl Browser {
             answer.pop()?;
             let mut answer: Value = serde_json::from_slice(&answer).unwrap();
             if answer["id"] == self.number {
-                // A script ends with its page.
+                // Navigation aborts a running script.
                 let error = answer["error"]["message"].as_str().unwrap_or_default();
                 let is_gone = ["context", "navigated"].iter().any(|what| error.contains(what));
                 assert!(answer["error"].is_null() || is_gone, "{method}: {}", answer["error"]);
@@ -101,7 +101,7 @@ impl Browser {
         }
     }
 
-    /// Notes down what the page complains of.
+    /// Records an error event from the page.
     fn hear(&mut self, event: &Value) {
         let told = &event["params"];
         let complaint = match event["method"].as_str() {
@@ -113,7 +113,7 @@ impl Browser {
         self.complaints.push_back(complaint.to_string());
     }
 
-    /// What a script gives that runs in the page.
+    /// Evaluates a script in the page and returns its result.
     pub async fn run(&mut self, script: &str) -> Value {
         let parameters = json!({ "expression": script, "awaitPromise": true, "returnByValue": true });
         let answer = self.ask("Runtime.evaluate", parameters).await;
@@ -121,9 +121,9 @@ impl Browser {
         answer["result"]["value"].clone()
     }
 
-    /// Opens a page, and waits until it is there.
+    /// Opens a page and waits until it has loaded.
     pub async fn open(&mut self, url: &str) {
-        // The page before may still be there when the browser has answered.
+        // The previous page may still be loaded when the browser responds.
         self.run("window.isLeft = true").await;
         let answer = self.ask("Page.navigate", json!({ "url": url })).await;
         assert!(answer["errorText"].is_null(), "{url}: {answer}");
@@ -137,7 +137,7 @@ impl Browser {
     /// Waits until a condition holds in the page.
     pub async fn until(&mut self, what: &str, condition: &str) {
         let deadline = tokio::time::Instant::now() + PATIENCE;
-        // Between two pages there is nothing to be found.
+        // The condition may throw during navigation.
         let condition = format!("(() => {{ try {{ return {condition}; }} catch {{ return false; }} }})()");
         while self.run(&condition).await != true {
             if tokio::time::Instant::now() > deadline {
@@ -147,7 +147,7 @@ impl Browser {
         }
     }
 
-    /// Gives the window another size and the reader another taste.
+    /// Sets the window width and the preferred colour scheme.
     pub async fn look(&mut self, width: u32, scheme: &str) {
         let size = json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": false });
         self.ask("Emulation.setDeviceMetricsOverride", size).await;
@@ -155,8 +155,8 @@ impl Browser {
         self.ask("Emulation.setEmulatedMedia", json!({ "features": features })).await;
     }
 
-    /// Opens a page, and sees that it fits every window and complains of nothing. Leaves pictures of it, if
-    /// the variable `UI_PICTURES` names a folder for them.
+    /// Opens a page and asserts that it fits every width and reports no errors. Saves screenshots if
+    /// `UI_PICTURES` names a directory.
     pub async fn fits(&mut self, url: &str, page: &str) {
         self.open(&format!("{url}{page}")).await;
         for width in WIDTHS {
@@ -173,7 +173,7 @@ impl Browser {
         assert_eq!(self.complaints, [""; 0], "{page}");
     }
 
-    /// Takes a picture of the whole page.
+    /// Takes a screenshot of the whole page.
     pub async fn picture(&mut self, file: &Path) {
         let whole = "({ x: 0, y: 0, width: innerWidth, height: document.body.offsetHeight, scale: 1 })";
         let asked = json!({ "captureBeyondViewport": true, "clip": self.run(whole).await });
@@ -181,7 +181,7 @@ impl Browser {
         std::fs::write(file, BASE64_STANDARD.decode(picture["data"].as_str().unwrap()).unwrap()).unwrap();
     }
 
-    /// Presses a key, and lets it go.
+    /// Presses and releases a key.
     pub async fn press(&mut self, key: &str) {
         let (code, text) = match key {
             "Tab" => (9, ""),
@@ -197,7 +197,7 @@ impl Browser {
         }
     }
 
-    /// Types a text into what has the focus.
+    /// Types text into the focused element.
     pub async fn write(&mut self, text: &str) {
         self.ask("Input.insertText", json!({ "text": text })).await;
     }

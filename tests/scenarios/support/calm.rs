@@ -1,6 +1,5 @@
-//! Promises about time, on machines that do other things too. A process that gets no processor for a third of
-//! a second misses what has to be done every second, and the kernel knows: only then is a test whose promise
-//! was broken played again.
+//! Retries timing-sensitive tests on busy machines. A process that waits a third of a second for a CPU misses
+//! one-second deadlines. A failed test is retried only if the kernel reports such a wait.
 
 use std::collections::{HashMap, HashSet};
 use std::panic::{AssertUnwindSafe, resume_unwind};
@@ -11,13 +10,13 @@ use std::time::{Duration, Instant};
 use futures_util::FutureExt as _;
 use loadtest::stats::ProcessStats;
 
-/// Waiting for a processor within one [`LOOK`] that may break a promise at an interval of a second or less.
+/// The CPU wait within one [`LOOK`] that can violate a guarantee at an interval of one second or less.
 const ENOUGH: Duration = Duration::from_millis(300);
 const LOOK: Duration = Duration::from_millis(500);
 const ATTEMPTS: u32 = 3;
 
-/// Runs a test's body: again if it fails while a process of the test did not get to run. What fails on a calm
-/// machine fails at once.
+/// Runs a test body and retries it if it fails while one of its processes was starved of CPU. Other failures
+/// are reported immediately.
 pub async fn calmly(body: impl AsyncFn()) {
     for attempt in 1.. {
         let watch = Watch::start();
@@ -30,7 +29,7 @@ pub async fn calmly(body: impl AsyncFn()) {
     }
 }
 
-/// Watches this process and those that it started, until it is dropped.
+/// Monitors this process and its descendants until it is dropped.
 struct Watch {
     longest_ms: Arc<AtomicU64>,
     ended: Arc<AtomicBool>,
@@ -46,7 +45,7 @@ impl Watch {
     fn start() -> Self {
         let watch = Self { longest_ms: Arc::default(), ended: Arc::default() };
         let (longest, ended) = (watch.longest_ms.clone(), watch.ended.clone());
-        // A thread of its own: it is kept from running as the others are.
+        // Use a dedicated thread, which is subject to the same scheduling delays as the others.
         std::thread::spawn(move || {
             let mut waited = waiting_times();
             let mut looked = Instant::now();

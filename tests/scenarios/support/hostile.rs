@@ -1,5 +1,4 @@
-//! Servers that do to their clients what no server should: each connection of a kind is treated alike until
-//! the server is dropped.
+//! Misbehaving servers. Each treats every connection the same way until it is dropped.
 
 use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,19 +15,19 @@ use tokio::task::JoinHandle;
 pub enum Kind {
     /// A small body that inflates to a gigabyte.
     Bomb,
-    /// A body without end, as fast as it is read.
+    /// An endless body, sent as fast as it is read.
     Endless,
     /// A byte at a time.
     SlowLoris,
-    /// Takes the request and says nothing.
+    /// Reads the request and never responds.
     Silent,
-    /// Bytes that are no HTTP.
+    /// Bytes that are not HTTP.
     Garbage,
-    /// Sends on to itself.
+    /// Redirects to itself.
     Circle,
-    /// 400, whatever comes.
+    /// Responds with 400 to every request.
     Refusing,
-    /// A label value of a megabyte, and a good line.
+    /// A one-megabyte label value and a valid line.
     WideLabel,
 }
 
@@ -54,7 +53,7 @@ impl Hostile {
                 let Ok((stream, _)) = listener.accept().await else { return };
                 let bomb = bomb.clone();
                 tokio::spawn(async move {
-                    // The client gives up at some time: that is what is wanted.
+                    // The client is expected to close the connection eventually.
                     let _ = answer(stream, kind, &bomb).await;
                 });
             }
@@ -63,7 +62,7 @@ impl Hostile {
     }
 }
 
-/// A gigabyte of comments, packed: a gzip member of a megabyte, a thousand times.
+/// Builds a compressed gigabyte of comments: a one-megabyte gzip member, repeated a thousand times.
 fn bomb() -> Vec<u8> {
     let mut member = GzEncoder::new(Vec::new(), Compression::fast());
     member.write_all("# nothing to see here\n".repeat(50_000).as_bytes()).unwrap();

@@ -1,4 +1,4 @@
-//! What end-to-end tests share: Debian's programs, free ports, and a real Prometheus as receiver.
+//! Shared test support: Debian's programs, free ports and a real Prometheus as the receiver.
 
 pub mod browser;
 pub mod calm;
@@ -32,8 +32,8 @@ pub fn debian(program: &str) -> PathBuf {
     debian_file(&format!("usr/bin/{program}"))
 }
 
-/// A file of Debian's packages. Tests that need them are never skipped: without them they fail, and say what
-/// brings them.
+/// Returns the path of a file from a Debian package. If it is missing, the test fails with installation
+/// instructions instead of being skipped.
 pub fn debian_file(path: &str) -> PathBuf {
     let root = std::env::var_os("COLLECTOR_TEST_DEBIAN_ROOT").map(PathBuf::from);
     let root = root.unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join("target/debian"));
@@ -46,9 +46,8 @@ pub fn debian_file(path: &str) -> PathBuf {
     path
 }
 
-/// A port that nobody uses now and no other test of this process gets: from below those that the kernel gives
-/// to whoever asks for any (32768 and up), so that it stays free until its user comes, and while its user is
-/// restarted.
+/// Returns a free port that no other test in this process gets. It is below the kernel's ephemeral range
+/// (32768 and up), so it stays free until it is bound, and across restarts.
 pub fn free_port() -> u16 {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 8_000) as u16;
@@ -60,15 +59,15 @@ pub fn free_port() -> u16 {
     }
 }
 
-/// How long anything may take that is not itself under test, on a machine that is busy with others.
+/// A timeout that is generous enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// GET; asked again until there is an answer.
+/// Sends a GET request, retrying until there is a response.
 pub async fn get(url: &str) -> (u16, String) {
     get_as(url, "*/*").await
 }
 
-/// The same in one of the forms that there are.
+/// Like `get`, with an `Accept` header.
 pub async fn get_as(url: &str, accept: &str) -> (u16, String) {
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
     let answer = async || {
@@ -89,14 +88,14 @@ pub async fn get_as(url: &str, accept: &str) -> (u16, String) {
     tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(|_| panic!("no answer: {url}"))
 }
 
-/// A node's metrics as text; asked again until it answers.
+/// Returns a node's metrics as text, retrying until it responds.
 pub async fn metrics(node: &Node) -> String {
     let (status, text) = get(&node.url("/metrics")).await;
     assert_eq!(status, 200, "{text}");
     text
 }
 
-/// Lets the world go on.
+/// Sleeps for `seconds`.
 pub async fn pause(seconds: u64) {
     tokio::time::sleep(Duration::from_secs(seconds)).await;
 }
@@ -141,7 +140,7 @@ impl Prometheus {
         Self { process, address }
     }
 
-    /// Where collectors send to.
+    /// Returns the remote write URL.
     pub fn write_url(&self) -> String {
         format!("http://{}/api/v1/write", self.address)
     }

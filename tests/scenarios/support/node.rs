@@ -1,5 +1,5 @@
-//! Single nodes of a cluster, each with flags of its own, and what becomes of two that do not belong
-//! together.
+//! Helpers that start individual cluster nodes with their own flags, and check that incompatible nodes reject
+//! each other.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,21 +10,21 @@ use tokio::process::Command;
 
 use super::{collector, free_port, get, until};
 
-/// Targets that refuse, shared by the cluster.
+/// A clustered scrape of targets that refuse connections.
 pub const CONFIG: &str = "prometheus.scrape \"dead\" {\n\ttargets = [{\"__address__\" = \"127.0.0.1:1\"}, {\"__address__\" = \"127.0.0.1:2\"}, \
                       {\"__address__\" = \"127.0.0.1:3\"}, \
                       {\"__address__\" = \"127.0.0.1:3\", \"shard\" = \"2\"}]\n\tforward_to = []\n\tscrape_interval = \"1s\"\n\tscrape_timeout = \"1s\"\n\tclustering {\n\t\t\
                       enabled = true\n\t}\n}\n";
 
-/// Two targets of [`CONFIG`] have it.
+/// A URL that two targets of [`CONFIG`] share.
 pub const SHARED_URL: &str = "http://127.0.0.1:3/metrics";
 
-/// A node with flags of its own.
+/// Starts a node with additional flags.
 pub fn node(folder: &Path, name: &str, peer: Option<&str>, flags: &[String]) -> (Process, String) {
     node_with(folder, name, peer, flags, &[])
 }
 
-/// The same with an environment of its own.
+/// Starts a node with additional flags and environment variables.
 pub fn node_with(
     folder: &Path,
     name: &str,
@@ -36,7 +36,7 @@ pub fn node_with(
     node_of_folder(folder, name, peer, flags, environment)
 }
 
-/// A node with the file `config.alloy` of the folder.
+/// Starts a node with the `config.alloy` in `folder`.
 pub fn node_of_folder(
     folder: &Path,
     name: &str,
@@ -69,7 +69,8 @@ pub async fn counter(address: &str, series: &str) -> f64 {
     metric_sum(&lines.join("\n"), name).unwrap_or_default()
 }
 
-/// Starts a node and one that must not join it; both sides have to say why, and the first goes on.
+/// Starts a node and another that must not join it. Both must report the reason, and the first must keep
+/// running.
 pub async fn refused(ours: Vec<String>, theirs: Vec<String>, step: &str) {
     let folder = tempfile::tempdir().unwrap();
     let (_first, address) = node(folder.path(), "first", None, &ours);
@@ -89,7 +90,7 @@ pub async fn refused(ours: Vec<String>, theirs: Vec<String>, step: &str) {
     assert_eq!(ready(&address).await.0, 200, "the first goes on");
 }
 
-/// `/-/ready`, or 0 while nobody listens yet.
+/// Returns the response of `/-/ready`, or status 0 if the node is not listening yet.
 pub async fn ready(address: &str) -> (u16, String) {
     if tokio::net::TcpStream::connect(address).await.is_err() {
         return (0, String::new());

@@ -1,10 +1,10 @@
-//! Certificates in files, as the flags of the cluster's TLS take them.
+//! Generates certificate files for the cluster's TLS flags.
 
 use std::path::{Path, PathBuf};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 
-/// Signs certificates.
+/// A certificate authority.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     pub pem: String,
@@ -19,13 +19,12 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), pem }
     }
 
-    /// Writes what a node needs into a folder: a certificate for a name, its key, and the authorities that
-    /// are trusted.
+    /// Writes a node's certificate for `name`, its key and the trusted CAs to a directory.
     pub fn write(&self, folder: &Path, name: &str, trusted: &[&Self]) {
         self.write_until(folder, name, trusted, 4000);
     }
 
-    /// The same, good until the beginning of a year.
+    /// Like `write`, with a certificate that expires at the start of `year`.
     pub fn write_until(&self, folder: &Path, name: &str, trusted: &[&Self], year: i32) {
         let key = KeyPair::generate().unwrap();
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();

@@ -1,5 +1,5 @@
-//! One collector between synthetic targets and a judging receiver: started, stopped, killed and started again
-//! on the same storage, and at the end a report that compares what was served with what arrived.
+//! A single collector between synthetic targets and a judge. Tests stop, kill and restart it on the same
+//! storage, and a final report compares the served samples with the received ones.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -20,15 +20,15 @@ use super::{collector, debian_file, free_port, get, until};
 pub const TARGETS: usize = 4;
 pub const INTERVAL: Duration = Duration::from_millis(500);
 const SERIES: usize = 20;
-/// More than any small disk of a test holds.
+/// An upper bound on the size of any small test disk.
 const SMALL_DISKS_END: usize = 64 << 20;
 
-/// What the collector runs in.
+/// The environment of the collector.
 enum Surroundings {
     Plain,
-    /// Its storage is a disk of this size, which nobody else sees.
+    /// The storage is a private file system of this size.
     SmallDisk(&'static str),
-    /// Its wall clock is off by what this file says.
+    /// The wall clock is offset by the value in this file.
     Clock(PathBuf),
 }
 
@@ -46,12 +46,12 @@ pub struct Pipe {
 }
 
 impl Pipe {
-    /// `endpoint`: more of the block `endpoint`.
+    /// Starts the pipeline. `endpoint` is inserted into the `endpoint` block.
     pub async fn start(endpoint: &str) -> Self {
         Self::with(SERIES, endpoint, Surroundings::Plain).await
     }
 
-    /// Beside its own endpoint it has others: whole blocks. A polite end may not wait for them.
+    /// Starts the pipeline with additional `endpoint` blocks. A graceful shutdown may not wait for them.
     pub async fn beside(endpoints: &str, flags: &[String]) -> Self {
         let anchor = "prometheus.remote_write \"probe\" {\n";
         let edit = |config: String| config.replace(anchor, &format!("{anchor}{endpoints}"));
@@ -92,11 +92,11 @@ impl Pipe {
             ..TargetOptions::default()
         };
         let targets = Targets::start(targets).await.unwrap();
-        // What is wrong is counted, and taken: a sender that is refused would not send it again.
+        // Count invalid samples but accept them, because a sender does not retry a rejected request.
         let judge = Judge::new(JudgeOptions { strict: false, ..JudgeOptions::new(INTERVAL) });
         let receiver = Receiver::start(judge.clone()).await.unwrap();
         let pipeline = Pipeline {
-            // Alone in a cluster: slots follow the clock as in any other.
+            // In a single-node cluster, slots follow the wall clock as in any other cluster.
             clustering: matches!(surroundings, Surroundings::Clock(_)),
             refresh: Duration::from_secs(1),
             batch_deadline: Some(Duration::from_millis(200)),
@@ -122,7 +122,7 @@ impl Pipe {
         pipe
     }
 
-    /// Starts the collector, with what an earlier one left.
+    /// Starts the collector on the existing storage.
     pub async fn restart(&mut self) {
         assert!(self.process.is_none(), "one runs");
         let data = self.folder.path().join("data");
@@ -165,12 +165,12 @@ impl Pipe {
         self.process = Some(process);
     }
 
-    /// Its process, while it runs.
+    /// Returns the PID of the running collector.
     pub fn pid(&self) -> u32 {
         self.process.as_ref().unwrap().pid()
     }
 
-    /// Adds to the configuration and has it loaded.
+    /// Appends blocks to the configuration and reloads it.
     pub async fn add_blocks(&self, blocks: &str) {
         let path = self.folder.path().join("config.alloy");
         let config = std::fs::read_to_string(&path).unwrap();
@@ -179,7 +179,7 @@ impl Pipe {
         assert_eq!(status, 200, "{text}");
     }
 
-    /// SIGTERM; it must end well.
+    /// Sends SIGTERM and asserts a successful exit.
     pub async fn stop(&mut self) {
         let stopped = self.process.take().unwrap().stop(Duration::from_secs(25)).await.unwrap();
         assert!(stopped.status.success(), "{}", self.log());
@@ -202,14 +202,14 @@ impl Pipe {
         .await;
     }
 
-    /// The timestamp of the newest sample that has arrived of all targets.
+    /// Returns the latest timestamp that all targets have reached.
     pub fn newest_ms(&self) -> i64 {
         self.judge.live().values().map(|live| live.newest_ms).min().unwrap_or(i64::MIN)
     }
 
-    /// Ends the collector politely and says what became of everything that was served since the start.
+    /// Stops the collector gracefully and reports on all samples served since the start.
     pub async fn end(&mut self) -> Report {
-        // A scrape may be late by as much as the machine is slow.
+        // A slow machine can delay a scrape.
         let last_slot_ms = now_ms() - INTERVAL.as_millis() as i64;
         self.stop().await;
         let to_ms = match &self.surroundings {
@@ -243,7 +243,7 @@ impl Pipe {
         std::fs::read_to_string(self.folder.path().join("log")).unwrap()
     }
 
-    /// Where the queue of the only endpoint is.
+    /// Returns the queue directory of the only endpoint.
     pub fn queue_folder(&self) -> PathBuf {
         let queues = self.folder.path().join("data/prometheus.remote_write.probe/queue");
         let mut folders = std::fs::read_dir(&queues).unwrap().map(|entry| entry.unwrap().path());
@@ -256,11 +256,11 @@ impl Pipe {
     }
 
     pub fn disk_bytes(&self) -> u64 {
-        // A segment may go between the listing and the look.
+        // A segment may be deleted after it is listed.
         self.segments().iter().filter_map(|path| Some(path.metadata().ok()?.len())).sum()
     }
 
-    /// Leaves no byte of the small disk free.
+    /// Fills the small disk completely.
     pub fn fill_disk(&self) -> PathBuf {
         let inside =
             format!("/proc/{}/root{}", self.pid(), self.folder.path().join("data/ballast").display());

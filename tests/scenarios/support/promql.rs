@@ -1,11 +1,11 @@
-//! Which metrics a PromQL expression reads. No parser: what is no metric's name is taken away, and what is
-//! left is one.
+//! Extracts the metric names from a PromQL expression. Instead of parsing, it removes everything that is not
+//! a metric name.
 
 use std::collections::BTreeSet;
 
 /// Words that are neither metrics nor functions.
 const KEYWORDS: [&str; 8] = ["and", "or", "unless", "bool", "offset", "inf", "nan", "atan2"];
-/// What is followed by a list of labels.
+/// Keywords that are followed by a label list.
 const BEFORE_LABELS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
 
 /// The metrics that `expression` reads.
@@ -31,7 +31,7 @@ fn is_word(character: char) -> bool {
     character.is_ascii_alphanumeric() || character == '_' || character == ':'
 }
 
-/// Takes away strings, then what stands in braces and brackets: matchers and ranges.
+/// Removes strings, label matchers and ranges.
 fn without_quoted(expression: &str) -> String {
     let mut bare = String::new();
     let (mut quote, mut depth, mut escaped) = (None, 0_u32, false);
@@ -55,7 +55,7 @@ fn without_quoted(expression: &str) -> String {
     bare
 }
 
-/// Takes away `by (…)` and its like.
+/// Removes `by (…)` and similar clauses.
 fn without_labels(expression: &str) -> String {
     let mut bare = String::new();
     let mut rest = expression;
@@ -70,7 +70,7 @@ fn without_labels(expression: &str) -> String {
             continue;
         }
         if let Some(labels) = after.trim_start().strip_prefix('(') {
-            // Between two words a list may be missing; where there is one it ends at the first bracket.
+            // The label list is optional. If present, it ends at the first closing parenthesis.
             rest = labels.split_once(')').map_or("", |(_, rest)| rest);
         }
     }

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::collector;
 
-/// How long a run may take on a machine that is busy with other things.
+/// A timeout that is generous enough for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(150);
 
 /// Runs `collector loadtest`.
@@ -19,13 +19,13 @@ pub async fn loadtest(arguments: &[&str]) -> Output {
     tokio::time::timeout(PATIENCE, command.output()).await.expect("ends in time").unwrap()
 }
 
-/// Runs a scenario's text; the exit code and the report.
+/// Runs a scenario and returns the exit code and the report.
 pub async fn play(text: &str) -> (Option<i32>, Value) {
     let folder = tempfile::tempdir().unwrap();
     play_in(folder.path(), text).await
 }
 
-/// The same, with the nodes' files in `folder`.
+/// Like `play`, but keeps the nodes' files in `folder`.
 pub async fn play_in(folder: &Path, text: &str) -> (Option<i32>, Value) {
     let (file, cluster) = (folder.join("small.yaml"), folder.join("cluster"));
     std::fs::write(&file, text).unwrap();
@@ -53,7 +53,7 @@ pub fn logged(folder: &Path, text: &str) -> Vec<String> {
     texts.iter().flat_map(|log| log.lines()).filter(|line| line.contains(text)).map(str::to_owned).collect()
 }
 
-/// Which promises of a step were kept.
+/// Returns the guarantees of a step and whether each held.
 pub fn kept<'a>(report: &'a Value, step: &str) -> Vec<(&'a str, bool)> {
     let step = report["steps"].as_array().unwrap().iter().find(|s| s["step"] == step).unwrap();
     step["promises"]
