@@ -1,13 +1,12 @@
-//! The arrows between the workspace's crates only point down (docs/ARCHITECTURE.md). A crate that is not in a
-//! layer, or an arrow that points up or sideways, is an error.
+//! Checks that workspace crates depend only on lower layers (docs/ARCHITECTURE.md). A crate without a layer,
+//! or an upward or sideways dependency, is an error.
 
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
 use crate::run;
 
-/// Crates by layer, lowest first, with what a layer may use. Members of `sideways` layers never use each
-/// other.
+/// The crates of each layer, lowest first, and their allowed dependencies.
 const LAYERS: &[Layer] = &[
     Layer { crates: &["syntax-derive", "allocator", "clock", "commit", "metrics", "sharding"], uses: &[] },
     Layer { crates: &["proto", "model", "syntax"], uses: &["syntax-derive"] },
@@ -41,10 +40,10 @@ const LAYERS: &[Layer] = &[
     Layer { crates: &["contract"], uses: &["component", "model", "otlp", "runtime", "syntax", "testkit"] },
 ];
 
-/// Families of components (`components/*`) may use everything but these, and no other family.
+/// Component families (`components/*`) must not depend on these crates or on each other.
 const NOT_FOR_FAMILIES: &[&str] = &["runtime", "loadtest", "testkit", "contract"];
 
-/// The product may use everything; the chores use nothing of ours.
+/// The product may depend on any crate. `xtask` depends on no workspace crate.
 const PRODUCT: &str = "collector";
 const CHORES: &str = "xtask";
 
@@ -56,7 +55,8 @@ struct Layer {
 /// Checks every normal and build dependency between members.
 ///
 /// # Errors
-/// Lists each arrow that is not allowed.
+///
+/// Lists each forbidden dependency.
 pub fn check() -> Result<()> {
     let metadata =
         run::output(run::cargo().args(["metadata", "--format-version", "1", "--no-deps", "--locked"]))?;
@@ -90,7 +90,7 @@ fn allowed(from: &str, to: &str) -> bool {
     LAYERS.iter().any(|layer| layer.crates.contains(&from) && layer.uses.contains(&to))
 }
 
-/// By the naming rule of `components/*`.
+/// Recognises a crate in `components/*` by its name.
 fn is_family(name: &str) -> bool {
     name.ends_with("-components")
 }

@@ -1,5 +1,5 @@
-//! Debian packages that tests and benchmarks run, unpacked under `target/debian` without root: apt keeps its
-//! state there too, so nothing on the machine changes and no service is started.
+//! Unpacks the Debian packages for tests and benchmarks under `target/debian`, without root. apt keeps its
+//! state there too, so the machine is not modified and no service is started.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::run;
 
-/// What the test suite needs.
+/// The packages that the test suite needs.
 pub const TEST_PACKAGES: &[&str] = &[
     "prometheus",
     "libfaketime",
@@ -29,7 +29,7 @@ pub const TEST_PACKAGES: &[&str] = &[
     "memcached",
     "postgresql-15",
     "redis-server",
-    "redis-tools", // has the server
+    "redis-tools", // contains the server
     "snmpd",
     "squid",
     "squid-langpack",
@@ -44,19 +44,20 @@ pub const TEST_PACKAGES: &[&str] = &[
     "prometheus-redis-exporter",
     "prometheus-snmp-exporter",
     "prometheus-squid-exporter",
-    // These must have the version of their programs, whichever the machine has.
+    // These must match the version of their programs, regardless of what is installed.
     "libdbus-1-3",
     "libsystemd-shared",
 ];
 
-/// Libraries for what no test does: PostgreSQL's compiler, Perl, web pages.
+/// Libraries for features that no test uses: PostgreSQL's JIT compiler, Perl and web pages.
 const UNUSED: [&str; 4] = ["libllvm", "libz3", "-perl", "libjs-"];
 
-/// Downloads and unpacks packages, with the libraries that the machine lacks for them; those that are there
-/// already are left as they are. Returns the root that they were unpacked into.
+/// Downloads and unpacks packages and their missing libraries, skipping those already unpacked. Returns the
+/// root directory.
 ///
 /// # Errors
-/// The machine has no apt or dpkg, the archive can't be reached, or it has no such package.
+///
+/// Fails if apt or dpkg is missing, the archive is unreachable or a package does not exist.
 pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
     let root = run::target_dir().join("debian");
     let missing: Vec<&str> =
@@ -68,11 +69,11 @@ pub fn fetch(packages: &[&str]) -> Result<PathBuf> {
     apt.update()?;
     let libraries = apt.lacking_libraries(&missing)?;
     let libraries = libraries.iter().map(String::as_str).filter(|name| !missing.contains(name));
-    // Libraries first: a package that is marked has them.
+    // Unpack libraries first, so that a package's marker implies that its libraries are present.
     let all: Vec<&str> =
         libraries.filter(|name| !marker(&root, name).exists()).chain(missing.iter().copied()).collect();
     eprintln!("bringing Debian's packages {}", all.join(", "));
-    // At once, as apt reads its lists anew for each call.
+    // Use a single call, because apt rereads its lists each time.
     run::succeed(apt.command().arg("download").args(&all))?;
     for package in all {
         unpack(&apt.downloaded(package)?, &root)?;
@@ -90,7 +91,7 @@ fn unpack(package: &Path, root: &Path) -> Result<()> {
         .context("dpkg is needed to unpack Debian packages")
 }
 
-/// apt with a state of its own.
+/// Runs apt with a private state directory.
 struct Apt {
     folder: PathBuf,
 }
@@ -119,7 +120,7 @@ impl Apt {
             .context("apt-get is needed to bring the tests' Debian packages")
     }
 
-    /// Of what an installation would bring, the libraries of which the machine has no version.
+    /// Returns the libraries that an installation would add and that are not installed in any version.
     fn lacking_libraries(&self, packages: &[&str]) -> Result<Vec<String>> {
         let mut command = self.command();
         let plan =
@@ -127,7 +128,7 @@ impl Apt {
         if !plan.status.success() {
             bail!("apt-get can't tell what {packages:?} need: {}", String::from_utf8_lossy(&plan.stderr));
         }
-        // `Inst libaio1 (0.3.113-4 …)`; a version in brackets before that is one that is there.
+        // `Inst libaio1 (0.3.113-4 …)`. A version in brackets before the parenthesis is already installed.
         let library = |line: &str| {
             let (name, rest) = line.strip_prefix("Inst ")?.split_once(' ')?;
             let is_needed = name.starts_with("lib") && !UNUSED.iter().any(|part| name.contains(part));

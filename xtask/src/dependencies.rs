@@ -1,5 +1,5 @@
-//! What we link: licences, banned crates and duplicate versions, read from `cargo metadata`. cargo-deny says
-//! more, but building it takes longer than the whole test suite; advisories are left to the release job.
+//! Checks licences, banned crates and duplicate versions in `cargo metadata`. cargo-deny checks more, but
+//! takes longer to build than the whole test suite. The release job checks advisories.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::run;
 
-/// Licences that may be linked into an Apache-2.0 program without further duties than naming them.
+/// Licences that require only attribution when linked into an Apache-2.0 program.
 const LICENCES: &[&str] = &[
     "MIT",
     "MIT-0",
@@ -22,12 +22,12 @@ const LICENCES: &[&str] = &[
     "BSL-1.0",
     "CC0-1.0",
     "Unlicense",
-    "bzip2-1.0.6", // BSD's conditions, with a word about changed versions
+    "bzip2-1.0.6", // BSD terms plus a clause on modified versions
     "0BSD",
     "CDLA-Permissive-2.0",
 ];
 
-/// Crates that must not come in, with the reason.
+/// Banned crates, each with the reason.
 const BANNED: &[(&str, &str)] = &[
     ("aws-lc-rs", "two TLS providers make rustls panic at first use; ring is ours"),
     ("openssl-sys", "TLS is rustls with ring"),
@@ -37,7 +37,7 @@ const BANNED: &[(&str, &str)] = &[
     ("serde_yml", "RUSTSEC-2025-0068"),
 ];
 
-/// Crates that must come in one version only: two copies would not understand each other.
+/// Crates that must appear in only one version, because two copies would be incompatible.
 const SINGLE: &[&str] = &[
     "hyper",
     "h2",
@@ -89,8 +89,8 @@ pub fn check() -> Result<()> {
     bail!("dependencies (docs/dependencies.md):\n  {}", findings.join("\n  "))
 }
 
-/// Whether an SPDX expression leaves a choice that is on the list. `AND` needs all of its parts, `OR` and `/`
-/// one.
+/// Returns whether the allowed licences satisfy an SPDX expression. `AND` requires all operands; `OR` and `/`
+/// require one.
 fn acceptable(expression: &str) -> bool {
     let expression = expression.replace(['(', ')'], "").replace('/', " OR ");
     expression.split(" AND ").all(|part| part.split(" OR ").any(|licence| LICENCES.contains(&licence.trim())))

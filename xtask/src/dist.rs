@@ -1,8 +1,8 @@
-//! `cargo xtask dist`: the program for packages, with the functions that usually run next to each other.
+//! `cargo xtask dist`: builds the binary for packages, with its hot functions placed together.
 //!
-//! Linux maps a program in pieces of 64 KiB, and the tenth of it that runs lies in half of these. So the
-//! program is tried under callgrind, which lists the functions that ran, and is linked again with those in
-//! front. The code stays the same (docs/adr/0029-functions-that-run-lie-together.md).
+//! Linux maps a binary in 64 KiB chunks, and the tenth of the code that runs is spread over half of them. The
+//! task records the executed functions with callgrind and relinks the binary with those first. The code is
+//! unchanged (docs/adr/0029-functions-that-run-lie-together.md).
 
 use std::collections::HashSet;
 use std::fs::{self, File};
@@ -16,23 +16,25 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::run;
 
-/// Configurations in `xtask/trials`, with their flags. What only a later one needs comes later.
+/// The configurations in `xtask/trials` and their flags. Functions that only a later trial uses are placed
+/// later.
 const TRIALS: [(&str, &[&str]); 3] =
     [("logs", &[]), ("metrics", &["--cluster.enabled"]), ("opentelemetry", &[])];
-/// How long each runs: under callgrind, the start takes some of that.
+/// The duration of each trial, including the slow startup under callgrind.
 const SECONDS: &str = "30";
-/// With which `timeout` says that the program ran until then.
+/// The exit code of `timeout` if the program ran for the whole duration.
 const RAN_THROUGH: i32 = 124;
 const LINE: &str = "2026-01-02T03:04:05.000000006Z stdout F {\"level\":\"info\",\"msg\":\"a line\"}\n";
 
 /// Builds `target/dist/collector`.
 ///
 /// # Errors
-/// There is no valgrind, the linker is not Rust's own, or a step fails.
+///
+/// Fails if valgrind is missing, the linker is not Rust's own, or a step fails.
 pub fn build() -> Result<()> {
     run::output(Command::new("valgrind").arg("--version")).context("install the package valgrind")?;
     let folder = run::target_dir().join("dist");
-    // Cargo shows the linker's command only when it links.
+    // Cargo prints the linker command only when it links.
     let (program, link) = (folder.join("collector"), folder.join("link-command"));
     fs::create_dir_all(&folder)?;
     let mut cargo = run::cargo();
@@ -54,7 +56,7 @@ pub fn build() -> Result<()> {
     run::succeed(again.current_dir(run::root()))
 }
 
-/// Runs the program in an empty folder, and returns what callgrind has noted.
+/// Runs the program in an empty directory and returns the callgrind profile.
 fn try_out(program: &Path, folder: &Path, name: &str, flags: &[&str]) -> Result<String> {
     if folder.exists() {
         fs::remove_dir_all(folder)?;
@@ -82,7 +84,7 @@ fn try_out(program: &Path, folder: &Path, name: &str, flags: &[&str]) -> Result<
         }
         second += 1;
         write_logs(folder, second)?;
-        // As Kubernetes does. It fails while the program starts and ends.
+        // Probe readiness as Kubernetes does. The probe fails during startup and shutdown.
         let _ = ask_whether_ready(&http);
         std::thread::sleep(Duration::from_secs(1));
     };
@@ -91,7 +93,7 @@ fn try_out(program: &Path, folder: &Path, name: &str, flags: &[&str]) -> Result<
 }
 
 fn write_logs(folder: &Path, second: u32) -> io::Result<()> {
-    // Small and large pieces take other ways.
+    // Small and large writes exercise different code paths.
     for (name, lines) in [("a.log", 10), ("b.log", 500)] {
         let path = folder.join(name);
         if second.is_multiple_of(10) {
@@ -109,8 +111,8 @@ fn ask_whether_ready(address: &str) -> io::Result<usize> {
     stream.read(&mut [0; 1024])
 }
 
-/// The functions that a profile names, each once. A name stands behind its number where that is first used,
-/// and has `'2` at its end where it calls itself (<https://valgrind.org/docs/manual/cl-format.html>).
+/// Returns the distinct functions in a profile. A name follows the first use of its ID, and has the suffix
+/// `'2` for recursive calls (<https://valgrind.org/docs/manual/cl-format.html>).
 fn functions(profile: &str) -> Vec<&str> {
     let mut seen = HashSet::new();
     profile

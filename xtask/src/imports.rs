@@ -1,4 +1,4 @@
-//! Inside the crates of the cluster no file imports, however indirectly, from one that imports from it.
+//! Checks that there are no import cycles between the modules of the cluster crates.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -8,16 +8,19 @@ use anyhow::{Result, bail};
 use crate::run;
 
 const CRATES: [&str; 2] = ["cluster/src", "cluster/sharding/src"];
-/// Tests see everything, and `ownership` is one machine in several files.
+/// Tests may import anything, and `ownership` is one state machine split over several files.
 const EXEMPT: [&str; 3] = ["tests", "sim", "ownership"];
 
-/// Names from the crate's root on.
+/// A module path from the crate root.
 type Path = Vec<String>;
 /// What each module imports.
 type Imports = BTreeMap<Path, Vec<Path>>;
 
+/// Checks for import cycles.
+///
 /// # Errors
-/// Names the modules on cycles.
+///
+/// Lists the modules that are part of a cycle.
 pub fn check() -> Result<()> {
     for folder in CRATES {
         let root = run::root().join(folder);
@@ -74,7 +77,8 @@ fn joined(mut path: Path, names: &str) -> Path {
     path
 }
 
-/// The module that defines what a path names, through re-exports; none for the root and for other crates.
+/// Resolves a path to its defining module, following re-exports. Returns `None` for the crate root and other
+/// crates.
 fn home<'a>(imports: &'a Imports, path: &Path) -> Option<&'a Path> {
     let (module, uses) = (1..=path.len()).rev().find_map(|length| imports.get_key_value(&path[..length]))?;
     let export = uses.iter().find(|used| *used != path && used.last() == path.get(module.len()));

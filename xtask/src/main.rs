@@ -1,4 +1,4 @@
-//! `cargo xtask …`: the project's chores. Each subcommand is a file; this one only chooses.
+//! `cargo xtask …`: development tasks. Each subcommand has its own file, and this one dispatches to them.
 
 mod arrows;
 mod debian;

@@ -1,4 +1,4 @@
-//! `cargo xtask pictures`: the pictures of the UI in `docs/`, made of the cluster that a scenario starts.
+//! `cargo xtask pictures`: takes the UI screenshots in `docs/` from a cluster that a scenario starts.
 
 use std::process::Command;
 
@@ -9,9 +9,10 @@ use crate::run;
 /// Writes `docs/ui-overview.png` and `docs/ui-clustering.png`, which takes three minutes.
 ///
 /// # Errors
-/// There is no Chromium, or the scenario fails.
+///
+/// Fails if Chromium is missing or the scenario fails.
 pub fn write() -> Result<()> {
-    // Without it the scenario would be skipped, and pass.
+    // Without Chromium, the scenario would be skipped and reported as passed.
     run::output(Command::new("chromium").arg("--version"))
         .context("pictures need a browser: install Debian's packages chromium and fonts-dejavu-core")?;
     let mut scenario = run::cargo();

@@ -1,5 +1,5 @@
-//! `cargo xtask proto`: Rust types out of proto/*.proto, without protoc. The output is checked in, so that a
-//! build needs neither this nor protox.
+//! `cargo xtask proto`: generates Rust types from proto/*.proto without protoc. The output is checked in, so
+//! a build needs neither this task nor protox.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use crate::run;
 
-/// Sources below `proto/`, each with the file that it becomes in `proto/src`.
+/// The sources under `proto/`, each with its generated file in `proto/src`.
 const FILES: [(&str, &str); 5] = [
     ("grafana/collector.proto", "collector.v1.rs"),
     ("opentelemetry/otlp.proto", "opentelemetry.rs"),

@@ -1,4 +1,4 @@
-//! `docs/reference`: one page per component, written by the program itself from its schemas.
+//! Generates `docs/reference`: one page per component, which the collector renders from its schemas.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Starting other programs, and where things are.
+//! Helpers for running commands and locating workspace directories.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,7 +11,7 @@ pub fn root() -> PathBuf {
     here.parent().unwrap_or(here).to_owned()
 }
 
-/// Where cargo builds.
+/// Returns Cargo's target directory.
 pub fn target_dir() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
@@ -20,8 +20,8 @@ pub fn target_dir() -> PathBuf {
 pub fn cargo() -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
-    // `cargo run` has set these to describe this program. ring's build script is run again when they differ,
-    // and with it everything above TLS would be compiled a second time.
+    // `cargo run` sets these variables for xtask itself. ring's build script reruns when they change, which
+    // would recompile everything that depends on TLS.
     for (name, _) in std::env::vars_os() {
         if name
             .to_str()
@@ -33,10 +33,11 @@ pub fn cargo() -> Command {
     command
 }
 
-/// Runs a program to its end.
+/// Runs a command to completion.
 ///
 /// # Errors
-/// It can't be started, or ends with another status than 0.
+///
+/// Fails if the command cannot be started or exits with a non-zero status.
 pub fn succeed(command: &mut Command) -> Result<()> {
     let status =
         command.status().with_context(|| format!("can't start {}", command.get_program().display()))?;
@@ -46,10 +47,11 @@ pub fn succeed(command: &mut Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs a program to its end and gives what it printed.
+/// Runs a command to completion and returns its standard output.
 ///
 /// # Errors
-/// It can't be started, ends with another status than 0, or prints something else than text.
+///
+/// Fails if the command cannot be started, exits with a non-zero status or prints invalid UTF-8.
 pub fn output(command: &mut Command) -> Result<String> {
     let output =
         command.output().with_context(|| format!("can't start {}", command.get_program().display()))?;

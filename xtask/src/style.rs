@@ -1,5 +1,5 @@
-//! What no lint sees: every source file says what it is for, files stay short, no file is called after
-//! nothing.
+//! Style checks that no lint covers: every source file has a module comment, a limited length and a
+//! descriptive name.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,19 +8,19 @@ use anyhow::{Result, bail};
 
 use crate::run;
 
-/// A file beyond this is a place to look; the few that are really one thing are listed in [`LONG`].
+/// The maximum number of lines per file. Exceptions are listed in [`LONG`].
 const MAX_LINES: usize = 700;
 /// Files that may be longer, each with its reason.
 const LONG: &[&str] = &[];
-/// Names that say nothing about what is inside.
+/// File names that are too generic.
 const EMPTY_NAMES: &[&str] = &["util", "utils", "common", "manager", "helpers", "misc"];
 
-/// Longest line of a comment; rustfmt wraps the code.
+/// The maximum width of a comment line. rustfmt wraps only code.
 const MAX_COMMENT: usize = 110;
-/// Words of our own, and the field's (docs/glossary.md).
+/// Obsolete project terms and their standard replacements (docs/glossary.md).
 const WORDS: &[(&str, &str)] =
     &[("fleet", "cluster"), ("taker", "new owner"), ("adopter", "backlog receiver"), ("heir", "successor")];
-/// Where an old word is part of a released format.
+/// Files in which an obsolete term is part of a released format.
 const RELEASED_WORDS: &[&str] = &["crates/loadtest/src/scenario/file.rs", "xtask/src/style.rs"];
 
 /// Checks every Rust file that is kept in the repository.
@@ -67,7 +67,7 @@ fn look(name: &Path, source: &str) -> Vec<String> {
     findings
 }
 
-/// The first comment that could be wrapped and is not: code, tables and addresses can't.
+/// Returns the first overlong comment line, ignoring code, tables and URLs, which cannot be wrapped.
 fn long_comment(source: &str) -> Option<&str> {
     let mut in_code = false;
     source.lines().find(|line| {

@@ -1,5 +1,5 @@
-//! `cargo xtask test`: the whole test suite with everything that it needs. No test is skipped because
-//! something is missing: what is missing is brought, or the run fails.
+//! `cargo xtask test`: runs the whole test suite. Missing prerequisites are downloaded or fail the run, so
+//! that tests are not skipped.
 
 use anyhow::{Result, bail};
 
@@ -7,21 +7,20 @@ use crate::{debian, run};
 
 /// Where the end-to-end tests find Debian's programs.
 const DEBIAN_ROOT: &str = "COLLECTOR_TEST_DEBIAN_ROOT";
-/// Scenarios start real processes and mostly wait for them, so more run side by side than there are cores.
+/// Scenarios mostly wait for real processes, so more of them run in parallel than there are cores.
 const SCENARIOS: &str = "8";
-/// Each package's own tests, then the scenarios of the program, then the examples in documentation, which
-/// cargo runs only by themselves.
+/// The parts of the suite: package tests, scenarios, and doctests, which Cargo only runs separately.
 const PARTS: [(&str, &[&str]); 3] = [
     ("packages", &["--lib", "--bins", "--test", "it"]),
     ("scenarios", &["--test", "scenarios"]),
     ("documentation", &["--doc"]),
 ];
 
-/// Runs `cargo test --workspace` with `arguments`, part by part; later parts run though an earlier one
-/// failed.
+/// Runs `cargo test --workspace` with `arguments` for each part, continuing after failures.
 ///
 /// # Errors
-/// A package can't be brought, or a test fails.
+///
+/// Fails if a package cannot be downloaded or a test fails.
 pub fn run(arguments: &[String]) -> Result<()> {
     let root = debian::fetch(debian::TEST_PACKAGES)?;
     let mut failed = Vec::new();

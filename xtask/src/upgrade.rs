@@ -1,4 +1,4 @@
-//! `cargo xtask upgrade`: builds the released version from the history, and upgrades a cluster of it.
+//! `cargo xtask upgrade`: builds the released version from Git history and tests upgrading a cluster from it.
 
 use std::process::Command;
 
@@ -8,8 +8,11 @@ use crate::run;
 
 const RELEASED: &str = "096c73c";
 
+/// Runs the upgrade test.
+///
 /// # Errors
-/// The commit is not in this clone, it can't be built, or the upgrade costs samples.
+///
+/// Fails if the commit is not in this clone or does not build, or if the upgrade loses samples.
 pub fn run() -> Result<()> {
     let folder = run::root().join("target").join(RELEASED);
     let archive = folder.join("source.tar");
