@@ -1,7 +1,8 @@
-//! `cargo bench --bench agents`: the collector, Debian's vmagent and Debian's Prometheus agent scrape the
-//! same 500 targets × 1000 series every 10 s and write to the same sink, one after the other in one call.
-//! Prints CPU µs per sample, bytes of RSS per series and bytes on the wire per sample. Figures are ratios
-//! within a run; what is behind `--` goes to the comparison (`--help` lists it).
+//! `cargo bench --bench agents`: the collector, Debian's vmagent and Debian's Prometheus agent each scrape
+//! the same 500 targets × 1000 series every 10 s and write to the same sink, one after the other.
+//!
+//! Prints CPU µs per sample, RSS bytes per series and wire bytes per sample. Compare results only within a
+//! run. Arguments after `--` are passed to the comparison (see `--help`).
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -27,7 +28,7 @@ fn main() -> ExitCode {
     compare.args(["run", "--quiet", "--release", "--package", "loadtest", "--bin", "compare", "--"]);
     compare.arg("--collector").arg(collector).arg("--vmagent").arg(debian.join("vmagent"));
     compare.arg("--prometheus").arg(debian.join("prometheus"));
-    // cargo bench adds --bench to what the user gives.
+    // `cargo bench` adds `--bench` to the user's arguments.
     compare.args(std::env::args_os().skip(1).filter(|argument| argument != "--bench"));
     match compare.status() {
         Ok(status) if status.success() => ExitCode::SUCCESS,

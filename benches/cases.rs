@@ -1,7 +1,6 @@
-//! `cargo bench --bench cases`: what the collector's CPU per sample becomes when the load is not the plain
-//! one: changing layouts, long labels, relabelling, distinct values, shuffled lines, turnover of series,
-//! several endpoints. Ratios to the plain case of the same run; what is behind `--` goes to the measurement
-//! (`--help` lists it).
+//! `cargo bench --bench cases`: the collector's CPU time per sample with changing layouts, long labels,
+//! relabelling, distinct values, shuffled lines, series turnover and several endpoints. Results are ratios to
+//! the plain case of the same run. Arguments after `--` are passed to the measurement (see `--help`).
 
 mod loadtest;
 

@@ -1,6 +1,5 @@
-//! `cargo bench --bench logs`: lines that the collector reads from files and sends in a second of one core,
-//! what 10,000 lines a second cost it, and how much memory a quiet file takes. What is behind `--` goes to
-//! the measurement (`--help` lists it).
+//! `cargo bench --bench logs`: log lines read and sent per second and core, the cost of 10,000 lines per
+//! second, and the memory per idle file. Arguments after `--` are passed to the measurement (see `--help`).
 
 mod loadtest;
 

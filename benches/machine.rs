@@ -1,6 +1,6 @@
-//! `cargo bench --bench machine`: the CPU time of a scrape of `prometheus.exporter.unix` beside that of
-//! node_exporter, with the same collectors, both asked over HTTP. Behind `--`, `--node-exporter PATH` takes
-//! another one than Debian's (`cargo xtask debian`), and `--collector PATH` another build.
+//! `cargo bench --bench machine`: compares the CPU time per HTTP scrape of `prometheus.exporter.unix` and
+//! node_exporter with the same collectors. After `--`, `--node-exporter PATH` replaces Debian's binary
+//! (`cargo xtask debian`), and `--collector PATH` selects another build.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct Exporter {
 }
 
 impl Exporter {
-    /// `arguments` end with the flag for the address.
+    /// Starts an exporter. `arguments` must end with the flag for the listen address.
     async fn start(program: &str, arguments: &str, path: &str, folder: &Path) -> Result<Self> {
         let address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
         let mut command = Command::new(std::path::absolute(program)?);
@@ -32,7 +32,7 @@ impl Exporter {
         Ok(Self { process, client, url })
     }
 
-    /// Gives the number of series that are about the machine.
+    /// Scrapes the exporter and returns the number of host series.
     async fn scrape(&self) -> Result<usize> {
         let answer = self.client.send(http::Request::get(&self.url).body(Bytes::new().into())?).await?;
         ensure!(answer.status() == 200, "{}: {}", self.url, answer.status());
@@ -40,7 +40,8 @@ impl Exporter {
         Ok(page.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"node_")).count())
     }
 
-    /// Milliseconds for which its threads have run. `/proc/<pid>/stat` counts in steps of ten.
+    /// Returns the CPU time of all threads in milliseconds. `/proc/<pid>/stat` only has a resolution of 10
+    /// ms.
     fn time(&self) -> Result<f64> {
         let mut nanoseconds = 0.0;
         for thread in std::fs::read_dir(format!("/proc/{}/task", self.process.pid()))? {
@@ -51,7 +52,8 @@ impl Exporter {
     }
 }
 
-/// Milliseconds for a scrape of each in the middle round, when they take turns after so many scrapes.
+/// Returns the milliseconds per scrape of each exporter in the median round, alternating after `in_a_row`
+/// scrapes.
 async fn measure(both: &[Exporter; 2], in_a_row: u32) -> Result<[f64; 2]> {
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {

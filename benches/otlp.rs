@@ -1,5 +1,5 @@
-//! `cargo bench --bench otlp`: spans and log records that the collector passes on in a second of one core,
-//! and what 100,000 a second cost it. What is behind `--` goes to the measurement (`--help` lists it).
+//! `cargo bench --bench otlp`: spans and log records forwarded per second and core, and the cost of 100,000
+//! per second. Arguments after `--` are passed to the measurement (see `--help`).
 
 mod loadtest;
 

@@ -1,5 +1,5 @@
-//! `cargo bench --bench outage`: what a receiver that is down for ten minutes costs the collector in memory
-//! and disk, and how soon it has caught up. What is behind `--` goes to the measurement (`--help` lists it).
+//! `cargo bench --bench outage`: the collector's memory and disk usage during a ten-minute receiver outage,
+//! and its recovery time. Arguments after `--` are passed to the measurement (see `--help`).
 
 mod loadtest;
 

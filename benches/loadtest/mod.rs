@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// Runs the program `measurement`; it gets what stands behind `--`.
+/// Runs the binary `measurement` with the arguments after `--`.
 pub fn run(measurement: &str) -> ExitCode {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
@@ -12,7 +12,7 @@ pub fn run(measurement: &str) -> ExitCode {
     if std::env::args_os().all(|argument| argument != "--collector") {
         command.arg("--collector").arg(env!("CARGO_BIN_EXE_collector"));
     }
-    // cargo bench adds --bench to what the user gives.
+    // `cargo bench` adds `--bench` to the user's arguments.
     command.args(std::env::args_os().skip(1).filter(|argument| argument != "--bench"));
     match command.status() {
         Ok(status) if status.success() => ExitCode::SUCCESS,
