@@ -291,13 +291,12 @@ async fn push_bombs(chain: &Chain) {
     }
 }
 
-/// Opens more connections than the limit, each with an incomplete request. Returns how many get an error
-/// response.
+/// Opens more connections than the limit, each with an incomplete request. Returns how many get a 503.
 async fn crowd(chain: &Chain) -> usize {
     let mut all = Vec::new();
     for _ in 0..60 {
         let mut stream = TcpStream::connect(&chain.push).await.unwrap();
-        let _ = stream.write_all(format!("POST {PUSH} HTTP/1.1\r\nhost: ").as_bytes()).await; // some are turned away at once
+        let _ = stream.write_all(format!("POST {PUSH} HTTP/1.1\r\nhost: ").as_bytes()).await; // may be closed
         all.push(stream);
     }
     let answers = all.into_iter().map(|mut stream| {
