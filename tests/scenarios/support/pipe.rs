@@ -51,8 +51,7 @@ impl Pipe {
         Self::with(SERIES, endpoint, Surroundings::Plain).await
     }
 
-    /// Starts the pipeline with additional `endpoint` blocks. `flags` can limit how long a shutdown waits for
-    /// them.
+    /// Starts the pipeline with additional `endpoint` blocks and command-line flags.
     pub async fn beside(endpoints: &str, flags: &[String]) -> Self {
         let anchor = "prometheus.remote_write \"probe\" {\n";
         let edit = |config: String| config.replace(anchor, &format!("{anchor}{endpoints}"));
