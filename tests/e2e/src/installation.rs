@@ -326,7 +326,7 @@ impl Drop for Installation<'_> {
     fn drop(&mut self) {
         let _ = self.sh("
             helm uninstall $RELEASE --namespace $NAMESPACE --ignore-not-found || true
-            kubectl delete apiservices,clusterroles,clusterrolebindings --selector collector-e2e-owner=$NAMESPACE
+            kubectl delete apiservices,clusterroles,clusterrolebindings -l collector-e2e-owner=$NAMESPACE
             for namespace in $NAMESPACE $APPS; do
                 kubectl delete statefulsets,daemonsets,pods --all --namespace $namespace --timeout 90s
             done");

@@ -43,7 +43,7 @@ struct Options {
     #[arg(long, value_name = "PATH")]
     directory: Option<PathBuf>,
     /// Scrape interval in seconds; increase it on a slow or busy machine
-    #[arg(long, value_name = "SECONDS", default_value_t = 3)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 5)]
     #[arg(value_parser = clap::value_parser!(i64).range(1..=15))]
     interval: i64,
     /// Run one scenario at a time

@@ -20,10 +20,10 @@ pub fn setup(it: &mut Installation) -> Result<()> {
     it.wait_for_cluster(3)?;
 
     // The mock reads the URL that the chart would give to KEDA.
-    let scaled_object = it.sh(
-        "helm template $RELEASE deploy/helm/collector --namespace $NAMESPACE --values values.yaml \
-            --set controller.autoscaling.horizontal.signal.enabled=true --show-only templates/autoscaling.yaml",
-    )?;
+    let scaled_object =
+        it.sh("helm template $RELEASE deploy/helm/collector --namespace $NAMESPACE --values values.yaml \
+            --set controller.autoscaling.horizontal.signal.enabled=true \
+            --show-only templates/autoscaling.yaml")?;
     let scaled_object: Value = serde_saphyr::from_str(&scaled_object)?;
     let url = scaled_object["spec"]["triggers"][0]["metadata"]["url"].as_str();
     let url = url.context("the chart's ScaledObject has no URL")?;

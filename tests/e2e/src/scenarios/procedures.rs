@@ -102,10 +102,10 @@ pub fn replicas(it: &mut Installation) -> Result<()> {
 }
 
 pub fn keda(it: &mut Installation) -> Result<()> {
-    let upgrade = it.sh(
-        "helm upgrade collector deploy/helm/collector --namespace $NAMESPACE --values values.yaml --set \
-            controller.autoscaling.horizontal.enabled=true,controller.autoscaling.horizontal.signal.enabled=true",
-    );
+    let upgrade =
+        it.sh("helm upgrade collector deploy/helm/collector --namespace $NAMESPACE --values values.yaml \
+            --set controller.autoscaling.horizontal.enabled=true \
+            --set controller.autoscaling.horizontal.signal.enabled=true");
     expect_error(upgrade, "install KEDA")
 }
 
