@@ -8,6 +8,7 @@ mod browser;
 mod browser_cluster;
 mod bundle;
 mod chain;
+mod chaos;
 mod cli;
 mod clocks;
 mod clustering;

@@ -115,9 +115,10 @@ async fn run_seed(options: &Options, has_backlog_wait: bool, report: &mut SeedRe
     report.start_ms = history.start_ms;
     report.observed = std::mem::take(&mut *driver.observed.lock());
     report.observed.iter_mut().for_each(|observed| observed.at_ms -= history.start_ms);
-    // The history of an aborted run lacks the events that were in progress, so it cannot be verified.
-    if result.is_ok() {
-        report.verdict = verify(&history);
+    report.verdict = verify(&history);
+    if result.is_err() {
+        // An aborted run lacks the events that were in progress, so only the requests can be verified.
+        report.verdict.violations.retain(|violation| violation.kind == Kind::BadRequest);
     }
     if temporary.is_none() || result.is_err() || !report.verdict.violations.is_empty() {
         let dir = report.dir.insert(temporary.map_or(dir, tempfile::TempDir::keep));

@@ -1,0 +1,83 @@
+//! `collector loadtest chaos`: fixed seeds over real processes, the failure report and invalid usage.
+
+use std::process::Output;
+
+use serde_json::Value;
+use tokio::process::Command;
+
+use crate::support::calm::calmly;
+use crate::support::collector;
+
+/// The command bounds each of its waits, so it needs no timeout here.
+async fn chaos(arguments: &[&str]) -> Output {
+    let mut command = Command::new(collector());
+    command.args(["loadtest", "chaos"]).args(arguments).kill_on_drop(true).output().await.unwrap()
+}
+
+fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+async fn passes(seed: &str) {
+    calmly(async || {
+        let output = chaos(&["--seed", seed, "--output", "json"]).await;
+        assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
+        let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+        let report = &summary["seeds"][0];
+        assert!(summary["passed"] == true && report["delivered"].as_u64() > Some(36), "{summary:#}");
+        assert_eq!(report["dir"], Value::Null, "a seed that passes leaves no files");
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_targets_and_slow_discovery_survive_restarts_in_an_outage() {
+    passes("29").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn kills_and_a_renamed_component_in_an_outage_cost_only_what_is_allowed() {
+    passes("44").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicas_survive_kills_and_a_rollout_of_new_params() {
+    passes("57").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failure_prints_the_seed_the_schedule_and_the_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = ["--seed", "4-5", "--node-arg=--no-such-flag", "--dir", dir.path().to_str().unwrap()];
+    let output = chaos(&arguments).await;
+    let report = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(1), "{report}");
+    let schedule = text(&chaos(&["--seed", "5", "--print-schedule"]).await.stdout);
+    assert!(schedule.starts_with("seed 5: "), "{schedule}");
+    let logs = format!("{}/seed-5/node-*/log", dir.path().display());
+    for expected in ["seed 5 FAILED", &schedule, "--no-such-flag", &logs, "0 of 2 seeds passed; failed: 4,5"]
+    {
+        assert!(report.contains(expected), "{expected:?} is missing from:\n{report}");
+    }
+    assert!(dir.path().join("seed-5/node-1/log").is_file());
+
+    let again = chaos(&arguments).await;
+    assert_eq!(again.status.code(), Some(2));
+    assert!(text(&again.stderr).contains("seed-4 exists from an earlier run"), "{again:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_usage_exits_with_2() {
+    let not_executable = tempfile::NamedTempFile::new().unwrap();
+    for (arguments, expected) in [
+        (vec![], "--seed"),
+        (vec!["--seed", "9-1"], "not a seed or an ascending range"),
+        (vec!["--seed", "1", "--jobs", "0"], "--jobs"),
+        (vec!["--seed", "1", "--binary", "/does/not/exist"], "there is no such file"),
+        (vec!["--seed", "1", "--binary", not_executable.path().to_str().unwrap()], "run --help` failed"),
+    ] {
+        let output = chaos(&arguments).await;
+        assert_eq!(output.status.code(), Some(2), "{arguments:?}");
+        assert!(text(&output.stderr).contains(expected), "{arguments:?}: {output:?}");
+    }
+}
