@@ -204,6 +204,9 @@ impl Replica {
             if let Ok(event) = timeout(LOOK, self.next_claim()).await {
                 self.follow(event);
                 heard = Instant::now();
+            } else if self.claims.as_ref().is_some_and(|claims| claims.is_releasing()) {
+                // Stopping the engine would cancel the scrape. The scrape timeout bounds this wait.
+                heard = Instant::now();
             } else if !self.is_needed().await {
                 return;
             } else if heard.elapsed() > FAREWELL {

@@ -29,6 +29,8 @@ pub(in crate::scrape) struct ReplicaClaims {
     domains: HashMap<Name, Arc<Domain>>,
     /// The domain that started each key that the engine holds.
     sources: HashMap<u64, Name>,
+    /// Each release to another component holds a clone until its running scrape has finished.
+    releases: Arc<()>,
 }
 
 impl Drop for ReplicaClaims {
@@ -48,8 +50,8 @@ impl ReplicaClaims {
             locator: Arc::new(move || located.zones()),
         };
         let changes = keys.pool.changes.clone();
-        let (wanted, domains, sources) = Default::default();
-        Self { keys, engine, share, member, messages, changes, wanted, domains, sources }
+        let (wanted, domains, sources, releases) = Default::default();
+        Self { keys, engine, share, member, messages, changes, wanted, domains, sources, releases }
     }
 
     /// Claims the engine's keys, given with their intervals in milliseconds.
@@ -97,7 +99,11 @@ impl ReplicaClaims {
                         if self.stops(&domain, key) {
                             self.share.lose(key);
                             let released = self.engine.release(key, MAX_STATE_BYTES);
-                            component::spawn(async move { drop(reply.send(released.await)) });
+                            let pending = self.releases.clone();
+                            component::spawn(async move {
+                                drop(reply.send(released.await));
+                                drop(pending);
+                            });
                         }
                     }
                     Message::Closed => return None,
@@ -121,6 +127,11 @@ impl ReplicaClaims {
             self.wanted = self.engine.rebuild_targets().keys;
         }
         self.publish();
+    }
+
+    /// Whether another component of this node waits for a running scrape of this replica.
+    pub(in crate::scrape) fn is_releasing(&self) -> bool {
+        Arc::strong_count(&self.releases) > 1
     }
 
     /// Whether the node still holds or is handing over a key of this replica.

@@ -180,6 +180,37 @@ async fn a_renamed_component_continues_its_series() {
 }
 
 #[tokio::test]
+async fn a_renamed_component_finishes_its_running_scrape() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let collected = Collected::default();
+    let interval = Duration::from_secs(2);
+    let arguments = Arguments {
+        job_name: "job".to_owned(),
+        scrape_interval: interval,
+        scrape_timeout: interval,
+        ..arguments_with(&listener.local_addr().unwrap().to_string(), &receiver(collected.clone()), "")
+    };
+    let cluster = cluster_node(&Network::new(), "n", 1, &[]);
+    let services = Services::default().with(cluster.clone()).with(ClaimDirectory::start(cluster));
+    let old = run("a", arguments.clone(), &services);
+
+    // The target never responds, so the scrape runs until its timeout and then reports `up`.
+    let _connection = listener.accept().await.unwrap();
+    let renamed_at = std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    drop(old);
+    let _new = run("b", arguments, &services);
+
+    let first_up = || {
+        let batches = collected.batches();
+        let mut samples = batches.iter().flat_map(Batch::iter);
+        samples.find(|(series, ..)| series.metric_name() == "up").map(|(_, at, value)| (at, value))
+    };
+    until(|| first_up().is_some()).await;
+    let (at, value) = first_up().unwrap();
+    assert!(at < renamed_at + 100 && value == 0.0, "the running scrape was cancelled: {at} {value}");
+}
+
+#[tokio::test]
 async fn a_renamed_component_continues_the_series_of_each_replica() {
     const TWICE: &str = "clustering {\nenabled = true\nreplication_factor = 2\n}";
     roll_out(3, &[("a", 0..TARGETS, TWICE)], &[("b", 0..TARGETS, TWICE)], 2).await;
