@@ -68,6 +68,8 @@ impl Job {
         metrics.syncs.with_label_values(job).inc();
         metrics.sync_failed.with_label_values(job).inc_by(synced.failures.len() as f64);
         metrics.discovered.with_label_values(job).set(synced.targets as f64);
+        // The scheduler sets this gauge later. The series must exist as soon as the job does.
+        metrics.targets.with_label_values(job);
         metrics.sync_length.observe(&self.config.job_name, took.as_secs_f64());
         metrics.sync_length_histogram.with_label_values(job).observe(took.as_secs_f64());
     }
