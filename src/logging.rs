@@ -409,7 +409,7 @@ mod tests {
     fn every_crate_of_the_program_is_heard_and_nobody_else_below_warnings() {
         // Build-time crates, test crates and tools do not log.
         for name in crates().iter().filter(|name| {
-            !["syntax_derive", "allocator", "commit", "metrics", "testkit", "contract", "xtask"]
+            !["syntax_derive", "allocator", "commit", "metrics", "testkit", "contract", "e2e", "xtask"]
                 .contains(&name.as_str())
         }) {
             assert!(OURS.contains(&name.as_str()), "{name} is missing in OURS");

@@ -72,8 +72,12 @@ async fn a_changing_cluster_scrapes_every_target_once_per_interval() {
         cluster.node(2).unwrap().kill();
         pause(8).await;
         let end = now_ms();
-        // The last samples are sent within the batch deadline.
-        pause(2).await;
+        // The new owners hold their samples until the wait for the crashed node has ended.
+        until("the samples of every target arrive", Duration::from_secs(90), || async {
+            let series = prometheus.raw("up").await;
+            series.values().all(|samples| samples.last().is_some_and(|(at, _)| *at > end + INTERVAL_MS))
+        })
+        .await;
 
         for selector in ["up", "node_load1"] {
             let series = prometheus.raw(selector).await;
