@@ -51,6 +51,16 @@ const BACKLOG: [&str; 5] = [
     "pyroscope.write.w main - 1",
 ];
 
+/// Counts the segments below `path` that belong to a partition and are longer than a header.
+fn partition_segments(path: &Path) -> usize {
+    if let Ok(entries) = std::fs::read_dir(path) {
+        return entries.flatten().map(|entry| partition_segments(&entry.path())).sum();
+    }
+    let is_segment = path.extension().is_some_and(|extension| extension == "v1");
+    let has_records = path.metadata().is_ok_and(|file| file.len() > 32);
+    usize::from(is_segment && has_records && path.iter().any(|part| part == "partitions"))
+}
+
 /// Starts a collector whose receiver is down, and waits until [`BACKLOG`] is on disk.
 async fn collector_with_backlog() -> (Pushed, Server) {
     let down = Server::start(|_| answer(503, "down")).await;
@@ -126,8 +136,10 @@ otelcol.exporter.otlphttp "w" {{
     let headers = [json, ("authorization", TOKEN), ("x-scope-orgid", "team-c")];
     collector.accept(traces, "/v1/traces", &headers, body.into()).await;
     collector.accept(profiles, "/ingest?name=app", &[], b"main;work 1".to_vec()).await;
+    // Each failing tenant moves to a partition. Its items are on disk twice until the move is recorded, and
+    // a kill would leave both copies.
     until("the backlog is on disk", PATIENCE, || async {
-        backlog(collector.root()).await.len() == BACKLOG.len()
+        partition_segments(collector.root()) == 3 && backlog(collector.root()).await == BACKLOG
     })
     .await;
     (collector, down)
