@@ -1,7 +1,5 @@
 //! The `collector` program, except for its `main` function.
 
-#![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
-
 mod app;
 mod cli;
 mod http;

@@ -5,10 +5,7 @@
 //! discovery is treated as one more address. `node` dials the results.
 
 mod dns;
-#[cfg(feature = "all")]
 mod hickory;
-#[cfg(not(feature = "all"))]
-mod libc;
 
 use std::{
     borrow::Cow,
@@ -26,10 +23,7 @@ use crate::{
     transport::Step,
 };
 pub use dns::{Dns, LookupError};
-#[cfg(feature = "all")]
 pub use hickory::SystemDns;
-#[cfg(not(feature = "all"))]
-pub use libc::SystemDns;
 
 /// The timeout for the lookups of one address.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -78,9 +72,6 @@ impl FromStr for JoinAddress {
         let text = text.trim();
         let error = |problem| JoinAddressError { text: text.to_owned(), problem };
         let (lookup, rest) = prefix(text);
-        if cfg!(not(feature = "all")) && lookup == Lookup::Srv {
-            return Err(error("SRV records need a program that was built without --no-default-features"));
-        }
         let (host, port) = host_and_port(rest).map_err(error)?;
         if host.is_empty() {
             return Err(error("the host is missing"));

@@ -72,9 +72,6 @@ const FLAGS: &[(&[&str], &str)] = &[
     (&["web.config.file"], "leave it out: certificates are those of `--cluster.enable-tls`"),
 ];
 
-/// Commands that exist only with the feature `all`.
-const OF_THE_WHOLE: [&str; 7] = ["completion", "convert", "loadtest", "man", "queue", "rbac", "test"];
-
 /// Commands of other collectors and common guesses, each with a hint.
 const COMMANDS: &[(&[&str], &str)] = &[
     (&["start", "serve", "server", "agent", "daemon", "up"], "to run a configuration: `collector run FILE`"),
@@ -183,9 +180,6 @@ fn unknown_command(error: &Error, arguments: &[OsString], command: &Command) -> 
     if !top {
         let inner = arguments.get(1).and_then(|name| command.find_subcommand(name))?;
         return syntax::nearest(inner.get_subcommands().map(|known| (wrong, known.get_name())));
-    }
-    if cfg!(not(feature = "all")) && OF_THE_WHOLE.contains(&wrong) {
-        return Some(format!("`{wrong}` is there if the program is built without --no-default-features"));
     }
     let path = Path::new(wrong);
     if path.extension().is_some_and(|ending| ending == "alloy") || path.exists() {

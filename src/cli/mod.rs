@@ -2,7 +2,6 @@
 //! for success, 1 for a failure, 2 for a usage error.
 
 mod cluster;
-#[cfg(feature = "all")]
 mod convert;
 mod demo;
 mod diff;
@@ -11,20 +10,16 @@ mod flags;
 mod fmt;
 mod hints;
 mod join;
-#[cfg(feature = "all")]
 mod loadtest;
 mod log_level;
-#[cfg(feature = "all")]
 mod manual;
 mod play;
-#[cfg(feature = "all")]
+#[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
 mod queue;
-#[cfg(feature = "all")]
 mod rbac;
 mod repeated;
 mod run;
 mod spelling;
-#[cfg(feature = "all")]
 mod test;
 mod tools;
 mod validate;
@@ -73,7 +68,6 @@ enum Command {
     /// Run a local demo cluster with targets and a receiver, change its nodes, and verify every sample
     Demo(demo::Demo),
     /// Run a scenario on a local cluster and verify every sample, to size a cluster or measure a change
-    #[cfg(feature = "all")]
     Loadtest(Box<loadtest::Loadtest>),
     /// Format a configuration
     #[command(alias = "format")]
@@ -82,24 +76,19 @@ enum Command {
     #[command(alias = "check")]
     Validate(validate::Validate),
     /// Test a configuration with sample data and expected results
-    #[cfg(feature = "all")]
     Test(test::Test),
     /// Convert a Prometheus, Promtail, OpenTelemetry Collector or Grafana Agent configuration
-    #[cfg(feature = "all")]
     Convert(convert::Convert),
     /// Print the Kubernetes RBAC roles that a configuration needs
-    #[cfg(feature = "all")]
     Rbac(rbac::Rbac),
     /// List, verify or drain the disk queues in a storage directory
-    #[cfg(feature = "all")]
+    #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
     Queue(queue::Queue),
     /// Show or set the log level of a collector on this machine
     LogLevel(log_level::LogLevel),
     /// Print a shell completion script
-    #[cfg(feature = "all")]
     Completion(manual::Completion),
     /// Print the manual page, or write one for each command
-    #[cfg(feature = "all")]
     Man(manual::Man),
     /// Print the version
     #[command(hide = true)]
@@ -159,22 +148,16 @@ pub fn main() -> ExitCode {
         Command::Join(join) => join.execute(),
         Command::Cluster(cluster) => cluster.execute(),
         Command::Demo(demo) => demo.execute(),
-        #[cfg(feature = "all")]
         Command::Loadtest(loadtest) => loadtest.execute(),
         Command::Fmt(fmt) => fmt.execute(),
         Command::Validate(validate) => validate.execute(),
-        #[cfg(feature = "all")]
         Command::Test(test) => test.execute(),
-        #[cfg(feature = "all")]
         Command::Convert(convert) => convert.execute(),
-        #[cfg(feature = "all")]
         Command::Rbac(rbac) => rbac.execute(),
-        #[cfg(feature = "all")]
+        #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
         Command::Queue(queue) => queue.execute(),
         Command::LogLevel(level) => level.execute(),
-        #[cfg(feature = "all")]
         Command::Completion(completion) => completion.execute(Cli::command()),
-        #[cfg(feature = "all")]
         Command::Man(man) => man.execute(Cli::command()),
         Command::Version => {
             println!("collector {}", *crate::release::LINE);

@@ -143,7 +143,6 @@ mod tests {
     }
 
     #[test]
-    #[cfg(feature = "all")]
     fn targets_that_need_labels_may_come_from_a_discovery() {
         let text = "discovery.file \"f\" { files = [\"f.json\"] }\n\
                     prometheus.exporter.snmp \"s\" { targets = discovery.file.f.targets }\n\

@@ -25,7 +25,6 @@ mod problems;
 mod rates;
 mod scale;
 mod simulate;
-#[cfg(feature = "all")]
 mod support;
 mod targets;
 mod traced;
@@ -50,7 +49,6 @@ pub use listener::{Door, Listener, bind};
 pub use metrics::{Metrics, exposition_of};
 pub use places::Places;
 pub use rates::Rates;
-#[cfg(feature = "all")]
 use support::bundle;
 
 /// Registers the handlers for all peer requests of the API.
@@ -285,12 +283,6 @@ fn is_from_elsewhere(headers: &HeaderMap, uri: &Uri) -> bool {
         }
         (None, None) => false,
     }
-}
-
-#[cfg(not(feature = "all"))]
-async fn bundle() -> Response {
-    let why = "support bundles need a program that was built without --no-default-features\n";
-    (StatusCode::NOT_IMPLEMENTED, why).into_response()
 }
 
 async fn unknown() -> Response {

@@ -13,24 +13,24 @@ pub fn families() -> &'static [&'static [Registration]] {
     static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
         vec![
             discovery_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "databases")]
             database_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "exporters")]
             exporter_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "import")]
             import_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "local")]
             local_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "loki")]
             loki_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "otelcol")]
             otelcol_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "mimir")]
             mimir_components::COMPONENTS,
             prometheus_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "pyroscope")]
             pyroscope_components::COMPONENTS,
-            #[cfg(feature = "all")]
+            #[cfg(feature = "remote")]
             remote_components::COMPONENTS,
             SETTINGS,
         ]

@@ -3,7 +3,6 @@
 mod arrows;
 mod debian;
 mod dependencies;
-mod dist;
 mod e2e;
 mod imports;
 mod pictures;
@@ -23,7 +22,6 @@ cargo xtask COMMAND
   test [ARGS]   bring what the tests need (Debian packages, unpacked under target/debian) and run `cargo test --workspace ARGS`
   debian [PKG]  only bring the packages that tests need, or those named
   check         the checks that no compiler makes: arrows between crates, import cycles, dependencies, style of files
-  dist          build the program for packages, target/dist/collector; needs valgrind
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   upgrade       build the released version, and upgrade a cluster of it node by node
   reference     write docs/reference from the components' schemas
@@ -42,7 +40,6 @@ fn main() -> Result<()> {
         "check" => [arrows::check, imports::check, dependencies::check, style::check]
             .iter()
             .try_for_each(|check| check()),
-        "dist" => dist::build(),
         "e2e" => e2e::run(rest),
         "upgrade" => upgrade::run(),
         "pictures" => pictures::write(),

@@ -8,7 +8,6 @@ mod counters;
 mod disk_queue;
 mod folders;
 mod gap;
-#[cfg(feature = "all")]
 mod listening;
 mod names;
 mod outputs;
@@ -20,7 +19,6 @@ mod writer;
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use folders::of_endpoint as queue_folder;
-#[cfg(feature = "all")]
 pub use listening::{
     Datagrams, Intake, Listener, Push, Pushing, Refusal, check_repeated_labels, json_items, text,
 };

@@ -4,12 +4,8 @@
 //! `collector loadtest`, `collector demo`, the end-to-end tests and the benchmarks use this crate. It drives
 //! the collector only through flags and the HTTP API, never as a library.
 
-#![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
-
 pub mod alloy;
-#[cfg(feature = "all")]
 pub mod alone;
-#[cfg(feature = "all")]
 pub mod chaos;
 pub mod clock;
 pub mod engine;
@@ -17,7 +13,6 @@ pub mod judge;
 pub mod load;
 pub mod local_cluster;
 pub mod logs;
-#[cfg(feature = "all")]
 pub mod measure;
 pub mod process;
 pub mod receiver;

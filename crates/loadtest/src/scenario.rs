@@ -4,7 +4,6 @@
 mod check;
 mod choice;
 mod endurance;
-#[cfg(feature = "all")]
 mod file;
 mod promise;
 
@@ -14,7 +13,6 @@ use std::time::Duration;
 pub(crate) use check::check;
 pub use check::{Problem, ScenarioError};
 pub use choice::{Choice, Picked};
-#[cfg(feature = "all")]
 pub use file::{parse, read};
 pub use promise::{Allow, Limit, Override};
 

@@ -13,7 +13,6 @@ use http_body_util::Full;
 use syntax::Secret;
 
 use crate::client::ClientOptions;
-#[cfg(feature = "all")]
 use crate::cloud::Cloud;
 use crate::config::{Authorization, BasicAuth, CloudAuthConfig, HttpClientConfig};
 use crate::error::{ConfigError, Step, StepError};
@@ -75,16 +74,9 @@ pub fn secret_in(path: &str) -> Result<Secret, String> {
 /// The source of the `Authorization` header.
 pub(crate) enum Credentials {
     None,
-    Basic {
-        username: String,
-        password: SecretSource,
-    },
-    Scheme {
-        scheme: String,
-        secret: SecretSource,
-    },
+    Basic { username: String, password: SecretSource },
+    Scheme { scheme: String, secret: SecretSource },
     OAuth2(Box<TokenSource>),
-    #[cfg(feature = "all")]
     Cloud(Box<Cloud>),
 }
 
@@ -94,14 +86,8 @@ impl Credentials {
         cloud: &CloudAuthConfig,
         options: &ClientOptions,
     ) -> Result<Self, ConfigError> {
-        #[cfg(feature = "all")]
         if let Some(cloud) = Cloud::new(config, cloud, options)? {
             return Ok(Self::Cloud(Box::new(cloud)));
-        }
-        #[cfg(not(feature = "all"))]
-        if *cloud != CloudAuthConfig::default() {
-            let cause = "they need a program that was built without --no-default-features";
-            return Err(ConfigError::new("sigv4, azuread, google_iam", cause));
         }
         if let Some(BasicAuth { username, password, password_file }) = &config.basic_auth {
             let password = SecretSource::new(password, "basic_auth.password_file", password_file);
@@ -135,11 +121,9 @@ impl Credentials {
     ///
     /// # Errors
     /// Fails if a secret cannot be read or a token cannot be obtained.
-    #[cfg_attr(not(feature = "all"), allow(unused_variables, reason = "only clouds sign the body"))]
     pub(crate) async fn authorize(&self, request: &mut Parts, body: &Full<Bytes>) -> Result<(), StepError> {
         let header = match self {
             Self::None => return Ok(()),
-            #[cfg(feature = "all")]
             Self::Cloud(cloud) => return cloud.authorize(request, body).await,
             _ if request.headers.contains_key(AUTHORIZATION) => return Ok(()),
             Self::Basic { username, password } => basic(username, password.secret()?.expose()),

@@ -7,20 +7,15 @@
 //!
 //! Requests are cheap, so thousands of targets can share one [`Client`] with an idle connection each.
 
-#![cfg_attr(not(feature = "all"), allow(dead_code, reason = "some of it serves only what is left out"))]
-
 #[cfg(test)]
 extern crate self as net;
 
 mod api;
 mod ask;
-#[cfg(feature = "all")]
 mod aws;
-#[cfg(feature = "all")]
 mod azure;
 mod body;
 mod client;
-#[cfg(feature = "all")]
 mod cloud;
 mod config;
 mod connect;
@@ -31,7 +26,6 @@ mod dial;
 mod environment;
 mod error;
 mod file;
-#[cfg(feature = "all")]
 mod google;
 mod headers;
 mod heads;
@@ -58,12 +52,10 @@ mod tls;
 mod token;
 mod url;
 mod wire;
-#[cfg(feature = "all")]
 pub mod xml;
 
 pub use api::{Api, Missing, with_parameter};
 pub use ask::{Answer, NoAnswer};
-#[cfg(feature = "all")]
 pub use aws::{endpoint as aws_endpoint, region as aws_region, signed as aws_signed};
 pub use body::{BodyError, read_body};
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};

@@ -5,9 +5,7 @@
 mod der;
 mod explain;
 mod pem;
-#[cfg(feature = "all")]
 mod provider;
-#[cfg(feature = "all")]
 mod signatures;
 pub(crate) mod verify;
 
@@ -24,15 +22,8 @@ use crate::error::ConfigError;
 use crate::file::Stamp;
 pub(crate) use explain::explain;
 pub(crate) use pem::Pem;
-#[cfg(feature = "all")]
 pub(crate) use provider::provider;
 use verify::{Anything, PinnedToo};
-
-/// Returns the crypto provider for all client and server connections.
-#[cfg(not(feature = "all"))]
-pub(crate) fn provider() -> Arc<rustls::crypto::CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
-}
 
 /// Provides a TLS configuration and rebuilds it when its files change.
 pub(crate) struct TlsSource {

@@ -106,7 +106,6 @@ pub mod stdlib;
 mod suggest;
 mod token;
 mod value;
-#[cfg(feature = "all")]
 mod yaml;
 
 pub use block::{
@@ -133,5 +132,4 @@ pub use stdlib::{Stability, StdlibOptions};
 pub use suggest::nearest;
 pub use syntax_derive::{Block, BlockEnum, Object};
 pub use value::{CallError, Capsule, Function, Number, Object, OptionalSecret, Secret, Value};
-#[cfg(feature = "all")]
 pub use yaml::{from_yaml, from_yaml_config};

@@ -6,15 +6,12 @@ mod arrays;
 mod conversions;
 mod encoding;
 mod json;
-#[cfg(feature = "all")]
 mod json_path;
 mod sprintf;
 mod stability;
 mod strings;
 mod system;
-#[cfg(feature = "all")]
 mod timestamp;
-#[cfg(feature = "all")]
 mod yaml;
 
 pub use stability::Stability;
@@ -24,10 +21,7 @@ use crate::references::Reference;
 use crate::scope::Scope;
 use crate::value::{CallError, Function, Object, Value};
 use arguments::Arguments;
-#[cfg(feature = "all")]
 use {json_path::json_path, yaml::from_yaml};
-#[cfg(not(feature = "all"))]
-use {left_out as from_yaml, left_out as json_path};
 
 /// Options for the standard library.
 #[derive(Clone, Debug, Default)]
@@ -70,11 +64,6 @@ const FUNCTIONS: [(&str, Body); 27] = [
     ("string.trim_suffix", strings::trim_suffix),
     ("sys.env", system::env),
 ];
-
-#[cfg(not(feature = "all"))]
-fn left_out(_: Arguments<'_>) -> Result<Value, CallError> {
-    Err(CallError::Other("needs a program that was built without --no-default-features".to_owned()))
-}
 
 /// The experimental functions.
 const EXPERIMENTAL: [&str; 2] = ["array.combine_maps", "array.group_by"];

@@ -62,7 +62,6 @@ pub fn from_json(text: &[u8], meta: (&str, &str)) -> Result<Vec<Target>, String>
 ///
 /// # Errors
 /// Returns the location and cause of the error.
-#[cfg(feature = "all")]
 pub fn from_yaml(text: &[u8], meta: (&str, &str)) -> Result<Vec<Target>, String> {
     targets(syntax::from_yaml(&decoded(text)?)?, meta)
 }

@@ -5,6 +5,5 @@ mod groups;
 mod http;
 
 pub use groups::from_json;
-#[cfg(feature = "all")]
 pub use groups::from_yaml;
 pub use http::HttpList;

@@ -2,10 +2,8 @@
 //! The flag's value is never printed, because other providers' arguments contain secrets that a typo could
 //! expose.
 
-#[cfg(feature = "all")]
 mod kubernetes;
 mod pairs;
-#[cfg(feature = "all")]
 mod services;
 
 use std::net::IpAddr;
@@ -45,14 +43,9 @@ pub fn of(flag: &str) -> Result<Option<Arc<dyn PeerDiscovery>>> {
     }
     let pairs = Pairs::parse(flag)?;
     match pairs.get("provider") {
-        #[cfg(feature = "all")]
         "k8s" => {
             Ok(Some(Arc::new(kubernetes::Kubernetes::new(&pairs, ::kubernetes::Surroundings::of_process())?)))
         }
-        #[cfg(not(feature = "all"))]
-        "k8s" => bail!(
-            "--cluster.discover-peers: provider=k8s needs a program that was built without --no-default-features"
-        ),
         "" => bail!(
             "--cluster.discover-peers names no provider; give provider=k8s, or peers with --cluster.join-addresses"
         ),
@@ -70,15 +63,8 @@ pub fn is_in_pod() -> bool {
 }
 
 /// The API server as a source for the endpoints of Services, if the process runs in a pod.
-#[cfg(feature = "all")]
 pub fn service_endpoints(own: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
     is_in_pod().then(|| Arc::new(services::Services::new(::kubernetes::Surroundings::of_process(), own)) as _)
-}
-
-/// This build has no Kubernetes client.
-#[cfg(not(feature = "all"))]
-pub fn service_endpoints(_: IpAddr) -> Option<Arc<dyn ServiceEndpoints>> {
-    None
 }
 
 #[cfg(test)]

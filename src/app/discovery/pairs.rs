@@ -49,7 +49,6 @@ impl Pairs {
     ///
     /// # Errors
     /// A key is not in `known`. The message has its position and the known keys.
-    #[cfg(any(test, feature = "all"))]
     pub fn only(&self, known: &[&str]) -> Result<()> {
         match self.0.iter().position(|(key, _)| !known.contains(&key.as_str())) {
             None => Ok(()),

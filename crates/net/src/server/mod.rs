@@ -6,7 +6,6 @@
 //! Connections run on the runtime that started the server. Their number is limited and each has its own
 //! timeouts, so one connection cannot stall another.
 
-#[cfg(feature = "all")]
 mod accept;
 mod admission;
 mod body;
@@ -15,10 +14,8 @@ mod listen;
 mod metrics;
 mod protocols;
 mod reply;
-#[cfg(feature = "all")]
 mod running;
 mod suites;
-#[cfg(feature = "all")]
 mod timed;
 mod tls;
 
@@ -35,7 +32,6 @@ pub use listen::{canonical, datagrams, listen};
 pub use metrics::ServerMetrics;
 pub use protocols::{GrpcServerConfig, Http2ServerConfig};
 pub use reply::ReplyBody;
-#[cfg(feature = "all")]
 pub use running::{ServeError, Server};
 pub use tls::TlsSource;
 

@@ -11,9 +11,6 @@ use super::{IdKind, Ids, Kind, Rules};
 use crate::alloy;
 use crate::setting::{self, Setting};
 
-/// The help text for unknown components in the reduced demo build.
-const PART: &str = "this program was built with the components for scraping alone; without --no-default-features it has the others";
-
 /// The context of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Place {
@@ -239,9 +236,7 @@ impl Sorting<'_> {
             let defined = self.definitions.names();
             let mut known: Vec<&str> = self.rules.catalog.names().chain(setting::names()).collect();
             known.extend(defined.iter().map(String::as_str));
-            let near = nearest(known.into_iter().map(|known| (name, known)));
-            // In the reduced build, the closest name may belong to another component that was also left out.
-            let help = if cfg!(feature = "all") { near } else { Some(PART.to_owned()) };
+            let help = nearest(known.into_iter().map(|known| (name, known)));
             self.error(block, format!("cannot find the definition of component name {name:?}"), help);
             return Sort::Unusable;
         };

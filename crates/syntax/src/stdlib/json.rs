@@ -34,7 +34,6 @@ pub(super) fn value(json: Json, number: &dyn Fn(&serde_json::Number) -> Number) 
 }
 
 /// Converts a JSON number, preserving integers.
-#[cfg(feature = "all")]
 pub(super) fn natural(number: &serde_json::Number) -> Number {
     match (number.as_i64(), number.as_u64()) {
         (Some(number), _) => Number::Int(number),

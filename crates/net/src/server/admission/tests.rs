@@ -76,7 +76,6 @@ async fn a_new_connection_waits_while_none_is_idle_and_loses_nothing() {
     assert_eq!(received, "data");
 }
 
-#[cfg(feature = "all")]
 #[tokio::test]
 async fn idle_connections_do_not_lock_out_an_http_sender() {
     use crate::server::accept::{Accepting, Settings};
