@@ -21,7 +21,7 @@ const MAX_COMMENT: usize = 110;
 const WORDS: &[(&str, &str)] =
     &[("fleet", "cluster"), ("taker", "new owner"), ("adopter", "backlog receiver"), ("heir", "successor")];
 /// Files in which an obsolete term is part of a released format.
-const RELEASED_WORDS: &[&str] = &["crates/loadtest/src/scenario/file.rs", "xtask/src/style.rs"];
+const RELEASED_WORDS: &[&str] = &["crates/app/loadtest/src/scenario/file.rs", "xtask/src/style.rs"];
 
 /// Checks every Rust file that is kept in the repository.
 ///

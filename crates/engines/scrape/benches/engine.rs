@@ -5,7 +5,7 @@
 #![allow(clippy::unwrap_used)] // benchmarks fail by panicking
 
 #[allow(dead_code)] // each benchmark uses only some bodies
-#[path = "../../exposition/benches/corpus/mod.rs"]
+#[path = "../../../formats/exposition/benches/corpus/mod.rs"]
 mod corpus;
 
 use std::convert::Infallible;

@@ -4,10 +4,10 @@
 #![allow(clippy::unwrap_used)] // benchmarks fail by panicking
 
 #[allow(dead_code)] // each benchmark uses only some bodies
-#[path = "../../exposition/benches/corpus/mod.rs"]
+#[path = "../../../formats/exposition/benches/corpus/mod.rs"]
 mod corpus;
 #[allow(dead_code)] // each benchmark uses only some bodies
-#[path = "../../exposition/benches/variants/mod.rs"]
+#[path = "../../../formats/exposition/benches/variants/mod.rs"]
 mod variants;
 
 use std::sync::Arc;

@@ -52,7 +52,7 @@ fn git(root: &Path, arguments: &[&str]) -> Option<String> {
 }
 
 fn archived(root: &Path) -> Option<(String, String)> {
-    words(&std::fs::read_to_string(root.join("crates/commit/SOURCE")).ok()?)
+    words(&std::fs::read_to_string(root.join("crates/app/build_info/SOURCE")).ok()?)
 }
 
 /// Parses `096c73c… 2026-12-19`. Returns `None` for a placeholder that was not filled in.
@@ -81,10 +81,10 @@ mod tests {
     #[test]
     fn without_git_the_archive_tells_and_without_that_nothing_does() {
         let root = std::env::temp_dir().join(format!("commit-{}", std::process::id()));
-        std::fs::create_dir_all(root.join("crates/commit")).unwrap();
+        std::fs::create_dir_all(root.join("crates/app/build_info")).unwrap();
         assert_eq!((cloned(&root), archived(&root)), (None, None));
         let commit = "a".repeat(40);
-        std::fs::write(root.join("crates/commit/SOURCE"), format!("{commit} 2026-12-19\n")).unwrap();
+        std::fs::write(root.join("crates/app/build_info/SOURCE"), format!("{commit} 2026-12-19\n")).unwrap();
         assert_eq!(archived(&root), Some((commit, "2026-12-19".to_owned())));
         std::fs::remove_dir_all(&root).unwrap();
     }
