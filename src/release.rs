@@ -12,7 +12,7 @@ const SOURCES: (&str, &str) =
         // An empty value counts as unset, because a Dockerfile cannot omit a variable.
         (Some(commit), Some(date)) if !commit.is_empty() => (commit, date),
         (Some(commit), None) if !commit.is_empty() => (commit, ""),
-        _ => commit::of_sources!(),
+        _ => build_info::of_sources!(),
     };
 
 /// The full commit hash, for `alloy_build_info`.

@@ -58,7 +58,7 @@ mod tests {
     use bytes::Bytes;
     use component::Services;
     use component::exporter::SelfMetrics;
-    use contract::{Suite, Writer};
+    use conformance::{Suite, Writer};
 
     use super::*;
 

@@ -6,7 +6,7 @@ use component::discovery::{Discovery, Refreshed, check_interval, counter};
 use net::{HttpClientConfig, HttpUrl};
 use prometheus::{IntCounter, Registry};
 use syntax::Block;
-use target_lists::HttpList;
+use target_groups::HttpList;
 
 /// Discovers targets by querying an HTTP endpoint that returns target groups as JSON.
 #[derive(Block, Clone, Debug, PartialEq)]

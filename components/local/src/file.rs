@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use component::{BuildError, Component, Context, Event, RunError, Setup};
+use fs_watch::{Watcher, folder_of};
 use prometheus::Gauge;
 use syntax::{Block, OptionalSecret};
 use tokio::time::{Instant, sleep_until};
-use watch::{Watcher, folder_of};
 
 /// The maximum file size. Files that are used in expressions are normally much smaller.
 const MAX_FILE: u64 = 16 << 20;

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use component::{Component as _, Services, Setup};
 use divan::counter::{BytesCount, ItemsCount};
-use endpoints::Writing;
 use loki_components::write::Write;
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines};
 use model::{Labels, Receipt};
+use sink::Writing;
 
 fn main() {
     divan::main();

@@ -11,10 +11,11 @@ pub mod source;
 pub mod write;
 
 use component::{Idle, Receiver, Registration, Transformer};
-use endpoints::{Pushing, Writing};
-use mirror::Mirroring;
-use mirror::ruler::Rules;
+use kubernetes_sync::Mirroring;
+use kubernetes_sync::ruler::Rules;
 use model::logs::Logs;
+use push_source::Pushing;
+use sink::Writing;
 use source::remote::Following;
 pub(crate) use stages::now;
 

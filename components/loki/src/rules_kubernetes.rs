@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mirror::ruler::{Common, Language, Ruler, Settings, check};
+use kubernetes_sync::ruler::{Common, Language, Ruler, Settings, check};
 use syntax::Block;
 
 /// Syncs PrometheusRule resources with LogQL queries from Kubernetes to the Loki ruler. In a cluster, only

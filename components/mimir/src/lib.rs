@@ -4,8 +4,8 @@ pub mod alerts_kubernetes;
 pub mod rules_kubernetes;
 
 use component::Registration;
-use mirror::Mirroring;
-use mirror::ruler::Rules;
+use kubernetes_sync::Mirroring;
+use kubernetes_sync::ruler::Rules;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use mirror::ruler::{Common, Language, Ruler, Settings, check};
+use kubernetes_sync::ruler::{Common, Language, Ruler, Settings, check};
 use syntax::Block;
 
 /// Synchronises Kubernetes PrometheusRule objects to Mimir's ruler. In a cluster of collectors, only one node

@@ -138,7 +138,7 @@ impl ClientTls {
         } else {
             (client.headers, client.from_origin) = auth::headers::resolve(&client.actions, headers);
         }
-        endpoints::headers(&client.headers)?;
+        sink::headers(&client.headers)?;
         let mut http = HttpClientConfig { tls_config: self.config(), ..client.http.clone() };
         http.further.system_roots_too = self.include_system_ca_certs_pool;
         Ok((http, client))

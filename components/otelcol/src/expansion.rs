@@ -3,8 +3,8 @@
 //! A request stores a resource once for all of its items. Components that regroup or convert telemetry copy
 //! it into each trace, log line or series, so their output can be quadratic in the size of the request.
 
-use endpoints::Refusal;
 use otlp::{Kind, Message, Points, Raw, Telemetry};
+use push_source::Refusal;
 
 /// A request may expand to this multiple of its size, within the two bounds below. A resource with a Java
 /// command line and a batch of small items reaches about 300.

@@ -20,8 +20,9 @@ mod server;
 pub mod storage;
 
 use component::{Bridging, Receiver, Registration, Transformer};
-use endpoints::{Pushing, Writing};
 use otlp::Otlp;
+use push_source::Pushing;
+use sink::Writing;
 
 use auth::Authentication;
 pub use output::{Exports, Output};

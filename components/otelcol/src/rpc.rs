@@ -41,7 +41,7 @@ pub(crate) struct Calls {
 
 impl Calls {
     /// Registers the metrics. `side` is `client` or `server`.
-    pub fn new(metrics: &metrics::Metrics, side: &str) -> Result<Self, metrics::Error> {
+    pub fn new(metrics: &self_metrics::Metrics, side: &str) -> Result<Self, self_metrics::Error> {
         let of = |name: &str, help: &str, labels: &[&str]| {
             metrics.histograms(&format!("rpc_{side}_{name}"), help, labels, &BOUNDS)
         };

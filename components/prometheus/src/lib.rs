@@ -11,9 +11,9 @@ pub mod remote_write;
 pub mod scrape;
 
 use component::{Registration, Transformer};
-use endpoints::Pushing;
-use endpoints::Writing;
 use operator::{Operator, PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
+use push_source::Pushing;
+use sink::Writing;
 
 /// The components of this family.
 pub static COMPONENTS: &[Registration] = &[

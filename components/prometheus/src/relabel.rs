@@ -138,7 +138,7 @@ impl Transform for Relabel {
 }
 
 /// Registers metrics that read the cache's statistics at collection time.
-fn show(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), metrics::Error> {
+fn show(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), self_metrics::Error> {
     let counter = |name, help, read: fn(&MapperStats) -> u64| {
         let cache = cache.clone();
         metrics.read_counter(name, help, move || read(&cache.stats()))

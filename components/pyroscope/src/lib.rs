@@ -12,8 +12,9 @@ pub mod scrape;
 pub mod write;
 
 use component::{Idle, Receiver, Registration, Transformer};
-use endpoints::{Pushing, Writing};
 use model::profiles::Profiles;
+use push_source::Pushing;
+use sink::Writing;
 
 /// A destination for profiles.
 pub type ProfilesReceiver = Receiver<Profiles>;

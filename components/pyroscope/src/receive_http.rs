@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use component::{BuildError, Setup};
-use endpoints::{Intake, Push, Refusal};
 use futures_util::future::BoxFuture;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
@@ -19,6 +18,7 @@ use net::{BodyEncoding, UnpackError};
 use prometheus::IntCounterVec;
 use prost::Message as _;
 use proto::wire::{Malformed, Reader};
+use push_source::{Intake, Push, Refusal};
 use syntax::Block;
 
 use crate::messages::PushRequest;
@@ -127,7 +127,7 @@ pub struct DebugInfo {
 
 async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     let Some(route) = Route::of(request.uri().path()) else {
-        return endpoints::text(
+        return push_source::text(
             StatusCode::NOT_FOUND,
             "profiles are taken at /push.v1.PusherService/Push and /ingest",
         );
@@ -213,7 +213,7 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
     let malformed = |error: &dyn Display| Refusal::Malformed(format!("this is no push request: {error}"));
     let size = body.len();
     let items = || match media {
-        JSON => Ok(endpoints::json_items(&body)),
+        JSON => Ok(push_source::json_items(&body)),
         _ => protobuf_items(&body).map_err(|error| malformed(&error)),
     };
     // Each item takes at least one byte, so small requests need no counting pass.
@@ -234,7 +234,7 @@ fn pushed(headers: &HeaderMap, body: Bytes) -> Result<Vec<Profile>, Refusal> {
     let sizes = request.series.iter().map(|series| {
         (series.labels.iter().map(|label| label.name.len() + label.value.len()).sum(), series.samples.len())
     });
-    endpoints::check_repeated_labels(size, sizes)?;
+    push_source::check_repeated_labels(size, sizes)?;
     let mut profiles = Vec::new();
     for series in request.series {
         let pairs = series.labels.iter().map(|label| (label.name.as_str(), label.value.as_str()));
@@ -361,7 +361,7 @@ mod tests {
         let source = "forward_to = [to]\nhttp {\nlisten_address = \"127.0.0.1\"\nlisten_port = 0\n}";
         let arguments = syntax::decode_str(source, &Scope::new().with("to", to.to_value())).unwrap();
         let setup = Setup::detached("x", std::path::Path::new("/nowhere"), Services::default());
-        let (component, _) = endpoints::Pushing::<ReceiveHttp>::build(arguments, &setup).unwrap();
+        let (component, _) = push_source::Pushing::<ReceiveHttp>::build(arguments, &setup).unwrap();
         let client =
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
         for (room, status, count) in [(Room::Full, 503, 0), (Room::Free, 200, 1)] {

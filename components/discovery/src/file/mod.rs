@@ -9,9 +9,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use component::Target;
+use fs_watch::Watcher;
 use prometheus::{GaugeVec, IntCounter, Opts, Registry};
 use syntax::Block;
-use watch::Watcher;
 
 use component::discovery::{Discovery, Refreshed, check_interval};
 use component::discovery::{Durations, counter};

@@ -60,6 +60,6 @@ fn read(path: &Path) -> Result<Content, String> {
     let meta = ("__meta_filepath", &*name);
     let is_json = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("json"));
     let targets =
-        if is_json { target_lists::from_json(&text, meta)? } else { target_lists::from_yaml(&text, meta)? };
+        if is_json { target_groups::from_json(&text, meta)? } else { target_groups::from_yaml(&text, meta)? };
     Ok(Content { targets, modified })
 }

@@ -3,13 +3,14 @@
 //! Metric names and labels match Grafana's `kafka_exporter`, which Alloy 1.18 embeds
 //! (<https://github.com/grafana/kafka_exporter>).
 
+mod client;
 mod lag;
 mod questions;
 mod show;
 
+use client::{Client, Hash, Login, Mechanism};
 use component::exporter::{Exporter, Families, Scrape};
 use component::{BuildError, Setup};
-use kafka::{Client, Hash, Login, Mechanism};
 use lag::Lags;
 use model::re2;
 use net::{Dialer, TlsConfig};

@@ -3,16 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::client::{Broker, error};
 use bytes::Buf as _;
-use kafka::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
-use kafka::messages::offset_fetch_request::OffsetFetchRequestTopic;
-use kafka::messages::{
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
+use kafka_protocol::messages::{
     DescribeGroupsRequest, ListGroupsRequest, ListOffsetsRequest, MetadataRequest, OffsetFetchRequest,
     TopicName,
 };
-use kafka::protocol::StrBytes;
-use kafka::{Broker, error};
+use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 
 use super::Kafka;

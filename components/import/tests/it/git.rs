@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
-use contract::Running;
+use conformance::Running;
 use http::{Request, Response};
 use testkit::server::{Server, answer};
 

@@ -1,6 +1,6 @@
 //! Tests of `import.http` against a mock server.
 
-use contract::Running;
+use conformance::Running;
 use http::header::{ETAG, IF_NONE_MATCH};
 use http::{HeaderValue, Response};
 use parking_lot::Mutex;

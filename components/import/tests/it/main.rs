@@ -7,7 +7,7 @@ mod http;
 mod remotecfg;
 
 use component::{Offer, Offered};
-use contract::Running;
+use conformance::Running;
 use syntax::FromValue as _;
 
 /// Returns the definitions that a component exports.

@@ -1,7 +1,7 @@
 //! Tests of `remotecfg` against a mock configuration server.
 
 use component::Verdict;
-use contract::Running;
+use conformance::Running;
 use proto::collector::RemoteConfigStatuses as Status;
 use testkit::{Asked, ConfigServer, until};
 

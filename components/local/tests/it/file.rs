@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use contract::Running;
+use conformance::Running;
 use syntax::{FromValue as _, OptionalSecret};
 
 fn start(body: &str) -> Result<Running, String> {

@@ -259,7 +259,7 @@ impl SecretFilter {
 }
 
 impl Metrics {
-    fn new(metrics: &metrics::Metrics) -> Result<Self, prometheus::Error> {
+    fn new(metrics: &self_metrics::Metrics) -> Result<Self, prometheus::Error> {
         Ok(Self {
             redacted: metrics.counter(
                 "loki_secretfilter_secrets_redacted_total",

@@ -6,12 +6,12 @@ use std::io::Read;
 use std::time::{Duration, Instant};
 
 use component::{BuildError, Component, Context, Event, Fanout, NoExports, RelabelRules, RunError, Setup};
-use endpoints::Datagrams;
 use flate2::read::{MultiGzDecoder, ZlibDecoder};
 use model::flow::{Downstream as _, Room};
 use model::logs::Logs;
 use model::{LabelsBuilder, Receipt};
 use prometheus::IntCounter;
+use push_source::Datagrams;
 use serde::Deserialize;
 use stages::Warning;
 use syntax::Block;

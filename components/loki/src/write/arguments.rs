@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use component::Unsettled;
-use endpoints::DiskQueue;
 use net::{HttpClientConfig, HttpUrl};
+use sink::DiskQueue;
 use syntax::{Block, ByteSize, Secret};
 
 /// Sends log lines to Loki or another server that implements its push API.
@@ -108,7 +108,7 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         crate::labels::check_names(self.external_labels.keys().map(String::as_str))
             .map_err(|error| format!("external_labels: {error}"))?;
-        endpoints::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
+        sink::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
     }
 
     /// Returns the features in use that Alloy classifies as experimental.
@@ -140,6 +140,6 @@ impl Endpoint {
         http::HeaderValue::from_str(&self.tenant_id).map_err(|_| "tenant_id can't be sent in a header")?;
         self.disk_queue.validate()?;
         self.http_client.check_tls()?;
-        endpoints::headers(&self.headers).map(drop)
+        sink::headers(&self.headers).map(drop)
     }
 }

@@ -35,7 +35,7 @@ pub(super) struct OfTenant<'a> {
 }
 
 impl Metrics {
-    pub fn new(metrics: &metrics::Metrics, url: &HttpUrl) -> Result<Self, metrics::Error> {
+    pub fn new(metrics: &self_metrics::Metrics, url: &HttpUrl) -> Result<Self, self_metrics::Error> {
         let host = url.parsed().authority().rsplit('@').next().unwrap_or_default(); // with its port, as in Go
         let labels = ["host", "tenant"];
         let dropped = ["host", "tenant", "reason"];

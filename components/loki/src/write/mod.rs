@@ -18,11 +18,11 @@ use component::{BuildError, Setup, Unsettled};
 use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
 };
-use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
 use http::HeaderValue;
 use model::flow::{Consume, Passage, QueueControl};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
+use sink::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
 use syntax::ByteSize;
 use tokio::runtime::Handle;
 
@@ -114,8 +114,8 @@ impl Writer for Write {
     ) -> Result<Started<Self>, BuildError> {
         let (endpoint, metrics) = (&target.endpoint, setup.metrics().with_labels([("endpoint", name)]));
         let of_requests = Metrics::new(&metrics, &endpoint.url).map_err(BuildError::new)?;
-        let counters = endpoints::queue_counters(&metrics, Block::ROWS).map_err(BuildError::new)?;
-        let mut headers = endpoints::headers(&endpoint.headers).map_err(BuildError::new)?;
+        let counters = sink::queue_counters(&metrics, Block::ROWS).map_err(BuildError::new)?;
+        let mut headers = sink::headers(&endpoint.headers).map_err(BuildError::new)?;
         let options = options(target, headers.remove(ORG_ID));
         let address = Address {
             url: &endpoint.url,

@@ -10,13 +10,13 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use endpoints::Outputs;
 use hashbrown::{HashMap, HashSet};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Pairs, TENANT};
 use model::{Labels, Receipt};
 use parking_lot::Mutex;
 use prost::encoding::{encode_varint, encoded_len_varint};
+use sink::Outputs;
 
 use super::block::{Blocks, Content, Sealed};
 

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use delivery::{Built, Outcome, Protocol, RejectedRows, Response};
-use endpoints::{Answer, Poster};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prost::encoding::encode_varint;
+use sink::{Answer, Poster};
 use tokio::time::{Instant, timeout};
 
 use super::block::Block;

@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use component::{Component as _, Services};
-use endpoints::{Pushing, Writing};
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode};
 use model::Receipt;
@@ -12,6 +11,8 @@ use model::flow::{Downstream as _, Room};
 use model::logs::{Entry, Pairs};
 use net::server::{Answer, HttpServerConfig, Memory, Reply, RequestBody, Server, ServerMetrics};
 use parking_lot::Mutex;
+use push_source::Pushing;
+use sink::Writing;
 use syntax::{Scope, ToValue as _};
 use testkit::{CollectedLines, Line};
 

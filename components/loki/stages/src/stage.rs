@@ -3,8 +3,8 @@
 use std::cell::Cell;
 
 use component::BuildError;
-use metrics::Metrics;
 use prometheus::IntCounter;
+use self_metrics::Metrics;
 use syntax::BlockEnum;
 
 use super::release::Release;

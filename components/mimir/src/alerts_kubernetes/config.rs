@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use mirror::Failure;
+use kubernetes_sync::Failure;
 use serde_json::{Value, json};
 
 use super::held::Held;

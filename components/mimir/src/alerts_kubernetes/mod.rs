@@ -13,9 +13,9 @@ use component::{Permission, Place};
 use http::Method;
 use kubernetes::object::{Meta, Object, Resource, nullable};
 use kubernetes::{ClientArguments, Selector};
-use metrics::Metrics;
-use mirror::{Applied, Failure, Mirror, Service, Source};
+use kubernetes_sync::{Applied, Failure, Mirror, Service, Source};
 use net::HttpClientConfig;
+use self_metrics::Metrics;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use syntax::{Block, Secret, Stability};
@@ -119,7 +119,7 @@ impl Arguments {
         if self.sync_interval.is_zero() {
             return Err("sync_interval must be greater than 0".to_owned());
         }
-        mirror::address(&self.address)?;
+        kubernetes_sync::address(&self.address)?;
         let global = self.global()?;
         let named = |receiver: &Value| {
             let mut receivers = global["receivers"].as_array().into_iter().flatten();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::post;
-use contract::Running;
+use conformance::Running;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testkit::kubernetes::{ApiServer, Refusal};

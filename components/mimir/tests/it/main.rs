@@ -5,7 +5,7 @@
 mod alerts;
 mod ruler;
 
-use contract::Running;
+use conformance::Running;
 use ruler::Ruler;
 use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;

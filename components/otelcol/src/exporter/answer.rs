@@ -9,9 +9,9 @@ use base64::Engine as _;
 use base64::alphabet::STANDARD as ALPHABET;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use delivery::{Outcome, RejectedRows, Response};
-use endpoints::Answer;
 use http::HeaderMap;
 use proto::wire::{Reader, Value};
+use sink::Answer;
 
 use crate::receiver;
 
@@ -44,7 +44,7 @@ pub fn http(answer: &Answer) -> Response {
 
 /// A successful response, which may report rejected items or a warning.
 fn success((rejected, message): (u64, String)) -> Response {
-    let message = message[..message.floor_char_boundary(endpoints::EXCERPT)].to_owned();
+    let message = message[..message.floor_char_boundary(sink::EXCERPT)].to_owned();
     match usize::try_from(rejected).unwrap_or(usize::MAX) {
         0 => Response::new(Outcome::Accepted, 200, message),
         rejected => Response::new(Outcome::Partial(RejectedRows::Exactly(rejected)), 200, message),

@@ -13,9 +13,9 @@ use std::time::Duration;
 use component::{
     BuildError, Component, Context, Event, InstanceControl, Permission, Place, RunError, Setup, Stop,
 };
-use endpoints::Writing;
 use kubernetes::object::{Endpoints, Object as _};
 use otlp::Kind;
+use sink::Writing;
 use syntax::{Block, FromValue as _, Value};
 use tokio::task::JoinHandle;
 
@@ -314,7 +314,7 @@ impl LoadBalancing {
 fn note(folder: &Path, arguments: &Arguments, addresses: &[String]) -> Vec<String> {
     let has_queue = |address: &String| {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, address, kind)).any(|target| {
-            let queue = target.queue.place(&endpoints::queue_folder(&folder.join(BACKENDS), &target.name));
+            let queue = target.queue.place(&sink::queue_folder(&folder.join(BACKENDS), &target.name));
             delivery::is_in_use(&queue) || !delivery::is_drained::<Waiting>(&queue)
         })
     };

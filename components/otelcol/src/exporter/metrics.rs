@@ -20,10 +20,10 @@ pub(super) struct Metrics {
 
 impl Metrics {
     pub fn new(
-        metrics: &metrics::Metrics,
+        metrics: &self_metrics::Metrics,
         kind: Kind,
         queue: &Counters<usize>,
-    ) -> Result<Self, metrics::Error> {
+    ) -> Result<Self, self_metrics::Error> {
         let items = kind.items();
         let words = items.replace('_', " ");
         let counter = |what: &str, help: &str| {
@@ -64,7 +64,7 @@ pub(super) struct Backend {
 }
 
 impl Backend {
-    pub fn new(metrics: &metrics::Metrics) -> Result<Self, metrics::Error> {
+    pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
         const BOUNDS: [f64; 10] = [5.0, 10.0, 20.0, 50.0, 100.0, 200.0, 500.0, 1000.0, 2000.0, 5000.0];
         let name = "otelcol_loadbalancer_backend_latency_milliseconds";
         let latency = metrics.histograms(name, "How long requests to a receiver take.", &[], &BOUNDS)?;
@@ -84,8 +84,8 @@ mod tests {
 
     #[test]
     fn what_a_full_disk_costs_is_counted_with_what_was_refused() {
-        let metrics = metrics::Metrics::detached();
-        let queue = endpoints::queue_counters(&metrics, "spans").unwrap();
+        let metrics = self_metrics::Metrics::detached();
+        let queue = sink::queue_counters(&metrics, "spans").unwrap();
         Metrics::new(&metrics, Kind::Traces, &queue).unwrap();
         queue.refused.inc_by(2);
         queue.disk_full.inc_by(3);

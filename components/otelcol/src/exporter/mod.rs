@@ -26,12 +26,12 @@ use std::time::Duration;
 use ::otlp::{Kind, Otlp, Telemetry};
 use component::{BuildError, Setup};
 use delivery::{Delivery, Drained, Opened, Payload as _, Status, Undelivered};
-use endpoints::{
-    Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Transfer, Writer,
-};
 use http::HeaderValue;
 use model::flow::{Consume, QueueControl, Room, Signal as _};
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
+use sink::{
+    Address, Addressed, EndpointState, NamedWay, Outputs, Poster, Sending, Started, Transfer, Writer,
+};
 use syntax::Block;
 use tokio::runtime::Handle;
 
@@ -152,11 +152,11 @@ impl<E: Exporting> Writer for Export<E> {
         let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
         let metrics = setup.metrics().with_labels(labels);
-        let counters = endpoints::queue_counters(&metrics, Waiting::ROWS).map_err(BuildError::new)?;
+        let counters = sink::queue_counters(&metrics, Waiting::ROWS).map_err(BuildError::new)?;
         let counted = Metrics::new(&metrics, target.kind, &counters).map_err(BuildError::new)?;
         let config = target.queue.config(target.kind, target.url.as_written(), folder, &target.retry);
         let backend = E::SHARES_OUT.then(|| Backend::new(&metrics)).transpose().map_err(BuildError::new)?;
-        let mut headers = endpoints::headers(&target.auth.headers).map_err(BuildError::new)?;
+        let mut headers = sink::headers(&target.auth.headers).map_err(BuildError::new)?;
         let host = headers.remove(http::header::HOST);
         let tenant = headers.get("x-scope-orgid").cloned();
         let cloud = auth::sigv4::for_receiver(&target.auth.cloud, &target.url);

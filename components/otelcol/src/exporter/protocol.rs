@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes};
 use delivery::{Built, Endpoint, Outcome, Payload as _, Protocol, Response};
-use endpoints::Poster;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use net::{BodyEncoding, Encoding};
 use otlp::Kind;
+use sink::Poster;
 use tokio::time::{Instant, timeout};
 
 use super::answer;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, QueueConfig, RetryLimit, WhenFull};
-use endpoints::DiskQueue;
 use otlp::Kind;
+use sink::DiskQueue;
 use syntax::Block;
 
 use super::waiting::Acknowledge;

@@ -10,11 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
-use endpoints::{Intake, Push, Refusal, text};
 use futures_util::future::BoxFuture;
 use http::{Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp};
+use push_source::{Intake, Push, Refusal, text};
 use syntax::{Block, ByteSize};
 
 use super::grpc::{self, Code};

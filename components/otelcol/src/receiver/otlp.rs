@@ -6,12 +6,12 @@ use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
-use endpoints::{Intake, Push, Refusal};
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, RequestBody};
 use otlp::{Kind, Otlp, Telemetry};
 use proto::write;
+use push_source::{Intake, Push, Refusal};
 use syntax::Block;
 
 use super::grpc::{self, Code};
@@ -206,7 +206,7 @@ async fn call(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
 /// Handles an HTTP request.
 async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Request<RequestBody>) -> Reply {
     let Some(http) = &arguments.http else {
-        return endpoints::text(StatusCode::NOT_FOUND, "this receiver takes gRPC only; add a block http");
+        return push_source::text(StatusCode::NOT_FOUND, "this receiver takes gRPC only; add a block http");
     };
     let same = |path: &str| path.trim_matches('/') == request.uri().path().trim_matches('/');
     let kind = if same(&http.traces_url_path) {
@@ -218,13 +218,13 @@ async fn post(intake: &Arc<Intake<Receiver>>, arguments: &Arguments, request: Re
     } else {
         let [traces, metrics, logs] = [&http.traces_url_path, &http.metrics_url_path, &http.logs_url_path];
         let text = format!("telemetry is taken at {traces}, {metrics} and {logs}");
-        return endpoints::text(StatusCode::NOT_FOUND, &text);
+        return push_source::text(StatusCode::NOT_FOUND, &text);
     };
     if request.method() == Method::OPTIONS {
         return http.server.cors.preflight(request.headers());
     }
     if !arguments.output.takes(kind) {
-        return endpoints::text(StatusCode::NOT_FOUND, &nobody_gets(kind));
+        return push_source::text(StatusCode::NOT_FOUND, &nobody_gets(kind));
     }
     let media =
         request.headers().get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();

@@ -1,8 +1,8 @@
 //! Tests with requests recorded from the Jaeger and Zipkin exporters of the Python SDK 1.21. Each has two
 //! spans of one trace.
 
-use endpoints::Refusal;
 use otlp::{Kind, Telemetry, to_json};
+use push_source::Refusal;
 use serde_json::{Value, json};
 
 use super::{jaeger, thrift::Protocol, zipkin};

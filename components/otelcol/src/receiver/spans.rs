@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use endpoints::Refusal;
 use otlp::span::write_attributes;
 pub(super) use otlp::span::{Attributes, Event, Link, Span};
 use otlp::{Kind, Part, Telemetry, Value};
 use proto::wire::Reader;
 use proto::write;
+use push_source::Refusal;
 
 use crate::expansion;
 

@@ -7,13 +7,13 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use component::{BuildError, Setup};
-use endpoints::{Intake, Listener, Push, Refusal};
 use http::{HeaderMap, Method, Request, StatusCode, header};
 use model::flow::{Consume as _, Downstream as _};
 use net::server::{Peer, ReadError, RequestBody};
 use net::{BodyEncoding, UnpackError};
 use otlp::{Kind, Named, Origin, Otlp, Telemetry};
 use prometheus::IntCounterVec;
+use push_source::{Intake, Listener, Push, Refusal};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::awaited::Awaited;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup};
-use endpoints::{Intake, Push, text};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, Request, Response, StatusCode, header};
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody};
 use otlp::{Kind, Otlp};
+use push_source::{Intake, Push, text};
 use syntax::Block;
 
 use super::otlp::DebugInfo;

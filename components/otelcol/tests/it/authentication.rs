@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use endpoints::Writing;
 use model::Receipt;
 use model::flow::Consume as _;
 use otelcol_components::auth::{Authentication, bearer::Bearer, headers::Headers};
 use otelcol_components::exporter::{Export, otlphttp::Http};
 use otelcol_components::receiver::{jaeger::Jaeger, otlp::Receiver, zipkin::Zipkin};
 use otlp::{Kind, Origin};
+use sink::Writing;
 use syntax::Scope;
 use testkit::server::{Server, answer};
 

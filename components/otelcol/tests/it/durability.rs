@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use component::{Bridging, Transformer};
-use endpoints::Writing;
 use model::flow::{Consume, QueueControl, Room, Signal};
 use otelcol_components::Consumer;
 use otelcol_components::exporter::{Export, loki::Loki, otlphttp::Http, prometheus::Prometheus};
@@ -13,6 +12,7 @@ use otelcol_components::processor::{batch::Batch, tail_sampling::TailSampling};
 use otelcol_components::receiver::{faro::Faro, jaeger::Jaeger, otlp::Receiver, zipkin::Zipkin};
 use otelcol_components::storage::Storage;
 use otlp::Kind;
+use sink::Writing;
 use syntax::{Scope, ToValue as _};
 use tempfile::TempDir;
 use testkit::until;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use component::{Component, InstanceControl, RunError, Services, Setup, Stop};
-use endpoints::{Push, Pushing};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
 use model::flow::{Consume, QueueControl, Room, Signal as _};
@@ -15,6 +14,7 @@ use otelcol_components::Consumer;
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 use proto::write;
+use push_source::{Push, Pushing};
 use syntax::{FromValue as _, Scope, Value};
 use tokio::task::JoinHandle;
 

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use component::{Component as _, Receiver, Services, Setup};
-use endpoints::{Pushing, Writing};
 use net::{Client, ClientOptions, Http2Use, HttpClientConfig};
 use otelcol_components::exporter::{Export, Exporting, otlp::Grpc, otlphttp::Http};
 use otelcol_components::{Consumer, receiver};
 use otlp::{Kind, Otlp, Telemetry};
 use prost::Message as _;
 use proto::opentelemetry as types;
+use push_source::Pushing;
+use sink::Writing;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedTelemetry;
 

@@ -8,7 +8,7 @@ use component::Target;
 use model::Labels;
 use net::{HttpClientConfig, HttpUrl};
 use parking_lot::Mutex;
-use target_lists::HttpList;
+use target_groups::HttpList;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 

@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use endpoints::{Intake, Refusal};
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use net::server::{Reply, RequestBody};
+use push_source::{Intake, Refusal};
 
 use super::ReceiveHttp;
 use super::arguments::{MESSAGE_1, MESSAGE_2};
@@ -36,7 +36,7 @@ const EXEMPLARS: HeaderName = HeaderName::from_static("x-prometheus-remote-write
 /// Handles a request.
 pub(super) async fn answer(intake: Arc<Intake<ReceiveHttp>>, request: Request<RequestBody>) -> Reply {
     if request.uri().path() != PATH {
-        return endpoints::text(StatusCode::NOT_FOUND, &format!("only {PATH} is here"));
+        return push_source::text(StatusCode::NOT_FOUND, &format!("only {PATH} is here"));
     }
     write(&intake, request).await.unwrap_or_else(|refusal| {
         intake.push.metrics.rejected.with_label_values(&[refusal.reason()]).inc();

@@ -15,11 +15,11 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, MetricsReceiver, Setup, Unsettled};
-use endpoints::{Intake, Push};
 use futures_util::future::BoxFuture;
 use http::Request;
 use model::flow::Samples;
 use net::server::{HttpServerConfig, Reply, RequestBody};
+use push_source::{Intake, Push};
 use syntax::Block;
 
 pub use arguments::Arguments;

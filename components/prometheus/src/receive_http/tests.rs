@@ -5,13 +5,13 @@ use std::path::Path;
 
 use bytes::Bytes;
 use component::{Component as _, MetricsReceiver, Services};
-use endpoints::Pushing;
 use http::{Request, Response};
 use http_body_util::Full;
 use model::flow::Room;
 use prometheus::{Encoder as _, TextEncoder};
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
+use push_source::Pushing;
 use syntax::{Scope, ToValue};
 use testkit::Collected;
 

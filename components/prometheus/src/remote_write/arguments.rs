@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use component::{RuleBlock, Unsettled};
-use endpoints::DiskQueue;
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{Compression, Encoding, Message};
+use sink::DiskQueue;
 use syntax::{Block, Secret};
 
 use super::config;
@@ -144,14 +144,14 @@ pub struct Wal {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         let check = |endpoint: &Endpoint| self.validate_endpoint(endpoint);
-        endpoints::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), check)
+        sink::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), check)
     }
 
     /// Runs the checks that do not depend on the host.
     fn validate_endpoint(&self, endpoint: &Endpoint) -> Result<(), String> {
         endpoint.cloud_auth.check_with(&endpoint.http_client)?;
         endpoint.http_client.check_tls()?;
-        endpoints::headers(&endpoint.headers)?;
+        sink::headers(&endpoint.headers)?;
         config("", endpoint, &self.external_labels, Path::new(""))?
             .validate()
             .map_err(|error| error.to_string())

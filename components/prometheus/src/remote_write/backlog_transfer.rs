@@ -97,7 +97,7 @@ impl Leaving {
     /// Sends as much as the deadline allows, and transfers the rest. Data that no node accepts stays on disk
     /// and is logged.
     pub(super) async fn hand_over(self, delivery: Delivery) -> Shipped {
-        let until = Instant::now() + endpoints::EXIT_DEADLINE;
+        let until = Instant::now() + sink::EXIT_DEADLINE;
         let backlog = delivery.shutdown_for_others(SENDING_DEADLINE).await;
         backlog.ship(&self.remaining.of_endpoint(&self.name), until).await
     }

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{BuildError, MetricsReceiver, RuleBlock, Setup, Unsettled};
-use endpoints::{Addressed, EndpointState, Outputs, Sending, Started, Writer};
 use model::Batch;
 use model::flow::{Consume, QueueControl, Samples};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, Delivery, Drained, MetadataConfig, Metrics, QueueConfig, Queued, Status,
 };
+use sink::{Addressed, EndpointState, Outputs, Sending, Started, Writer};
 use syntax::Block;
 use tokio::runtime::Handle;
 
@@ -181,7 +181,7 @@ impl Sending for Running {
                 }
                 Drained::default()
             }
-            None => self.delivery.shutdown(endpoints::EXIT_DEADLINE - remote_write::ANSWER_PATIENCE).await,
+            None => self.delivery.shutdown(sink::EXIT_DEADLINE - remote_write::ANSWER_PATIENCE).await,
         }
     }
 }

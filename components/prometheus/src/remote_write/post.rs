@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use component::{BuildError, Setup};
-use endpoints::{Address, Answer};
 use http::{HeaderMap, header};
 use net::Http2Use;
 use remote_write::{Post, PostError, Response};
+use sink::{Address, Answer};
 
 use super::arguments::Endpoint;
 
@@ -14,7 +14,7 @@ const OWN: [&str; 3] =
     ["retry-attempt", "x-prometheus-remote-write-version", "x-victoriametrics-remote-write-version"];
 
 /// Sends to one URL.
-pub(super) struct Poster(endpoints::Poster);
+pub(super) struct Poster(sink::Poster);
 
 impl Poster {
     /// Creates a client for the endpoint.
@@ -26,13 +26,13 @@ impl Poster {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &endpoint.cloud_auth,
-            headers: endpoints::headers(&endpoint.headers).map_err(BuildError::new)?,
+            headers: sink::headers(&endpoint.headers).map_err(BuildError::new)?,
             own: &OWN,
             connections: endpoint.queue_config.max_shards,
             http2: Http2Use::Never, // Alloy's default for remote write: one connection per shard rather than one for all
             round_robin_dns: endpoint.round_robin_dns,
         };
-        endpoints::Poster::new(address, setup).map(Self)
+        sink::Poster::new(address, setup).map(Self)
     }
 }
 

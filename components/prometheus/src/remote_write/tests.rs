@@ -1,7 +1,7 @@
 //! Tests of `prometheus.remote_write` that need no receiver; delivery over real sockets is tested end to end.
 
 use component::{Component as _, Services};
-use endpoints::Writing;
+use sink::Writing;
 use syntax::Scope;
 
 use super::*;

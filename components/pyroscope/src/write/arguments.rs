@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use endpoints::DiskQueue;
 use net::{HttpClientConfig, HttpUrl};
+use sink::DiskQueue;
 use syntax::{Block, Secret};
 
 /// Sends profiles to one or more Pyroscope servers.
@@ -73,7 +73,7 @@ pub struct Tracing {
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        endpoints::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
+        sink::check_each(&self.endpoint, |endpoint| (&endpoint.name, &endpoint.url), Endpoint::validate)
     }
 }
 
@@ -92,6 +92,6 @@ impl Endpoint {
         }
         self.disk_queue.validate()?;
         self.http_client.check_tls()?;
-        endpoints::headers(&self.headers).map(drop)
+        sink::headers(&self.headers).map(drop)
     }
 }

@@ -16,10 +16,10 @@ use component::{BuildError, Setup};
 use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, Opened, Payload as _, QueueConfig, RetryLimit, WhenFull,
 };
-use endpoints::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
 use model::flow::{Consume, QueueControl};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
+use sink::{Address, Addressed, EndpointState, Outputs, Poster, Queued, Started, Transfer, Writer};
 use tokio::runtime::Handle;
 
 use crate::ProfilesReceiver;
@@ -103,14 +103,14 @@ impl Writer for Write {
         setup: &Setup,
     ) -> Result<Started<Self>, BuildError> {
         let of_queue = setup.metrics().with_labels([("endpoint", name)]);
-        let counters = endpoints::queue_counters(&of_queue, Waiting::ROWS).map_err(BuildError::new)?;
+        let counters = sink::queue_counters(&of_queue, Waiting::ROWS).map_err(BuildError::new)?;
         let url = endpoint.url.to_string();
         let metrics = Metrics::new(setup.metrics(), &url).map_err(BuildError::new)?;
         let address = Address {
             url: &endpoint.url,
             http_client: &endpoint.http_client,
             cloud_auth: &CloudAuthConfig::default(),
-            headers: endpoints::headers(&endpoint.headers).map_err(BuildError::new)?,
+            headers: sink::headers(&endpoint.headers).map_err(BuildError::new)?,
             own: &[VERSION],
             connections: WAYS,
             http2: Http2Use::Offered,

@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use delivery::{Built, Outcome, Protocol, Response};
-use endpoints::{Answer, Poster};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 use prometheus::{IntCounter, IntCounterVec};
+use sink::{Answer, Poster};
 use tokio::time::timeout;
 
 use super::waiting::{Content, Waiting};
@@ -38,8 +38,8 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    pub fn new(metrics: &metrics::Metrics, url: &str) -> Result<Self, metrics::Error> {
-        let counter = |name: &str, help: &str| -> Result<IntCounter, metrics::Error> {
+    pub fn new(metrics: &self_metrics::Metrics, url: &str) -> Result<Self, self_metrics::Error> {
+        let counter = |name: &str, help: &str| -> Result<IntCounter, self_metrics::Error> {
             let counters: IntCounterVec = metrics.counters(name, help, &["endpoint"])?;
             Ok(counters.with_label_values(&[url]))
         };

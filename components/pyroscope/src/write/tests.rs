@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use component::{Component as _, Services};
-use endpoints::{Pushing, Writing};
 use model::profiles::Upload;
+use push_source::Pushing;
+use sink::Writing;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedProfiles;
 use testkit::server::{Server, answer};

@@ -1,6 +1,6 @@
 //! Tests `remote.kubernetes.*` against a mock API server.
 
-use contract::Running;
+use conformance::Running;
 use serde_json::json;
 use syntax::{FromValue as _, OptionalSecret};
 use testkit::kubernetes::ApiServer;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use contract::Running;
+use conformance::Running;
 use serde_json::json;
 use syntax::{FromValue as _, Secret};
 use testkit::server::{Server, answer};

@@ -2,7 +2,7 @@
 //! same metric:
 //!
 //! ```
-//! let metrics = metrics::Metrics::detached();
+//! let metrics = self_metrics::Metrics::detached();
 //! metrics.counter("lines_total", "Lines that came.")?.inc();
 //! metrics.counter("lines_total", "Lines that came.")?.inc();
 //! let endpoint = metrics.with_labels([("url", "http://loki")]);
@@ -11,7 +11,7 @@
 //! assert!(metrics.text().contains("queue_bytes{url=\"http://loki\"} 5\n"));
 //! drop(endpoint);
 //! assert!(!metrics.text().contains("queue_bytes"));
-//! # Ok::<(), metrics::Error>(())
+//! # Ok::<(), self_metrics::Error>(())
 //! ```
 
 use std::any::Any;

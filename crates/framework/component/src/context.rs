@@ -7,9 +7,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use metrics::Metrics;
 use model::flow::Signal;
 use prometheus::Registry;
+use self_metrics::Metrics;
 use syntax::{Block, Statement, Value};
 use tokio::sync::{mpsc, oneshot, watch};
 

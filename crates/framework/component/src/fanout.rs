@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use metrics::Error;
 use model::Item;
 use model::flow::{Consume, Downstream as _, Owned, QueueControl, Room, Samples, Signal};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
+use self_metrics::Error;
 
 use crate::backlog::Backlog;
 use crate::context::Setup;

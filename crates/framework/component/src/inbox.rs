@@ -1,8 +1,8 @@
 //! A bounded input queue for a component's own task.
 
-use metrics::{Error, Metrics};
 use model::flow::{QueueControl, Room};
 use prometheus::IntCounter;
+use self_metrics::{Error, Metrics};
 use tokio::sync::mpsc;
 
 /// The input queue of a component that processes data in its own task. When the queue is full, new data is

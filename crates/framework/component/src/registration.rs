@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use metrics::Metrics;
 use prometheus::Registry;
+use self_metrics::Metrics;
 use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stability, Value, ast};
 use tokio::sync::{mpsc, watch};
 use tracing::Instrument as _;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use component::Permission;
 use kubernetes::object::Object;
 use kubernetes::{Access, ClientArguments, Selector, Surroundings};
-use metrics::Metrics;
+use self_metrics::Metrics;
 use syntax::{Block, Stability};
 
 pub use mirroring::Mirroring;

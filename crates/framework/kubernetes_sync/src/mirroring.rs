@@ -7,7 +7,7 @@ use component::{
     Attended, BuildError, Component, Context, NoExports, Permission, Place, RunError, Setup, Told,
 };
 use kubernetes::object::{Namespace, Object, Resource};
-use metrics::Metrics;
+use self_metrics::Metrics;
 use syntax::Stability;
 use tokio::time::{Instant, sleep, sleep_until};
 

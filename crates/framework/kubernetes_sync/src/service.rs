@@ -6,9 +6,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::Full;
-use metrics::Metrics;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl, read_body};
 use prometheus::HistogramVec;
+use self_metrics::Metrics;
 use tokio::time::{Instant, timeout};
 
 /// The timeout of a request, including its response.

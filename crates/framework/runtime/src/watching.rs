@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ::watch::Watcher;
+use fs_watch::Watcher;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout_at};
 

@@ -1,7 +1,7 @@
 //! The queue metrics that have no equivalent in Alloy. They carry their endpoint's labels.
 
 use delivery::{Counters, GaugeShare, Pending};
-use metrics::{Error, Metrics};
+use self_metrics::{Error, Metrics};
 
 /// Registers the metrics of an endpoint's queue. `rows` names the items in its payloads.
 ///

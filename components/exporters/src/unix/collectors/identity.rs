@@ -125,7 +125,7 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Collects the clock synchronisation state from `adjtimex(2)`.
 pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
-    let clock = clock::state()?;
+    let clock = adjtimex::state()?;
     for (name, help, value) in [
         ("offset_seconds", "How far the clock is off.", clock.offset),
         ("frequency_adjustment_ratio", "By how much the clock is made faster or slower.", clock.frequency),

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use endpoints::{Intake, Refusal};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Pairs, TENANT};
 use model::{Labels, LabelsBuilder, Receipt};
 use net::server::{Reply, ReplyBody, RequestBody};
+use push_source::{Intake, Refusal};
 use stages::Warning;
 
 use super::request::{self, Format, Stream};
@@ -53,7 +53,7 @@ impl Route {
 
 pub(super) async fn answer(intake: Arc<Intake<Api>>, request: Request<RequestBody>) -> Reply {
     let Some(route) = Route::of(request.uri().path()) else {
-        return endpoints::text(
+        return push_source::text(
             StatusCode::NOT_FOUND,
             "lines are taken at /loki/api/v1/push and /loki/api/v1/raw",
         );

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, RelabelRules, Setup};
-use endpoints::{Intake, Push};
 use futures_util::future::BoxFuture;
 use http::Request;
 use model::Labels;
@@ -18,6 +17,7 @@ use model::logs::Logs;
 use net::server::{HttpServerConfig, Reply, RequestBody, ServerConfig};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
+use push_source::{Intake, Push};
 use stages::Warning;
 use syntax::{Block, ByteSize};
 

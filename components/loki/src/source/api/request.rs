@@ -4,12 +4,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use endpoints::Refusal;
 use http::{HeaderMap, header};
 use model::LabelsBuilder;
 use net::server::ReadError;
 use net::{BodyEncoding, Encoding, UnpackError};
 use proto::wire::{Malformed, Reader, Value};
+use push_source::Refusal;
 use serde::Deserialize;
 
 /// The maximum number of lines in a request, since even short lines use memory. At this limit, the lines of a
@@ -134,7 +134,7 @@ pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal>
         Format::Raw if memchr::memchr_iter(b'\n', body).count() > MAX_LINES => Err(Error::TooMany),
         Format::Raw => Ok((vec![raw(body)], None)),
         // Each item takes at least one byte, so ordinary requests need no counting pass.
-        Format::Json(_) if body.len() > MAX_ITEMS && endpoints::json_items(body) > MAX_ITEMS => {
+        Format::Json(_) if body.len() > MAX_ITEMS && push_source::json_items(body) > MAX_ITEMS => {
             Err(Error::TooMany)
         }
         Format::Json(_) => json(body).map_err(Error::Malformed),
@@ -151,7 +151,7 @@ pub(super) fn streams(body: &[u8], format: Format) -> Result<Found<'_>, Refusal>
         let labels = stream.labels.iter().flat_map(LabelsBuilder::iter);
         (labels.map(|(name, value)| name.len() + value.len()).sum(), stream.entries.len())
     });
-    endpoints::check_repeated_labels(body.len(), sizes)?;
+    push_source::check_repeated_labels(body.len(), sizes)?;
     Ok((streams, wrong))
 }
 

@@ -4,11 +4,11 @@ use std::path::Path;
 
 use bytes::Bytes;
 use component::{Component as _, Services};
-use endpoints::Pushing;
 use http::request::Builder;
 use http_body_util::Full;
 use model::flow::{Consume, NoQueue, QueueControl, Room, Signal as _};
 use model::logs::Lines;
+use push_source::Pushing;
 use syntax::{Scope, ToValue as _};
 use testkit::CollectedLines;
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ::metrics::{Error, Metrics as Registry};
 use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Counter, Gauge, LabelPair, Metric, MetricFamily, MetricType};
 use prometheus::{IntCounter, IntGauge, Opts};
+use self_metrics::{Error, Metrics as Registry};
 use tail::Observer;
 
 pub(super) struct Metrics {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use endpoints::Datagrams;
 use model::Throttle;
 use net::server::{Acceptor, Admitted, TlsSource, Traffic, canonical, listen};
+use push_source::Datagrams;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};

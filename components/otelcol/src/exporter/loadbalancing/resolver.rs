@@ -127,7 +127,7 @@ pub(super) struct Counted {
 }
 
 impl Counted {
-    pub fn new(metrics: &metrics::Metrics) -> Result<Self, metrics::Error> {
+    pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
         let name = |end: &str| format!("otelcol_loadbalancer_num_{end}");
         Ok(Self {
             receivers: metrics.gauges(&name("backends"), "Receivers that are known.", &["resolver"])?,

@@ -18,7 +18,7 @@ async fn receivers_are_listed_or_looked_up() {
         ("static { hostnames = [\"b:1\", \"a\", \"a\"] }", ["a", "b:1"].as_slice()),
         ("dns {\nhostname = \"127.0.0.1\"\nport = \"5000\"\n}", &["127.0.0.1:5000"]),
     ] {
-        let metrics = metrics::Metrics::detached();
+        let metrics = self_metrics::Metrics::detached();
         let mut resolver = Resolver::new(&resolver(source).unwrap(), Counted::new(&metrics).unwrap());
         resolver.changed().await;
         assert_eq!(resolver.addresses(), expected);

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use component::{BuildError, Receiver, Setup};
-use endpoints::{Intake, Push, Refusal, text};
 use futures_util::future::BoxFuture;
 use hashbrown::HashMap;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
@@ -23,6 +22,7 @@ use net::server::{HttpServerConfig, Peer, ReadError, Reply, RequestBody};
 use net::{BodyEncoding, UnpackError};
 use otlp::{Kind, Origin, Otlp};
 use prometheus::IntCounter;
+use push_source::{Intake, Push, Refusal, text};
 use ring::digest::{SHA256, digest};
 use syntax::{Block, ByteSize, Secret};
 

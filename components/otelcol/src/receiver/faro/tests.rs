@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use component::{Component as _, Services};
-use endpoints::Pushing;
 use http::request::Builder;
 use http_body_util::Full;
+use push_source::Pushing;
 use syntax::{Scope, ToValue as _};
 use testkit::server::{Server, answer};
 use testkit::{CollectedLines, CollectedTelemetry};

@@ -1,8 +1,8 @@
 //! Decodes Jaeger spans from protobuf
 //! (<https://github.com/jaegertracing/jaeger-idl/blob/main/proto/api_v2/model.proto>).
 
-use endpoints::Refusal;
 use otlp::{Message, Raw, Telemetry, Value};
+use push_source::Refusal;
 
 use super::span::{self, Reference};
 use crate::receiver::spans::{Attributes, MAX_PER_SPAN, Span, Spans, check, too_many_fields};

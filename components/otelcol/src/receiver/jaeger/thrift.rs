@@ -3,8 +3,8 @@
 
 use std::borrow::Cow;
 
-use endpoints::Refusal;
 use otlp::{Telemetry, Value};
+use push_source::Refusal;
 
 use super::span::{self, Reference};
 use crate::receiver::spans::{Attributes, Event, MAX_PER_SPAN, Span, Spans};

@@ -6,8 +6,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-use endpoints::Refusal;
 use otlp::{Telemetry, Value};
+use push_source::Refusal;
 use serde::de::{Deserialize, Deserializer as _, MapAccess, SeqAccess, Visitor};
 
 use super::span::{self, Endpoint};

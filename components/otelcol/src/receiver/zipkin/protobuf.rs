@@ -2,8 +2,8 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use endpoints::Refusal;
 use otlp::{Message, Raw, Telemetry, Value};
+use push_source::Refusal;
 
 use super::span::{self, Endpoint};
 use crate::receiver::spans::{MAX_PER_SPAN, Span, Spans, check, too_many_fields};

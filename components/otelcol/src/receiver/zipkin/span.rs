@@ -3,8 +3,8 @@
 
 use std::borrow::Cow;
 
-use endpoints::Refusal;
 use otlp::Value;
+use push_source::Refusal;
 
 use crate::receiver::spans::{Attributes, Event, Span, Spans, take, take_text};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use watch::{Watcher, folder_of};
+use fs_watch::{Watcher, folder_of};
 
 const SOON: Duration = Duration::from_secs(60);
 /// The time to wait for an unexpected event. The tests do not rely on it to pass.

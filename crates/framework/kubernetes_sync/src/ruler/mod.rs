@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use http::Method;
-use metrics::Metrics;
+use self_metrics::Metrics;
 use syntax::Block;
 
 use crate::{Applied, Failure, Mirror, Service, Source};

@@ -7,7 +7,7 @@ mod wrong;
 use std::time::Duration;
 
 use component::{Registration, Services};
-use contract::Suite;
+use conformance::Suite;
 
 static FAMILIES: &[&[Registration]] = &[wrong::COMPONENTS];
 

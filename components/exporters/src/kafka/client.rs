@@ -15,8 +15,6 @@ use syntax::Secret;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout_at};
 
-pub use kafka_protocol::messages;
-pub use kafka_protocol::protocol;
 pub use net::scram::Hash;
 
 /// The maximum size of a response, which matches the brokers' default request limit
